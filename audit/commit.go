@@ -18,44 +18,46 @@ type group struct {
 	// lines holds the rendered records, which are not yet linked into the hash chain. It is guarded by Log.mu while the
 	// group is Log.pending, and then owned by the goroutine that runs Log.commit.
 	lines       []*[]byte
-	head        bool         // guarded like lines: end the batch with a signature over the chain (AuditHead)
-	stop        bool         // guarded like lines: append AuditStopped last
+	wantHead    bool         // guarded like lines: end the batch with a signature over the chain (AuditHead)
+	wantStop    bool         // guarded like lines: append AuditStopped last
 	wantNotices bool         // guarded like lines: write a batch for Log.notices even if lines is empty
 	waiters     []sinkWaiter // guarded like lines
 
-	settled chan struct{} // closed under Log.mu when the batch has succeeded or failed
-	err     error         // written before settled is closed
-	signed  *chain.Head   // written before settled is closed: the signed chain position, or nil
+	settled    chan struct{} // closed under Log.mu when the batch has succeeded or failed
+	err        error         // written before settled is closed
+	signedHead *chain.Head   // written before settled is closed: the signed chain position, or nil
 }
 
 // sinkWaiter is a caller that waits until one particular sink has written a batch or has failed to.
 type sinkWaiter struct {
-	sink  *sinkQueue
-	taken chan error // buffered 1
+	sink   *sinkQueue
+	result chan error // buffered 1
 }
 
-func (g *group) empty() bool { return len(g.lines) == 0 && !g.head && !g.stop && !g.wantNotices }
+func (g *group) empty() bool {
+	return len(g.lines) == 0 && !g.wantHead && !g.wantStop && !g.wantNotices
+}
 
 // batch is a Batch together with the state that tracks its delivery to the sinks.
 type batch struct {
 	Batch
-	group    *group // the waiting callers; nil once they have their result
-	last     chainPos
-	preamble []notice       // the log's own records, which start the batch
-	waiters  []sinkWaiter   // notified under Log.mu
-	notices  int            // number of entries from Log.notices in this batch
-	late     int            // number of entries from Log.late in this batch
-	block    *blockedPeriod // the outage that ends when enough sinks have this batch, or nil
-	dropped  int64          // number of dropped records that this batch reports
-	at       time.Time
-	due      time.Time  // the deadline for the waiting callers
-	signer   Signer     // nil if the chain is not being signed
-	head     chain.Head // the chain position that the batch's AuditHead record signs; zero if it has no such record
+	group       *group // the waiting callers; nil once they have their result
+	lastPos     chainPos
+	preamble    []notice       // the log's own records, which start the batch
+	waiters     []sinkWaiter   // notified under Log.mu
+	numNotices  int            // number of entries from Log.notices in this batch
+	numLate     int            // number of entries from Log.late in this batch
+	endsBlocked *blockedPeriod // the outage that ends when enough sinks have this batch, or nil
+	numDropped  int64          // number of dropped records that this batch reports
+	createdAt   time.Time
+	deadline    time.Time  // the deadline for the waiting callers
+	signer      Signer     // nil if the chain is not being signed
+	head        chain.Head // the chain position that the batch's AuditHead record signs; zero if it has no such record
 
-	refs    int   // guarded by Log.mu: references held by Log.commit and the sinks
-	taken   int   // guarded by Log.mu: number of sinks that have the batch
-	failed  int   // guarded by Log.mu: number of sinks that will not have it in time
-	failure error // guarded by Log.mu: the joined errors of those sinks
+	refs        int   // guarded by Log.mu: references held by Log.commit and the sinks
+	numAccepted int   // guarded by Log.mu: number of sinks that have the batch
+	numFailed   int   // guarded by Log.mu: number of sinks that will not have it in time
+	failure     error // guarded by Log.mu: the joined errors of those sinks
 }
 
 // chainPos is a position in the hash chain.
@@ -70,8 +72,8 @@ type notice func(seq uint64, prev chain.Hash) Record
 
 // renewPending starts a new, empty pending group. The caller must hold mu or have exclusive access to l.
 func (l *Log) renewPending() {
-	l.pending = &group{lines: l.spare[:0], settled: make(chan struct{})}
-	l.spare, l.waiting = nil, 0
+	l.pending = &group{lines: l.spareLines[:0], settled: make(chan struct{})}
+	l.spareLines, l.pendingBytes = nil, 0
 }
 
 // enqueue adds a rendered record to the group that will be written next, and returns that group. The caller must not
@@ -82,12 +84,12 @@ func (l *Log) enqueue(line *[]byte) (*group, error) {
 	switch {
 	case l.closed:
 		return nil, ErrClosed
-	case l.down != nil:
-		return nil, l.down
-	case l.waiting+len(*line) > maxPending:
+	case l.hungErr != nil:
+		return nil, l.hungErr
+	case l.pendingBytes+len(*line) > maxPendingBytes:
 		return nil, ErrFull
 	}
-	l.waiting += len(*line)
+	l.pendingBytes += len(*line)
 	l.pending.lines = append(l.pending.lines, line)
 	l.wake()
 	return l.pending, nil
@@ -101,8 +103,8 @@ func (l *Log) updatePending(change func(*group)) (*group, error) {
 	switch {
 	case l.closed:
 		return nil, ErrClosed
-	case l.down != nil:
-		return nil, l.down
+	case l.hungErr != nil:
+		return nil, l.hungErr
 	}
 	change(l.pending)
 	l.wake()
@@ -134,8 +136,8 @@ func (l *Log) postNoticesWith(change func(*group), n ...notice) (*group, error) 
 		return nil, ErrClosed
 	}
 	l.notices = append(l.notices, n...)
-	if l.down != nil {
-		return nil, l.down
+	if l.hungErr != nil {
+		return nil, l.hungErr
 	}
 	l.pending.wantNotices = true
 	change(l.pending)
@@ -166,14 +168,14 @@ func (l *Log) commit() {
 			if b == nil {
 				continue // The group has already failed.
 			}
-			l.compose(g, b)
+			l.renderBatch(g, b)
 			l.deliver(b)
 			if l.hasSingleSink() {
 				l.drainQueue(l.sinks[0])
 			}
 			<-g.settled
-			if g.err == nil && b.block != nil {
-				l.logger.Info("audit records can be written again", "blocked_since", b.block.since)
+			if g.err == nil && b.endsBlocked != nil {
+				l.logger.Info("audit records can be written again", "blocked_since", b.endsBlocked.since)
 			}
 			if l.reuse(g, b); len(l.work) > 0 {
 				runtime.Gosched() // Yield again, for the same reason as above.
@@ -201,7 +203,7 @@ func (l *Log) takePending() (*group, *batch) {
 	}
 	l.beginChain()
 	b := l.newBatch(g, now)
-	g.head = g.head || g.stop || b.Rotate
+	g.wantHead = g.wantHead || g.wantStop || b.Rotate
 	return g, b
 }
 
@@ -210,20 +212,20 @@ func (l *Log) takePending() (*group, *batch) {
 // hold mu.
 func (l *Log) newBatch(g *group, now time.Time) *batch {
 	var b *batch
-	if n := len(l.batches); n > 0 {
-		b, l.batches = l.batches[n-1], l.batches[:n-1]
+	if n := len(l.freeBatches); n > 0 {
+		b, l.freeBatches = l.freeBatches[n-1], l.freeBatches[:n-1]
 		clear(b.preamble)
 		*b = batch{Batch: Batch{Lines: b.Lines[:0], Ends: b.Ends[:0]}, preamble: b.preamble[:0]}
 	} else {
 		b = new(batch)
 	}
-	b.group, b.waiters, b.at, b.signer, b.refs = g, g.waiters, now, l.signer, 1
+	b.group, b.waiters, b.createdAt, b.signer, b.refs = g, g.waiters, now, l.signer, 1
 	b.First = l.seq + 1
 	for _, m := range l.sinks {
 		if !m.chosen {
 			continue
 		}
-		if m.gap != 0 && m.gapReport == nil {
+		if m.gapStart != 0 && m.gapReport == nil {
 			m.gapReport = b
 			b.preamble = append(b.preamble, l.missedNotice(m, l.seq))
 		}
@@ -231,35 +233,35 @@ func (l *Log) newBatch(g *group, now time.Time) *batch {
 			b.Rotate = true
 		}
 	}
-	b.notices, b.late, b.block = len(l.notices), 0, l.blocked.Load()
+	b.numNotices, b.numLate, b.endsBlocked = len(l.notices), 0, l.blocked.Load()
 	b.preamble = append(b.preamble, l.notices...)
 	// While the log is blocked, leave out the records queued by Later. The batch will probably fail again, and each
 	// attempt would add another copy of them to the sinks that still work.
-	if b.block == nil || g.stop {
-		b.late = len(l.late)
-		b.preamble = append(b.preamble, l.late...)
+	if b.endsBlocked == nil || g.wantStop {
+		b.numLate = len(l.lateRecords)
+		b.preamble = append(b.preamble, l.lateRecords...)
 	}
-	if b.dropped = l.dropped; b.dropped > 0 {
-		b.preamble = append(b.preamble, l.droppedNotice(b.dropped))
+	if b.numDropped = l.numDropped; b.numDropped > 0 {
+		b.preamble = append(b.preamble, l.droppedNotice(b.numDropped))
 	}
 	return b
 }
 
-// compose renders the lines of a batch.
-func (l *Log) compose(g *group, b *batch) {
+// renderBatch renders the lines of a batch.
+func (l *Log) renderBatch(g *group, b *batch) {
 	for _, n := range b.preamble {
 		l.appendNotice(b, n)
 	}
 	for _, line := range g.lines {
 		l.appendChained(b, *line)
 	}
-	if g.head && b.signer != nil {
+	if g.wantHead && b.signer != nil {
 		l.sign(b)
 	}
-	if g.stop {
+	if g.wantStop {
 		l.appendNotice(b, l.stoppedRecord)
 	}
-	b.last = chainPos{l.seq, l.hash}
+	b.lastPos = chainPos{l.seq, l.hash}
 }
 
 func (l *Log) appendNotice(b *batch, n notice) {
@@ -267,8 +269,8 @@ func (l *Log) appendNotice(b *batch, n notice) {
 	if r.EventID == ([16]byte{}) {
 		r.EventID = l.nextID()
 	}
-	l.text = r.appendOpen(l.text[:0])
-	l.appendChained(b, l.text)
+	l.noticeBuf = r.appendUnclosed(l.noticeBuf[:0])
+	l.appendChained(b, l.noticeBuf)
 }
 
 // appendChained appends a record to the batch and completes it with its link in the chain.
@@ -281,36 +283,36 @@ func (l *Log) appendChained(b *batch, record []byte) {
 	b.Ends = append(b.Ends, len(b.Lines))
 }
 
-// settle wakes the callers that wait for b, if b has succeeded or failed. A batch succeeds when the required number of
-// sinks have it, and fails when too many sinks have failed to reach that number. The caller must hold mu.
-func (l *Log) settle(b *batch) {
+// finishIfDecided wakes the callers that wait for b, if b has succeeded or failed. A batch succeeds when the required
+// number of sinks have it, and fails when too many sinks have failed to reach that number. The caller must hold mu.
+func (l *Log) finishIfDecided(b *batch) {
 	g := b.group
 	switch {
 	case g == nil:
 		return
-	case b.taken >= l.options.Require || len(b.Ends) == 0:
+	case b.numAccepted >= l.options.Require || len(b.Ends) == 0:
 		// An empty batch was never written, so it does not show that the sinks work or have the earlier records.
 		if len(b.Ends) > 0 {
-			l.acked = b.last.seq
-			l.blocked.CompareAndSwap(b.block, nil)
+			l.ackedSeq = b.lastPos.seq
+			l.blocked.CompareAndSwap(b.endsBlocked, nil)
 		}
-		l.notices = l.notices[b.notices:]
-		l.late = l.late[b.late:]
-		l.dropped -= b.dropped
+		l.notices = l.notices[b.numNotices:]
+		l.lateRecords = l.lateRecords[b.numLate:]
+		l.numDropped -= b.numDropped
 		if len(l.notices) == 0 {
 			l.notices = nil
 		}
-		if len(l.late) == 0 {
-			l.late = nil
+		if len(l.lateRecords) == 0 {
+			l.lateRecords = nil
 		} else if !l.closed { // Start another batch for the remaining records that Later queued.
 			l.pending.wantNotices = true
 			l.wake()
 		}
 		if b.head.Seq != 0 {
 			head := b.head
-			g.signed, l.headSeq, l.headTime = &head, head.Seq, b.at
+			g.signedHead, l.headSeq, l.headTime = &head, head.Seq, b.createdAt
 		}
-	case b.failed > len(l.sinks)-l.options.Require:
+	case b.numFailed > len(l.sinks)-l.options.Require:
 		g.err = b.failure
 	default:
 		return
@@ -324,7 +326,7 @@ func (b *batch) notifyWaiters(m *sinkQueue, err error) {
 	for _, a := range b.waiters {
 		if a.sink == m {
 			select {
-			case a.taken <- err:
+			case a.result <- err:
 			default: // If a batch timed out and was written later, the first outcome stands.
 			}
 		}
@@ -336,16 +338,16 @@ func (l *Log) reuse(g *group, b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.release(b)
-	if l.spare == nil {
+	if l.spareLines == nil {
 		clear(g.lines)
-		l.spare = g.lines[:0]
+		l.spareLines = g.lines[:0]
 	}
 	g.lines = nil
 }
 
 // release drops one reference to a batch, and recycles the batch after the last reference. The caller must hold mu.
 func (l *Log) release(b *batch) {
-	if b.refs--; b.refs == 0 && cap(b.Lines) <= maxReusedBatchBytes && len(l.batches) < maxFreeBatches {
-		l.batches = append(l.batches, b)
+	if b.refs--; b.refs == 0 && cap(b.Lines) <= maxReusedBatchBytes && len(l.freeBatches) < maxFreeBatches {
+		l.freeBatches = append(l.freeBatches, b)
 	}
 }

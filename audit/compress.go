@@ -25,9 +25,9 @@ const (
 	// compression uses at most a quarter of one CPU and never delays other work for long. That is still faster than a
 	// busy node writes new records.
 	compressPause = time.Millisecond
-	// syncEvery is the number of compressed bytes written between two fsync calls. Syncing more data at once would
+	// bytesPerSync is the number of compressed bytes written between two fsync calls. Syncing more data at once would
 	// delay the fsync calls for new audit records.
-	syncEvery = 1 << 20
+	bytesPerSync = 1 << 20
 )
 
 var (
@@ -50,7 +50,7 @@ func (s *FileSink) compress() {
 	have := map[string]bool{}
 	for _, f := range all {
 		have[f.path] = true
-		if f.ours && !f.zipped {
+		if f.rotatedByUs && !f.zipped {
 			plain = append(plain, f)
 		}
 	}
@@ -68,7 +68,7 @@ func (s *FileSink) compress() {
 		}
 	}
 	if err != nil {
-		s.report(&s.compressErr, "an old audit file cannot be compressed; it stays as it is", err)
+		s.reportFileError(&s.compressErr, "an old audit file cannot be compressed; it stays as it is", err)
 		return
 	}
 	s.compressErr.Store(nil)
@@ -96,7 +96,7 @@ func (s *FileSink) compressFile(f rotatedFile, to string, exists bool) error {
 	}
 	defer plain.Close()
 	if !exists {
-		if err := s.pack(plain, f.size, to+tempSuffix); err != nil {
+		if err := s.writeCompressed(plain, f.size, to+tempSuffix); err != nil {
 			if removed := s.options.files.remove(to + tempSuffix); !errors.Is(removed, fs.ErrNotExist) {
 				err = errors.Join(err, removed)
 			}
@@ -114,12 +114,12 @@ func (s *FileSink) compressFile(f rotatedFile, to string, exists bool) error {
 	if err := s.options.files.syncDir(filepath.Dir(to)); err != nil {
 		return err
 	}
-	s.packed[to] = true
+	s.compressedPaths[to] = true
 	return s.options.files.remove(f.path)
 }
 
-// pack writes a compressed file and verifies it by reading it back.
-func (s *FileSink) pack(plain file, size int64, to string) error {
+// writeCompressed writes a compressed file and verifies it by reading it back.
+func (s *FileSink) writeCompressed(plain file, size int64, to string) error {
 	out, err := s.options.files.open(to)
 	if err != nil {
 		return err
@@ -138,13 +138,13 @@ func (s *FileSink) pack(plain file, size int64, to string) error {
 // syncingFile is a file that is synced periodically as it grows.
 type syncingFile struct {
 	file
-	dirty int
+	unsyncedBytes int
 }
 
 func (f *syncingFile) Write(b []byte) (int, error) {
 	n, err := f.file.Write(b)
-	if f.dirty += n; err == nil && f.dirty >= syncEvery {
-		f.dirty = 0
+	if f.unsyncedBytes += n; err == nil && f.unsyncedBytes >= bytesPerSync {
+		f.unsyncedBytes = 0
 		err = f.Sync()
 	}
 	return n, err
@@ -206,7 +206,7 @@ func (s *FileSink) pause() error {
 	switch {
 	case s.closing.Load():
 		return ErrClosed
-	case s.full.Load() && (s.options.Retain > 0 || s.options.RetainSize > 0):
+	case s.diskFull.Load() && (s.options.Retain > 0 || s.options.RetainSize > 0):
 		return errNoRoom
 	}
 	return nil
@@ -215,7 +215,7 @@ func (s *FileSink) pause() error {
 // compressedByUs reports whether this node compressed the file at path. Files that another program compressed are left
 // alone.
 func (s *FileSink) compressedByUs(path string) bool {
-	if s.packed[path] {
+	if s.compressedPaths[path] {
 		return true
 	}
 	f, err := s.options.files.read(path)
@@ -233,7 +233,7 @@ func (s *FileSink) compressedByUs(path string) bool {
 	}
 	_, ours := text.Compressed()
 	if ours {
-		s.packed[path] = true
+		s.compressedPaths[path] = true
 	}
 	return ours
 }
@@ -249,7 +249,7 @@ func shippedMarks(path string) []string {
 	return marks
 }
 
-func shipped(path string) bool {
+func isShipped(path string) bool {
 	for _, mark := range shippedMarks(path) {
 		if _, err := os.Lstat(mark); err == nil {
 			return true

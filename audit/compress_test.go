@@ -305,9 +305,9 @@ func TestCompressionEnds(t *testing.T) {
 	paths, texts := writeRotatedFiles(t, path, 2)
 	s, err := OpenFile(path, FileOptions{Compress: true, Retain: time.Hour})
 	must(t, err)
-	s.full.Store(true)
+	s.diskFull.Store(true)
 	s.compress()
-	s.full.Store(false)
+	s.diskFull.Store(false)
 	s.closing.Store(true)
 	s.compress()
 	if left, err := os.ReadDir(filepath.Dir(path)); err != nil || len(left) != 3 || content(t, paths[0]) != texts[paths[0]] {

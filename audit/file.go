@@ -47,21 +47,21 @@ type file interface {
 // or replaced, the sink switches to the file that is now at the path. Rotating, compressing and removing old files
 // never makes a record fail, and rarely delays a record for longer than a rename takes.
 type FileSink struct {
-	path    string      // immutable
-	options FileOptions // immutable, with defaults filled in
-	found   Found       // immutable after OpenFile
-	record  announce
+	path        string      // immutable
+	options     FileOptions // immutable, with defaults filled in
+	chainEnd    Found       // immutable after OpenFile
+	recordEvent announce
 
-	out         file          // owned by Write; nil if the file must be opened
-	regular     bool          // owned by Write: out is a regular file
-	inode       platform.File // owned by Write: identity of out, if it is a regular file
-	torn        bool          // owned by Write: out ends in a line without its newline
-	pathChecked time.Time     // owned by Write: when the path was last checked
-	sweepAt     time.Time     // owned by Write
-	swept       time.Time     // owned by Write: when the last sweep (removal of old files) began
-	sweeps      sync.WaitGroup
+	out           file          // owned by Write; nil if the file must be opened
+	regular       bool          // owned by Write: out is a regular file
+	inode         platform.File // owned by Write: identity of out, if it is a regular file
+	torn          bool          // owned by Write: out ends in a line without its newline
+	pathCheckedAt time.Time     // owned by Write: when the path was last checked
+	nextSweepAt   time.Time     // owned by Write
+	lastSweepAt   time.Time     // owned by Write: when the last sweep (removal of old files) began
+	sweeps        sync.WaitGroup
 
-	packed map[string]bool // owned by the sweep goroutine: files that this node compressed
+	compressedPaths map[string]bool // owned by the sweep goroutine: files that this node compressed
 
 	reopen          atomic.Bool
 	size            atomic.Int64 // size of a regular file after the last write
@@ -69,13 +69,13 @@ type FileSink struct {
 	rotateNotBefore atomic.Int64 // do not rotate before this time, in Unix ns
 	sweeping        atomic.Bool
 	closing         atomic.Bool
-	full            atomic.Bool           // the last write failed because the disk was full
+	diskFull        atomic.Bool           // the last write failed because the disk was full
 	rotateErr       atomic.Pointer[error] // error of the last rotation, or nil
 	removeErr       atomic.Pointer[error] // why the last sweep could not remove a file, or nil
 	compressErr     atomic.Pointer[error] // error of the last compression, or nil
 	syncErr         atomic.Pointer[error] // first failed fsync, after which written records may be lost; or nil
 
-	syncing sync.Mutex // serializes calls of Sync
+	syncMu sync.Mutex // serializes calls of Sync
 
 	mu       sync.Mutex
 	unsynced []file // guarded by mu: previous files that may still have unsynced data
@@ -95,7 +95,7 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &FileSink{path: path, options: o, packed: map[string]bool{}}
+	s := &FileSink{path: path, options: o, compressedPaths: map[string]bool{}}
 	err := s.open()
 	if err != nil && !platform.DiskTrouble(err) {
 		return nil, err
@@ -103,7 +103,7 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if err != nil {
 		s.options.Logger.Error("the audit file cannot be opened for writing; retrying", "file", path, "error", err)
 	}
-	if s.found, err = s.findChainEnd(); err != nil {
+	if s.chainEnd, err = s.findChainEnd(); err != nil {
 		if s.out != nil {
 			s.out.Close()
 		}
@@ -116,11 +116,11 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 func (s *FileSink) Name() string { return "file:" + s.path }
 
 // Last returns the last record that the sink's files held when the sink was opened.
-func (s *FileSink) Last() Found { return s.found }
+func (s *FileSink) Last() Found { return s.chainEnd }
 
 // Announce sets the function that writes an audit record when the sink removes an old file. If it is never called,
 // removals are not recorded.
-func (s *FileSink) Announce(record announce) { s.record = record }
+func (s *FileSink) Announce(record announce) { s.recordEvent = record }
 
 // Write implements Sink.
 func (s *FileSink) Write(b *Batch) error {
@@ -136,7 +136,7 @@ func (s *FileSink) Write(b *Batch) error {
 }
 
 func (s *FileSink) write(lines []byte, busy bool) error {
-	if s.out != nil && (s.reopen.Swap(false) || s.moved(busy)) {
+	if s.out != nil && (s.reopen.Swap(false) || s.fileWasMoved(busy)) {
 		s.releaseFile()
 	}
 	if s.out == nil {
@@ -160,13 +160,13 @@ func (s *FileSink) write(lines []byte, busy bool) error {
 	return nil
 }
 
-// moved reports whether the path no longer names the open file, in which case further records would be lost. The check
-// costs nearly as much as a write, so a busy sink does it only once per pathCheckInterval.
-func (s *FileSink) moved(busy bool) bool {
-	if !s.regular || busy && time.Since(s.pathChecked) < pathCheckInterval {
+// fileWasMoved reports whether the path no longer names the open file, in which case further records would be lost. The
+// check costs nearly as much as a write, so a busy sink does it only once per pathCheckInterval.
+func (s *FileSink) fileWasMoved(busy bool) bool {
+	if !s.regular || busy && time.Since(s.pathCheckedAt) < pathCheckInterval {
 		return false
 	}
-	s.pathChecked = time.Now()
+	s.pathCheckedAt = time.Now()
 	now, err := platform.StatFile(s.path)
 	if err != nil || !now.Same(s.inode) {
 		return true

@@ -10,50 +10,52 @@ import (
 )
 
 // These limits bound the audit records for refused requests of unauthenticated callers. Even a flood from many
-// addresses writes at most foldOwn individual records and foldSources + 1 summary records per second.
+// addresses writes at most defaultRefusalsTotal individual records and maxRefusalSources + 1 summary records per
+// second.
 const (
-	foldWindow  = time.Second
-	foldAfter   = 10  // default of Options.FoldAfter
-	foldOwn     = 100 // default of Options.FoldOwn
-	foldSources = 256 // distinct sources per window; the rest are grouped as foldOthers
-	foldNames   = 16  // distinct event names or error codes per record; the rest are grouped as foldOther
-	foldOthers  = "others"
-	foldOther   = "other"
+	refusalWindow            = time.Second
+	defaultRefusalsPerSource = 10  // default of Options.FoldAfter
+	defaultRefusalsTotal     = 100 // default of Options.FoldOwn
+	maxRefusalSources        = 256 // distinct sources per window; the rest are grouped as overflowSource
+	// distinct event names or error codes per record; the rest are grouped as overflowName
+	maxRefusalNames = 16
+	overflowSource  = "others"
+	overflowName    = "other"
 )
 
-// fold keeps unauthenticated callers from flooding the trail with refused requests. In each one-second window, ten
-// refusals per source address and a hundred in total get individual records by default. The rest are counted, and
-// written as one summary record per source when the window ends. A window starts with the first refusal after the
-// previous window has ended. An IPv6 source is its /64 network.
+// refusalCounter keeps unauthenticated callers from flooding the trail with refused requests. In each one-second
+// window, ten refusals per source address and a hundred in total get individual records by default. The rest are
+// counted, and written as one summary record per source when the window ends. A window starts with the first refusal
+// after the previous window has ended. An IPv6 source is its /64 network.
 //
 // A counted refusal gets its response before its summary is written. A crash therefore loses the counts of the current
 // window and any summaries that are not written yet. While records cannot be written, refusals are not counted; the
 // caller gets kms.CodeAuditBlocked instead.
-type fold struct {
+type refusalCounter struct {
 	log   *Log
 	timer *time.Timer // fires only at the end of a window
 
-	posting sync.Mutex // held during write, so that close waits for a write that the timer started
+	writeMu sync.Mutex // held during write, so that close waits for a write that the timer started
 
-	mu      sync.Mutex
-	sources map[string]*tally // guarded by mu: tallies of this window; nil if no window is open
-	own     int               // guarded by mu: individual records in this window
-	folded  uint64            // guarded by mu: refusals counted since the start
-	closed  bool              // guarded by mu
+	mu                sync.Mutex
+	sources           map[string]*tally // guarded by mu: tallies of this window; nil if no window is open
+	individualRecords int               // guarded by mu: individual records in this window
+	numSummarized     uint64            // guarded by mu: refusals counted since the start
+	closed            bool              // guarded by mu
 }
 
 // tally counts the refusals of one source in one window.
 type tally struct {
-	source       string
-	own          int // refusals that got individual records
-	count        uint64
-	first, last  time.Time
-	events       map[string]uint64
-	codes        map[string]uint64 // by errorCode
-	epoch, index uint64            // version of the replicated state at the latest refusal
+	source            string
+	individualRecords int // refusals that got individual records
+	count             uint64
+	first, last       time.Time
+	events            map[string]uint64
+	codes             map[string]uint64 // by errorCode
+	epoch, index      uint64            // version of the replicated state at the latest refusal
 }
 
-func (f *fold) init(l *Log) {
+func (f *refusalCounter) init(l *Log) {
 	f.log = l
 	f.timer = time.AfterFunc(time.Hour, f.write)
 	f.timer.Stop()
@@ -62,21 +64,21 @@ func (f *fold) init(l *Log) {
 // tryCount counts the refusal r towards a summary record if the limits on individual records are reached. It reports
 // whether it did; if so, r must not be written. If it returns an error, the client must get that error instead of the
 // refusal.
-func (f *fold) tryCount(r *Record) (bool, error) {
+func (f *refusalCounter) tryCount(r *Record) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
 		return false, nil
 	}
 	if f.sources == nil {
-		f.sources, f.own = map[string]*tally{}, 0
-		f.timer.Reset(foldWindow)
+		f.sources, f.individualRecords = map[string]*tally{}, 0
+		f.timer.Reset(refusalWindow)
 	}
 	source := NetworkOf(r.SourceIP)
 	t := f.sources[source]
 	if t == nil {
-		if len(f.sources) >= foldSources {
-			source = foldOthers
+		if len(f.sources) >= maxRefusalSources {
+			source = overflowSource
 			t = f.sources[source]
 		}
 		if t == nil {
@@ -84,23 +86,23 @@ func (f *fold) tryCount(r *Record) (bool, error) {
 			f.sources[source] = t
 		}
 	}
-	if t.own < f.log.options.FoldAfter && f.own < f.log.options.FoldOwn {
-		t.own++
-		f.own++
+	if t.individualRecords < f.log.options.FoldAfter && f.individualRecords < f.log.options.FoldOwn {
+		t.individualRecords++
+		f.individualRecords++
 		return false, nil
 	}
 	if f.log.blocked.Load() != nil {
 		return false, blockedError(errBlocked)
 	}
-	f.folded++
+	f.numSummarized++
 	t.add(r)
 	return true, nil
 }
 
-func (f *fold) foldedCount() uint64 {
+func (f *refusalCounter) summarizedCount() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.folded
+	return f.numSummarized
 }
 
 func (t *tally) add(r *Record) {
@@ -113,10 +115,10 @@ func (t *tally) add(r *Record) {
 	countName(t.codes, r.ErrorCode)
 }
 
-// countName increments the count for name. Names beyond the first foldNames are counted together as foldOther.
+// countName increments the count for name. Names beyond the first maxRefusalNames are counted together as overflowName.
 func countName(all map[string]uint64, name string) {
-	if _, known := all[name]; !known && len(all) >= foldNames {
-		name = foldOther
+	if _, known := all[name]; !known && len(all) >= maxRefusalNames {
+		name = overflowName
 	}
 	all[name]++
 }
@@ -131,9 +133,9 @@ func formatCounts(all map[string]uint64) map[string]string {
 }
 
 // write passes the summary records of the finished window to the log, which retries them until enough sinks have them.
-func (f *fold) write() {
-	f.posting.Lock()
-	defer f.posting.Unlock()
+func (f *refusalCounter) write() {
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	f.mu.Lock()
 	sources := f.sources
 	f.sources = nil
@@ -152,7 +154,7 @@ func (f *fold) write() {
 
 // close passes the remaining summaries to the log, before the log writes its last batch. Later refusals get individual
 // records.
-func (f *fold) close() {
+func (f *refusalCounter) close() {
 	f.mu.Lock()
 	f.closed = true
 	f.mu.Unlock()
@@ -161,7 +163,7 @@ func (f *fold) close() {
 }
 
 func (t *tally) notice(node string) notice {
-	r := Record{Time: t.last, Source: serviceEventSource, Name: eventFold, SourceIP: t.source,
+	r := Record{Time: t.last, Source: serviceEventSource, Name: eventRefusalSummary, SourceIP: t.source,
 		Parameters: []Pair{Int("count", int64(t.count)), {Key: "firstTime", Value: string(appendTime(nil, t.first))},
 			{Key: "lastTime", Value: string(appendTime(nil, t.last))}, {Key: "events", Object: formatCounts(t.events)}},
 		Node: node, Epoch: t.epoch, Index: t.index}

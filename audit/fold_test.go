@@ -21,7 +21,7 @@ func refusalRecord(source, name string) *Record {
 // folds returns the summary records of a trail, which count refusals.
 func folds(all []entry) (found []entry) {
 	for _, e := range all {
-		if e.name == eventFold {
+		if e.name == eventRefusalSummary {
 			found = append(found, e)
 		}
 	}
@@ -37,7 +37,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 		must(t, l.Append(refusalRecord("192.0.2.2", "Encrypt")))
-		if all := entries(t, m.bytes()); len(all) != 1+foldAfter+1 || l.Stats().Folded != 15 {
+		if all := entries(t, m.bytes()); len(all) != 1+defaultRefusalsPerSource+1 || l.Stats().Folded != 15 {
 			t.Errorf("within the second: %v, %+v", names(all), l.Stats())
 		}
 		time.Sleep(499 * time.Millisecond)
@@ -72,7 +72,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 // for each code.
 func TestCountedCodes(t *testing.T) {
 	var many []kms.Code
-	for i := range foldNames + 4 {
+	for i := range maxRefusalNames + 4 {
 		many = append(many, kms.Code(fmt.Sprint("code_", i)))
 	}
 	for _, c := range []struct {
@@ -83,11 +83,11 @@ func TestCountedCodes(t *testing.T) {
 		{[]kms.Code{kms.CodeSealed}, "sealed", 0},
 		{[]kms.Code{kms.CodeUnauthenticated}, "unauthenticated", 0},
 		{[]kms.Code{kms.CodeUnauthenticated, kms.CodeThrottled, kms.CodeThrottled}, "", 2},
-		{many, "", foldNames + 1},
+		{many, "", maxRefusalNames + 1},
 	} {
 		m := &memorySink{}
 		l := newLog(t, 1, m)
-		for range foldAfter {
+		for range defaultRefusalsPerSource {
 			must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		}
 		for _, code := range c.codes {
@@ -123,12 +123,12 @@ func TestWhatIsNotCounted(t *testing.T) {
 	ofRoot.Identity.Type = "Root"
 	done.ErrorCode = ""
 	event.Identity, event.Service = Identity{Type: "Service"}, true
-	for range 3 * foldAfter {
+	for range 3 * defaultRefusalsPerSource {
 		for _, r := range []Record{*ofRoot, *done, *event} {
 			must(t, l.Append(&r))
 		}
 	}
-	if n := len(entries(t, m.bytes())); n != 1+9*foldAfter {
+	if n := len(entries(t, m.bytes())); n != 1+9*defaultRefusalsPerSource {
 		t.Errorf("%d records", n)
 	}
 }
@@ -150,24 +150,24 @@ func TestFloodFromEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &memorySink{}
 		l := newLog(t, 1, m)
-		const sources, each = 1000, foldAfter + 20
+		const sources, each = 1000, defaultRefusalsPerSource + 20
 		for s := range sources {
 			for i := range each {
 				must(t, l.Append(refusalRecord(fmt.Sprintf("10.0.%d.%d", s/250, s%250), fmt.Sprint("Event", i))))
 			}
 		}
-		time.Sleep(foldWindow)
+		time.Sleep(refusalWindow)
 		synctest.Wait()
 		all := entries(t, m.bytes())
 		counted := folds(all)
-		if len(counted) != foldSources+1 || len(all) != 1+foldOwn+len(counted) {
+		if len(counted) != maxRefusalSources+1 || len(all) != 1+defaultRefusalsTotal+len(counted) {
 			t.Errorf("%d counted records of %d", len(counted), len(all))
 		}
 		sum := len(all) - 1 - len(counted)
 		for _, e := range counted {
 			n, _ := e.asked["count"].(float64)
 			events, _ := e.asked["events"].(map[string]any)
-			if len(events) != foldNames+1 || events[foldOther] == nil {
+			if len(events) != maxRefusalNames+1 || events[overflowName] == nil {
 				t.Errorf("%s: %d names: %v", e.ip, len(events), events)
 			}
 			sum += int(n)
@@ -181,7 +181,7 @@ func TestFloodFromEverywhere(t *testing.T) {
 func TestCloseWritesWhatIsCounted(t *testing.T) {
 	m := &memorySink{}
 	l := newLog(t, 1, m)
-	for range foldAfter + 5 {
+	for range defaultRefusalsPerSource + 5 {
 		must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 	}
 	must(t, l.Close())
@@ -197,7 +197,7 @@ func TestNothingIsCountedWhileBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &memorySink{}
 		l := newLog(t, 1, m)
-		for range foldAfter + 5 {
+		for range defaultRefusalsPerSource + 5 {
 			must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		}
 		m.set(syscall.ENOSPC)
@@ -209,7 +209,7 @@ func TestNothingIsCountedWhileBlocked(t *testing.T) {
 				t.Errorf("while blocked: %v", err)
 			}
 		}
-		time.Sleep(10 * foldWindow)
+		time.Sleep(10 * refusalWindow)
 		m.set(nil)
 		must(t, l.Healthy())
 		all := entries(t, m.bytes())
@@ -226,10 +226,10 @@ func TestCloseAsTheSecondEnds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := &memorySink{}
 			l := newLog(t, 1, m)
-			for range foldAfter + 5 {
+			for range defaultRefusalsPerSource + 5 {
 				must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 			}
-			time.Sleep(foldWindow)
+			time.Sleep(refusalWindow)
 			must(t, l.Close())
 			if n := len(folds(entries(t, m.bytes()))); n != 1 {
 				t.Errorf("%d counted records", n)
@@ -250,7 +250,7 @@ func TestCountingConcurrently(t *testing.T) {
 				for i := range each {
 					must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 					if i%20 == 0 {
-						time.Sleep(foldWindow / 5)
+						time.Sleep(refusalWindow / 5)
 					}
 				}
 			})

@@ -16,7 +16,7 @@ import (
 const (
 	initialScanBytes = 64 << 10 // bytes scanned first at one end of a file; doubled on each retry
 	maxScanBytes     = 64 << 20 // most bytes scanned at one end of a file for a chained record
-	olderFiles       = 8        // number of rotated files searched for the end of the chain
+	maxFilesSearched = 8        // number of rotated files searched for the end of the chain
 )
 
 // stoppedMark identifies the line of an AuditStopped record. A caller cannot forge it inside another record, because
@@ -42,7 +42,7 @@ func (s *FileSink) findChainEnd() (Found, error) {
 	older = slices.DeleteFunc(older, func(f rotatedFile) bool {
 		return f.zipped && plain[strings.TrimSuffix(f.path, chain.Compressed)]
 	})
-	older = older[max(0, len(older)-olderFiles):]
+	older = older[max(0, len(older)-maxFilesSearched):]
 	begins, damaged := uint64(0), map[string]error{}
 	// Read every file instead of only the newest. The order may rest on modification times, which copying changes.
 	for _, f := range older {

@@ -29,12 +29,12 @@ func (l *Log) queueLate(r *Record) bool {
 	switch {
 	case l.closed:
 		return false
-	case len(l.late) >= maxLate:
-		l.dropped++
+	case len(l.lateRecords) >= maxLate:
+		l.numDropped++
 		return false
 	}
-	l.late = append(l.late, func(uint64, chain.Hash) Record { return *r })
-	if l.down == nil { // While hung writes leave too few sinks, the record waits for the first batch after they end.
+	l.lateRecords = append(l.lateRecords, func(uint64, chain.Hash) Record { return *r })
+	if l.hungErr == nil { // While hung writes leave too few sinks, the record waits for the first batch after they end.
 		l.pending.wantNotices = true
 		l.wake()
 	}

@@ -19,7 +19,7 @@ import (
 const (
 	defaultTimeout     = 2 * time.Second
 	maxReusedLineBytes = 64 << 10 // bytes; the buffer of a longer line is not reused
-	maxPending         = 8 << 20  // bytes of records that may wait while a batch is being written
+	maxPendingBytes    = 8 << 20  // bytes of records that may wait while a batch is being written
 )
 
 // These errors explain why a sink or the log did not accept a record. Any other error comes from the sink itself.
@@ -99,44 +99,44 @@ type Options struct {
 // Log numbers and chains records, passes them to its sinks, and requires a minimum number of sinks to accept each
 // record. It is safe for concurrent use.
 type Log struct {
-	options Options // immutable, with defaults filled in
-	logger  *slog.Logger
-	runID   uint64                        // random and immutable; the first half of every event ID
-	count   atomic.Uint64                 // counter for the second half of event IDs
-	lines   sync.Pool                     // of *[]byte
-	blocked atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
-	fold    fold
+	options      Options // immutable, with defaults filled in
+	logger       *slog.Logger
+	runID        uint64                        // random and immutable; the first half of every event ID
+	eventCounter atomic.Uint64                 // counter for the second half of event IDs
+	linePool     sync.Pool                     // of *[]byte
+	blocked      atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
+	refusals     refusalCounter
 
-	from Found      // owned by the commit goroutine: the record from which this run continues the chain
-	seq  uint64     // owned by the commit goroutine: sequence number of the last record
-	hash chain.Hash // owned by the commit goroutine: hash of the last record's line
-	text []byte     // owned by the commit goroutine: buffer for rendering a notice
+	resumedFrom Found      // owned by the commit goroutine: the record from which this run continues the chain
+	seq         uint64     // owned by the commit goroutine: sequence number of the last record
+	hash        chain.Hash // owned by the commit goroutine: hash of the last record's line
+	noticeBuf   []byte     // owned by the commit goroutine: buffer for rendering a notice
 
-	work  chan struct{} // buffered 1: wakes the commit goroutine; closed by Close
-	ended sync.WaitGroup
-	alarm *time.Timer // calls expire, which fails the writes that have timed out
+	work         chan struct{} // buffered 1: wakes the commit goroutine; closed by Close
+	goroutines   sync.WaitGroup
+	timeoutTimer *time.Timer // calls expire, which fails the writes that have timed out
 
-	mu       sync.Mutex
-	sinks    []*sinkQueue // the slice is immutable
-	found    Found        // guarded by mu: the highest record found in the files at startup
-	begun    bool         // guarded by mu: the first batch has been built
-	pending  *group       // guarded by mu: collects new records; never nil
-	waiting  int          // guarded by mu: bytes in pending
-	notices  []notice     // guarded by mu: records about the log itself that wait to be written
-	late     []notice     // guarded by mu: records queued by Later
-	dropped  int64        // guarded by mu: records that Later dropped and that are not yet reported
-	spare    []*[]byte    // guarded by mu: a slice to reuse for the next pending group
-	batches  []*batch     // guarded by mu: free list
-	busy     bool         // guarded by mu: the commit goroutine is working on a batch
-	armed    bool         // guarded by mu: the alarm is set
-	down     error        // guarded by mu: non-nil while hung writes leave too few sinks
-	signer   Signer       // guarded by mu
-	closed   bool         // guarded by mu
-	finished bool         // guarded by mu: the commit goroutine has ended
-	closeErr error        // guarded by mu
-	acked    uint64       // guarded by mu: sequence number of the last record that enough sinks have
-	headSeq  uint64       // guarded by mu: last record covered by a signature that enough sinks have
-	headTime time.Time    // guarded by mu
+	mu            sync.Mutex
+	sinks         []*sinkQueue // the slice is immutable
+	foundChainEnd Found        // guarded by mu: the highest record found in the files at startup
+	chainStarted  bool         // guarded by mu: the first batch has been built
+	pending       *group       // guarded by mu: collects new records; never nil
+	pendingBytes  int          // guarded by mu: bytes in pending
+	notices       []notice     // guarded by mu: records about the log itself that wait to be written
+	lateRecords   []notice     // guarded by mu: records queued by Later
+	numDropped    int64        // guarded by mu: records that Later dropped and that are not yet reported
+	spareLines    []*[]byte    // guarded by mu: a slice to reuse for the next pending group
+	freeBatches   []*batch     // guarded by mu: free list
+	busy          bool         // guarded by mu: the commit goroutine is working on a batch
+	timerArmed    bool         // guarded by mu: the alarm is set
+	hungErr       error        // guarded by mu: non-nil while hung writes leave too few sinks
+	signer        Signer       // guarded by mu
+	closed        bool         // guarded by mu
+	commitExited  bool         // guarded by mu: the commit goroutine has ended
+	closeErr      error        // guarded by mu
+	ackedSeq      uint64       // guarded by mu: sequence number of the last record that enough sinks have
+	headSeq       uint64       // guarded by mu: last record covered by a signature that enough sinks have
+	headTime      time.Time    // guarded by mu
 }
 
 // blockedPeriod is a period during which too few sinks accept records.
@@ -157,10 +157,10 @@ func New(o Options) (*Log, error) {
 		o.Timeout = defaultTimeout
 	}
 	if o.FoldAfter == 0 {
-		o.FoldAfter = foldAfter
+		o.FoldAfter = defaultRefusalsPerSource
 	}
 	if o.FoldOwn == 0 {
-		o.FoldOwn = foldOwn
+		o.FoldOwn = defaultRefusalsTotal
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -171,22 +171,22 @@ func New(o Options) (*Log, error) {
 	var seed [8]byte
 	rand.Read(seed[:])
 	l := &Log{options: o, logger: o.Logger, runID: binary.BigEndian.Uint64(seed[:]), work: make(chan struct{}, 1)}
-	l.lines.New = func() any { return new([]byte) }
+	l.linePool.New = func() any { return new([]byte) }
 	l.renewPending()
 	l.addSinks(o.Sinks)
-	l.alarm = time.AfterFunc(time.Hour, l.expire)
-	l.fold.init(l)
+	l.timeoutTimer = time.AfterFunc(time.Hour, l.expire)
+	l.refusals.init(l)
 	for i, m := range l.sinks {
 		l.connectAnnouncer(m, o.Sinks[i])
 	}
 	l.start()
 	for i, m := range l.sinks {
 		if late, ok := o.Sinks[i].(*Opening); ok {
-			go l.admit(m, late)
+			go l.attachWhenOpen(m, late)
 		}
 	}
 	if err := l.writeNotices(l.startedRecord); err != nil {
-		l.block(err)
+		l.markBlocked(err)
 	}
 	return l, nil
 }
@@ -195,13 +195,13 @@ func New(o Options) (*Log, error) {
 // CodeAuditBlocked, and the caller must not send the response that the record describes. Append assigns an event ID if
 // the record has no ID. It does not retain r.
 //
-// A refusal of an unauthenticated caller may be counted instead of written; see fold.
+// A refusal of an unauthenticated caller may be counted instead of written; see refusalCounter.
 func (l *Log) Append(r *Record) error {
 	if r.EventID == ([16]byte{}) {
 		r.EventID = l.nextID()
 	}
 	if r.ErrorCode != "" && r.Identity.Type == "" {
-		if folded, err := l.fold.tryCount(r); folded || err != nil {
+		if folded, err := l.refusals.tryCount(r); folded || err != nil {
 			return err
 		}
 	}
@@ -209,18 +209,18 @@ func (l *Log) Append(r *Record) error {
 }
 
 func (l *Log) append(r *Record) error {
-	line := l.lines.Get().(*[]byte)
-	*line = r.appendOpen((*line)[:0])
+	line := l.linePool.Get().(*[]byte)
+	*line = r.appendUnclosed((*line)[:0])
 	g, err := l.enqueue(line)
 	if err == nil {
 		<-g.settled
 		err = g.err
 	}
 	if cap(*line) <= maxReusedLineBytes {
-		l.lines.Put(line)
+		l.linePool.Put(line)
 	}
 	if err != nil {
-		return l.block(err)
+		return l.markBlocked(err)
 	}
 	return nil
 }
@@ -233,7 +233,7 @@ func (l *Log) AppendAll(records []Record) error {
 	var err error
 	for i, waiting := 0, 0; i < len(records) && err == nil; i++ {
 		records[i].EventID = l.nextID()
-		line := records[i].appendOpen(make([]byte, 0, 2<<10))
+		line := records[i].appendUnclosed(make([]byte, 0, 2<<10))
 		var g *group
 		if g, err = l.enqueue(&line); err == nil {
 			groups = append(groups, g)
@@ -247,14 +247,14 @@ func (l *Log) AppendAll(records []Record) error {
 		}
 	}
 	if err != nil {
-		return l.block(err)
+		return l.markBlocked(err)
 	}
 	return nil
 }
 
-// block marks the log as blocked because err prevented a record from being written, and returns the error for the
+// markBlocked marks the log as blocked because err prevented a record from being written, and returns the error for the
 // caller. It already queues the AuditResumed record, so that the first batch that succeeds again reports the outage.
-func (l *Log) block(err error) error {
+func (l *Log) markBlocked(err error) error {
 	l.mu.Lock()
 	first := l.blocked.Load() == nil
 	if first {
@@ -289,7 +289,7 @@ func (l *Log) Healthy() error {
 	}
 	for range 2 {
 		if err := l.writeNotices(); err != nil {
-			return l.block(err)
+			return l.markBlocked(err)
 		}
 	}
 	return nil
@@ -306,7 +306,7 @@ func (l *Log) Event(name string, details ...Pair) error {
 func (l *Log) Found() (Found, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.found, !l.isOpeningFile()
+	return l.foundChainEnd, !l.isOpeningFile()
 }
 
 // SetSigner sets the Signer for future AuditHead records. A nil s disables signing.
@@ -320,22 +320,22 @@ func (l *Log) SetSigner(s Signer) {
 // sinks have the record and one file sink has synced it to disk, even if FileOptions.Fsync is off. It returns false if
 // there is no signer.
 func (l *Log) SignHead() (chain.Head, bool, error) {
-	g, err := l.updatePending(func(g *group) { g.head = true })
+	g, err := l.updatePending(func(g *group) { g.wantHead = true })
 	if err != nil {
-		return chain.Head{}, false, l.block(err)
+		return chain.Head{}, false, l.markBlocked(err)
 	}
 	<-g.settled
 	switch {
 	case g.err != nil:
-		return chain.Head{}, false, l.block(g.err)
-	case g.signed == nil:
+		return chain.Head{}, false, l.markBlocked(g.err)
+	case g.signedHead == nil:
 		return chain.Head{}, false, nil
 	}
 	// The record was written, so this failure does not block the log.
-	if err := l.syncThrough(g.signed.Seq); err != nil {
+	if err := l.syncThrough(g.signedHead.Seq); err != nil {
 		return chain.Head{}, false, err
 	}
-	return *g.signed, true, nil
+	return *g.signedHead, true, nil
 }
 
 // Reopen makes the file sinks reopen their files before their next batch.
@@ -351,16 +351,16 @@ func (l *Log) Reopen() {
 
 // Close writes AuditStopped after all earlier records and closes the sinks. It waits at most three times the timeout.
 func (l *Log) Close() error {
-	l.fold.close()
+	l.refusals.close()
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
 		return nil
 	}
 	l.closed = true
-	g, err := l.pending, l.down
+	g, err := l.pending, l.hungErr
 	if err == nil {
-		g.stop = true
+		g.wantStop = true
 		l.wake()
 	}
 	l.mu.Unlock()
@@ -374,7 +374,7 @@ func (l *Log) Close() error {
 // nextID returns a unique version 8 UUID (RFC 9562), built from this run's random number and a counter.
 func (l *Log) nextID() (id [16]byte) {
 	binary.BigEndian.PutUint64(id[:8], l.runID)
-	binary.BigEndian.PutUint64(id[8:], l.count.Add(1))
+	binary.BigEndian.PutUint64(id[8:], l.eventCounter.Add(1))
 	id[6] = id[6]&0x0f | 0x80
 	id[8] = id[8]&0x3f | 0x80
 	return id

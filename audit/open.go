@@ -12,10 +12,10 @@ import (
 type Opening struct {
 	name string
 	open func() (Sink, error)
-	done chan opened // buffered 1
+	done chan openResult // buffered 1
 }
 
-type opened struct {
+type openResult struct {
 	sink Sink
 	err  error
 }
@@ -23,7 +23,7 @@ type opened struct {
 // Open opens the named sink by calling open, which may hang, for example on a dead mount or on a named pipe without a
 // reader. After the timeout, Open returns an Opening that continues in the background.
 func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
-	o := &Opening{name, open, make(chan opened, 1)}
+	o := &Opening{name, open, make(chan openResult, 1)}
 	go o.run()
 	late := time.NewTimer(timeout)
 	defer late.Stop()
@@ -37,7 +37,7 @@ func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, 
 
 func (o *Opening) run() {
 	sink, err := o.open()
-	o.done <- opened{sink, err}
+	o.done <- openResult{sink, err}
 }
 
 // Name implements Sink.
@@ -61,13 +61,13 @@ func (o *Opening) Close() error {
 func (o *Opening) isFile() bool { return strings.HasPrefix(o.name, "file:") }
 
 var (
-	errOpening = errors.New("the audit sink is still being opened")
-	errLate    = errors.New("the sink was opened after the start")
-	errSkipped = errors.New("numbers were left out: a sink that could not be opened in time may have them")
+	errOpening    = errors.New("the audit sink is still being opened")
+	errOpenedLate = errors.New("the sink was opened after the start")
+	errSkipped    = errors.New("numbers were left out: a sink that could not be opened in time may have them")
 )
 
-// admit waits for a sink to open, retrying on errors, and then puts it to use.
-func (l *Log) admit(m *sinkQueue, o *Opening) {
+// attachWhenOpen waits for a sink to open, retrying on errors, and then puts it to use.
+func (l *Log) attachWhenOpen(m *sinkQueue, o *Opening) {
 	l.logger.Error("opening an audit sink timed out; it will be used once it opens", "sink", o.name)
 	for told := false; ; {
 		got := <-o.done
@@ -100,7 +100,7 @@ func (l *Log) attachSink(m *sinkQueue, s Sink) {
 		return
 	}
 	m.sink, m.lastErr, m.hung, m.openedLate = s, nil, false, true
-	l.down = l.hungError()
+	l.hungErr = l.hungError()
 	// Start a batch, which writes the queued notices and reports the records that this sink missed.
 	l.pending.wantNotices = true
 	l.wake()
@@ -129,19 +129,19 @@ func (l *Log) placeLateSinks() {
 		f, ok := m.sink.(chainEndFinder)
 		switch {
 		case !ok: // The sink has simply missed all earlier records.
-		case !l.begun:
-			l.align()
+		case !l.chainStarted:
+			l.resumeChain()
 		default:
 			found := f.Last()
-			if found.Seq > l.found.Seq {
-				l.found = found
+			if found.Seq > l.foundChainEnd.Seq {
+				l.foundChainEnd = found
 			}
 			if found.Seq >= l.seq {
 				l.skipTo(found.Seq + 1)
 			}
-			m.taken, m.gap, m.gapErr = chainPos{found.Seq, found.Hash}, found.Seq+1, errLate
-			if found.Seq > 0 && found.Seq == l.from.Seq && found.Hash != l.from.Hash {
-				m.taken, m.gap, m.gapErr = chainPos{}, 1, errDiverged
+			m.lastAccepted, m.gapStart, m.gapErr = chainPos{found.Seq, found.Hash}, found.Seq+1, errOpenedLate
+			if found.Seq > 0 && found.Seq == l.resumedFrom.Seq && found.Hash != l.resumedFrom.Hash {
+				m.lastAccepted, m.gapStart, m.gapErr = chainPos{}, 1, errDiverged
 			}
 		}
 	}
@@ -152,13 +152,13 @@ func (l *Log) placeLateSinks() {
 // starts at the number of microseconds since 1970, which is higher than any number in the file. The caller must hold
 // mu.
 func (l *Log) beginChain() {
-	if l.begun {
+	if l.chainStarted {
 		return
 	}
-	l.begun = true
-	if l.found.Seq == 0 && l.isOpeningFile() {
+	l.chainStarted = true
+	if l.foundChainEnd.Seq == 0 && l.isOpeningFile() {
 		l.skipTo(uint64(l.options.Now().UnixMicro()))
-		l.from = Found{Seq: l.seq, Hash: l.hash} // All later records belong to this run.
+		l.resumedFrom = Found{Seq: l.seq, Hash: l.hash} // All later records belong to this run.
 	}
 }
 
@@ -167,7 +167,7 @@ func (l *Log) beginChain() {
 // number.
 func (l *Log) skipTo(to uint64) {
 	for _, m := range l.sinks {
-		m.missFrom(l.seq+1, errSkipped)
+		m.markMissedFrom(l.seq+1, errSkipped)
 	}
 	l.seq = to
 	rand.Read(l.hash[:])

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	maxQueue   = 8 << 20         // bytes of batches that may wait for one sink
-	retryAfter = 1 * time.Second // delay before a failed sink is retried, if the other sinks suffice
+	maxQueueBytes = 8 << 20         // bytes of batches that may wait for one sink
+	retryAfter    = 1 * time.Second // delay before a failed sink is retried, if the other sinks suffice
 )
 
 // sinkQueue is a sink together with its queue of batches, which the sink gets in order. If the sink misses a batch, the
@@ -24,28 +24,28 @@ type sinkQueue struct {
 	syncing atomic.Bool // Log.syncThrough is syncing this sink, or waiting to do so
 
 	// The fields below are guarded by Log.mu.
-	queue      []*batch
-	queued     int    // total bytes in queue
-	writing    *batch // the batch being written, or nil
-	began      time.Time
-	hung       bool // a write or the open has timed out and counts as failed
-	openedLate bool // the sink opened after the log started, and placeLateSinks has not handled it yet
+	queue          []*batch
+	queuedBytes    int    // total bytes in queue
+	writing        *batch // the batch being written, or nil
+	writeStartedAt time.Time
+	hung           bool // a write or the open has timed out and counts as failed
+	openedLate     bool // the sink opened after the log started, and placeLateSinks has not handled it yet
 
-	chosen     bool     // the sink gets the batch that is being built
-	taken      chainPos // the last record that the sink acknowledged
-	gap        uint64   // sequence number of the first record that the sink missed; 0 if there is no gap
-	gapErr     error    // the cause of the gap
-	lastGapEnd uint64   // last record of the most recently reported gap, or 0
-	gapReport  *batch   // the batch whose AuditRecordsMissed reports the gap
-	nextGap    uint64   // first record of a second gap that began after gapReport, or 0
-	retry      time.Time
+	chosen       bool     // the sink gets the batch that is being built
+	lastAccepted chainPos // the last record that the sink acknowledged
+	gapStart     uint64   // sequence number of the first record that the sink missed; 0 if there is no gap
+	gapErr       error    // the cause of the gap
+	lastGapEnd   uint64   // last record of the most recently reported gap, or 0
+	gapReport    *batch   // the batch whose AuditRecordsMissed reports the gap
+	nextGapStart uint64   // first record of a second gap that began after gapReport, or 0
+	retryAt      time.Time
 
-	records uint64 // number of records acknowledged
-	misses  uint64 // number of records missed
-	lastErr error  // error of the last write, or nil
+	numAccepted uint64 // number of records acknowledged
+	numMissed   uint64 // number of records missed
+	lastErr     error  // error of the last write, or nil
 
-	awaited uint64        // sequence number of the record that the caller of awaitRecord waits for
-	arrival chan struct{} // closed when the sink has written or missed that record; nil if nobody waits
+	awaitedSeq uint64        // sequence number of the record that the caller of awaitRecord waits for
+	awaitDone  chan struct{} // closed when the sink has written or missed that record; nil if nobody waits
 }
 
 // addSinks creates a queue for each sink.
@@ -57,34 +57,34 @@ func (l *Log) addSinks(sinks []Sink) {
 		}
 		l.sinks = append(l.sinks, m)
 	}
-	l.align()
-	l.down = l.hungError()
+	l.resumeChain()
+	l.hungErr = l.hungError()
 }
 
-// align makes the hash chain continue from the record with the highest sequence number in any sink. On a tie, the first
-// sink wins. A sink whose records end earlier is marked as having missed the rest. A sink that has a different record
-// with that number is marked as having missed the whole chain. It is called before the first batch, and the caller must
-// hold mu or have exclusive access to l.
-func (l *Log) align() {
+// resumeChain makes the hash chain continue from the record with the highest sequence number in any sink. On a tie, the
+// first sink wins. A sink whose records end earlier is marked as having missed the rest. A sink that has a different
+// record with that number is marked as having missed the whole chain. It is called before the first batch, and the
+// caller must hold mu or have exclusive access to l.
+func (l *Log) resumeChain() {
 	for _, m := range l.sinks {
 		if f, ok := m.sink.(chainEndFinder); ok {
 			found := f.Last()
-			m.taken, m.gap, m.gapErr = chainPos{found.Seq, found.Hash}, 0, nil
-			if found.Seq > l.found.Seq {
-				l.found = found
+			m.lastAccepted, m.gapStart, m.gapErr = chainPos{found.Seq, found.Hash}, 0, nil
+			if found.Seq > l.foundChainEnd.Seq {
+				l.foundChainEnd = found
 			}
 		}
 	}
-	l.from, l.seq, l.hash = l.found, l.found.Seq, l.found.Hash
+	l.resumedFrom, l.seq, l.hash = l.foundChainEnd, l.foundChainEnd.Seq, l.foundChainEnd.Hash
 	for _, m := range l.sinks {
 		if _, ok := m.sink.(chainEndFinder); !ok {
 			continue
 		}
 		switch {
-		case m.taken.seq < l.found.Seq:
-			m.gap, m.gapErr = m.taken.seq+1, errBehind
-		case m.taken.hash != l.found.Hash: // It is not known where the two chains diverge.
-			m.gap, m.gapErr, m.taken = 1, errDiverged, chainPos{}
+		case m.lastAccepted.seq < l.foundChainEnd.Seq:
+			m.gapStart, m.gapErr = m.lastAccepted.seq+1, errBehind
+		case m.lastAccepted.hash != l.foundChainEnd.Hash: // It is not known where the two chains diverge.
+			m.gapStart, m.gapErr, m.lastAccepted = 1, errDiverged, chainPos{}
 		}
 	}
 }
@@ -97,14 +97,14 @@ var (
 // start starts the commit goroutine and one writer goroutine per sink. A single sink gets no writer: the commit
 // goroutine writes to it directly, which saves a context switch per batch.
 func (l *Log) start() {
-	l.ended.Add(1)
+	l.goroutines.Add(1)
 	go l.commit()
 	if l.hasSingleSink() {
 		return
 	}
 	for _, m := range l.sinks {
-		l.ended.Add(1)
-		go l.serve(m)
+		l.goroutines.Add(1)
+		go l.runSinkWriter(m)
 	}
 }
 
@@ -115,7 +115,7 @@ func (l *Log) hasSingleSink() bool { return len(l.sinks) == 1 }
 func (l *Log) chooseSinks(now time.Time) error {
 	n := 0
 	for _, m := range l.sinks {
-		if m.chosen = m.canQueue() && !now.Before(m.retry); m.chosen {
+		if m.chosen = m.canQueue() && !now.Before(m.retryAt); m.chosen {
 			n++
 		}
 	}
@@ -146,12 +146,12 @@ func (l *Log) chooseSinks(now time.Time) error {
 // earlier batches, because the report of the gap names the last record that the sink has. The caller must hold Log.mu.
 func (m *sinkQueue) canQueue() bool {
 	switch {
-	case m.hung || m.queued > maxQueue:
+	case m.hung || m.queuedBytes > maxQueueBytes:
 		return false
-	case m.gap == 0:
+	case m.gapStart == 0:
 		return true
 	case m.gapReport != nil:
-		return m.nextGap == 0
+		return m.nextGapStart == 0
 	default:
 		return m.writing == nil && len(m.queue) == 0
 	}
@@ -163,13 +163,13 @@ func (l *Log) deliver(b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(b.Ends) == 0 { // The batch is empty, for example because SignHead was called without a signer.
-		l.settle(b)
+		l.finishIfDecided(b)
 		return
 	}
-	b.due = b.at.Add(l.options.Timeout)
-	l.arm()
+	b.deadline = b.createdAt.Add(l.options.Timeout)
+	l.armTimer()
 	for _, m := range l.sinks {
-		if !m.chosen || m.hung || m.gap != 0 && m.gapReport == nil || m.nextGap != 0 {
+		if !m.chosen || m.hung || m.gapStart != 0 && m.gapReport == nil || m.nextGapStart != 0 {
 			why := m.gapErr
 			switch {
 			case m.hung:
@@ -177,32 +177,32 @@ func (l *Log) deliver(b *batch) {
 			case why == nil:
 				why = ErrBusy
 			}
-			m.miss(b, why)
+			m.markMissed(b, why)
 			l.recordFailure(m, b, why)
 			continue
 		}
 		m.queue = append(m.queue, b)
-		m.queued += len(b.Lines)
+		m.queuedBytes += len(b.Lines)
 		b.refs++
 		m.ready.Signal()
 	}
 }
 
-// serve is the goroutine that writes to one sink.
-func (l *Log) serve(m *sinkQueue) {
-	defer l.ended.Done()
-	for l.await(m) {
+// runSinkWriter is the goroutine that writes to one sink.
+func (l *Log) runSinkWriter(m *sinkQueue) {
+	defer l.goroutines.Done()
+	for l.waitForBatch(m) {
 		l.drainQueue(m)
 	}
 	l.closeSink(m)
 }
 
-// await waits for a batch. It returns false when the log is closed and no more batches will come.
-func (l *Log) await(m *sinkQueue) bool {
+// waitForBatch waits for a batch. It returns false when the log is closed and no more batches will come.
+func (l *Log) waitForBatch(m *sinkQueue) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(m.queue) == 0 {
-		if l.finished {
+		if l.commitExited {
 			return false
 		}
 		m.ready.Wait()
@@ -213,7 +213,7 @@ func (l *Log) await(m *sinkQueue) bool {
 // drainQueue writes all queued batches to the sink.
 func (l *Log) drainQueue(m *sinkQueue) {
 	for b := l.dequeue(m); b != nil; b = l.dequeue(m) {
-		began := m.began // Only this goroutine modifies began.
+		began := m.writeStartedAt // Only this goroutine modifies began.
 		err := m.sink.Write(&b.Batch)
 		if l.options.Observe != nil {
 			l.options.Observe(m.name, l.options.Now().Sub(began), err)
@@ -233,17 +233,17 @@ func (l *Log) dequeue(m *sinkQueue) *batch {
 	n := copy(m.queue, m.queue[1:])
 	m.queue[n] = nil
 	m.queue = m.queue[:n]
-	m.queued -= len(b.Lines)
-	m.writing, m.began = b, l.options.Now()
-	l.arm()
+	m.queuedBytes -= len(b.Lines)
+	m.writing, m.writeStartedAt = b, l.options.Now()
+	l.armTimer()
 	return b
 }
 
-// arm makes sure that expire runs within the timeout. The caller must hold mu.
-func (l *Log) arm() {
-	if !l.armed {
-		l.armed = true
-		l.alarm.Reset(l.options.Timeout)
+// armTimer makes sure that expire runs within the timeout. The caller must hold mu.
+func (l *Log) armTimer() {
+	if !l.timerArmed {
+		l.timerArmed = true
+		l.timeoutTimer.Reset(l.options.Timeout)
 	}
 }
 
@@ -254,63 +254,64 @@ func (l *Log) finishWrite(m *sinkQueue, b *batch, err error) {
 	counted := m.hung
 	m.writing, m.hung, m.lastErr = nil, false, err
 	if counted {
-		l.down = l.hungError()
+		l.hungErr = l.hungError()
 	}
 	if err != nil {
-		m.retry = l.options.Now().Add(retryAfter)
-		m.miss(b, err)
+		m.retryAt = l.options.Now().Add(retryAfter)
+		m.markMissed(b, err)
 		if !counted {
 			l.recordFailure(m, b, err)
 		}
 		l.dropQueued(m, 0, err)
 	} else {
-		m.taken = b.last
+		m.lastAccepted = b.lastPos
 		b.notifyWaiters(m, nil)
-		m.records += uint64(len(b.Ends))
+		m.numAccepted += uint64(len(b.Ends))
 		if m.gapReport == b {
-			m.gapReport, m.gap, m.nextGap, m.lastGapEnd = nil, m.nextGap, 0, b.First-1
+			m.gapReport, m.gapStart, m.nextGapStart, m.lastGapEnd = nil, m.nextGapStart, 0, b.First-1
 		}
 		m.notifyWaiter()
-		if m.gap == 0 {
+		if m.gapStart == 0 {
 			m.gapErr = nil
 		}
 		if !counted {
-			b.taken++
-			l.settle(b)
+			b.numAccepted++
+			l.finishIfDecided(b)
 		}
 	}
 	l.release(b)
 }
 
-// miss records that the sink did not accept b. The caller must hold Log.mu.
-func (m *sinkQueue) miss(b *batch, why error) {
-	m.misses += uint64(len(b.Ends))
+// markMissed records that the sink did not accept b. The caller must hold Log.mu.
+func (m *sinkQueue) markMissed(b *batch, why error) {
+	m.numMissed += uint64(len(b.Ends))
 	b.notifyWaiters(m, why)
 	if m.gapReport == b {
-		m.gapReport, m.nextGap = nil, 0
+		m.gapReport, m.nextGapStart = nil, 0
 	} else {
-		m.missFrom(b.First, why)
+		m.markMissedFrom(b.First, why)
 	}
 	m.notifyWaiter()
 }
 
-// missFrom records that the sink lacks the records from sequence number first onwards. The caller must hold Log.mu.
-func (m *sinkQueue) missFrom(first uint64, why error) {
+// markMissedFrom records that the sink lacks the records from sequence number first onwards. The caller must hold
+// Log.mu.
+func (m *sinkQueue) markMissedFrom(first uint64, why error) {
 	switch {
 	case m.gapReport != nil:
-		if m.nextGap == 0 {
-			m.nextGap = first
+		if m.nextGapStart == 0 {
+			m.nextGapStart = first
 		}
-	case m.gap == 0 || first < m.gap:
-		m.gap, m.gapErr = first, why
+	case m.gapStart == 0 || first < m.gapStart:
+		m.gapStart, m.gapErr = first, why
 	}
 }
 
 // recordFailure records that sink m will not accept b in time. The caller must hold mu.
 func (l *Log) recordFailure(m *sinkQueue, b *batch, why error) {
-	b.failed++
+	b.numFailed++
 	b.failure = errors.Join(b.failure, m.wrapErr(why))
-	l.settle(b)
+	l.finishIfDecided(b)
 }
 
 // wrapErr prefixes err with the sink's name. It returns nil if err is nil.
@@ -325,8 +326,8 @@ func (m *sinkQueue) wrapErr(err error) error {
 // mu.
 func (l *Log) dropQueued(m *sinkQueue, i int, why error) {
 	for _, b := range m.queue[i:] {
-		m.queued -= len(b.Lines)
-		m.miss(b, why)
+		m.queuedBytes -= len(b.Lines)
+		m.markMissed(b, why)
 		l.recordFailure(m, b, why)
 		l.release(b)
 	}
@@ -334,13 +335,13 @@ func (l *Log) dropQueued(m *sinkQueue, i int, why error) {
 	m.queue = m.queue[:i]
 }
 
-// expire runs when the timer l.alarm fires. It fails each write that has taken longer than the timeout. It also fails
-// each batch whose callers have waited that long, whether the batch is queued or being written. Batches that are queued
-// behind a hung write are discarded, and are never written to that sink.
+// expire runs when the timer l.timeoutTimer fires. It fails each write that has taken longer than the timeout. It also
+// fails each batch whose callers have waited that long, whether the batch is queued or being written. Batches that are
+// queued behind a hung write are discarded, and are never written to that sink.
 func (l *Log) expire() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.armed = false
+	l.timerArmed = false
 	now, first := l.options.Now(), time.Duration(-1)
 	passed := func(end time.Time) bool {
 		left := end.Sub(now)
@@ -357,16 +358,16 @@ func (l *Log) expire() {
 		}
 		// Callers can be waiting only for the newest batch, because commit builds one batch at a time. If their
 		// deadline has passed, drop only that batch: the sink is slow but working, so it keeps the older batches.
-		if i := len(m.queue) - 1; i >= 0 && m.queue[i].group != nil && passed(m.queue[i].due) {
+		if i := len(m.queue) - 1; i >= 0 && m.queue[i].group != nil && passed(m.queue[i].deadline) {
 			l.dropQueued(m, i, ErrBusy)
 		}
 	}
 	if first >= 0 {
-		l.armed = true
-		l.alarm.Reset(first)
+		l.timerArmed = true
+		l.timeoutTimer.Reset(first)
 	}
-	if l.down = l.hungError(); l.down != nil {
-		l.pending.err = l.down
+	if l.hungErr = l.hungError(); l.hungErr != nil {
+		l.pending.err = l.hungErr
 		close(l.pending.settled)
 		l.renewPending()
 	}
@@ -374,9 +375,9 @@ func (l *Log) expire() {
 
 // writeDeadline returns the time at which the current write counts as failed. The caller must hold Log.mu.
 func (m *sinkQueue) writeDeadline(timeout time.Duration) time.Time {
-	end := m.began.Add(timeout)
-	if m.writing.group != nil && m.writing.due.Before(end) {
-		return m.writing.due
+	end := m.writeStartedAt.Add(timeout)
+	if m.writing.group != nil && m.writing.deadline.Before(end) {
+		return m.writing.deadline
 	}
 	return end
 }
@@ -401,9 +402,9 @@ func (l *Log) hungError() error {
 // stopSinks tells the sinks' writer goroutines that no more batches will come. A single sink has no such goroutine, so
 // stopSinks closes it directly.
 func (l *Log) stopSinks() {
-	defer l.ended.Done()
+	defer l.goroutines.Done()
 	l.mu.Lock()
-	l.finished = true
+	l.commitExited = true
 	for _, m := range l.sinks {
 		m.ready.Signal()
 	}
@@ -432,14 +433,14 @@ func (l *Log) waitClosed() error {
 	close(l.work)
 	ended := make(chan struct{})
 	go func() {
-		l.ended.Wait()
+		l.goroutines.Wait()
 		close(ended)
 	}()
 	wait := time.NewTimer(l.options.Timeout)
 	defer wait.Stop()
 	select {
 	case <-ended:
-		l.alarm.Stop()
+		l.timeoutTimer.Stop()
 		return l.closeErr
 	case <-wait.C:
 		return ErrHung

@@ -160,7 +160,7 @@ func TestSlowSinkMissesWhatDoesNotFit(t *testing.T) {
 		synctest.Wait()
 		r.disks[1].set(func() { r.disks[1].slow = defaultTimeout - 1 })
 		// This is longer than any real record.
-		big := append(record("Big").appendOpen(nil), `,"door":"`+strings.Repeat("x", 5<<17)+`"`...)
+		big := append(record("Big").appendUnclosed(nil), `,"door":"`+strings.Repeat("x", 5<<17)+`"`...)
 		const n = 24
 		for range n {
 			g, err := r.log.enqueue(&big)
@@ -203,7 +203,8 @@ func TestGapBehindAGap(t *testing.T) {
 		time.Sleep(retryAfter)
 		release := r.hang(1)
 		must(t, r.call()) // This batch reports the gap.
-		big := fmt.Appendf(nil, `{"eventName":"%s","additionalEventData":{"node":"node-a"`, strings.Repeat("x", maxQueue-200))
+		big := fmt.Appendf(nil, `{"eventName":"%s","additionalEventData":{"node":"node-a"`,
+			strings.Repeat("x", maxQueueBytes-200))
 		for range 3 {
 			line := big
 			g, err := r.log.enqueue(&line)
@@ -338,7 +339,7 @@ func TestTooManyRecordsWait(t *testing.T) {
 		var all sync.WaitGroup
 		all.Go(func() { must(t, r.call()) })
 		synctest.Wait()
-		big := make([]byte, maxPending-10)
+		big := make([]byte, maxPendingBytes-10)
 		g, err := r.log.enqueue(&big)
 		must(t, err)
 		if err := r.log.Append(record("OneTooMany")); !errors.Is(err, ErrFull) || kms.CodeOf(err) != kms.CodeAuditBlocked {
@@ -348,7 +349,7 @@ func TestTooManyRecordsWait(t *testing.T) {
 		all.Wait()
 		<-g.settled
 		must(t, g.err, r.log.Close())
-		if n := len(r.log.batches[0].Lines); n > maxReusedBatchBytes {
+		if n := len(r.log.freeBatches[0].Lines); n > maxReusedBatchBytes {
 			t.Errorf("%d bytes are kept", n)
 		}
 	})
@@ -476,7 +477,7 @@ func TestSlowSinkBeginsLate(t *testing.T) {
 func TestCloseWithASlowSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 2, FileOptions{})
-		for range foldAfter + 5 {
+		for range defaultRefusalsPerSource + 5 {
 			must(t, r.log.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		}
 		r.disks[1].set(func() { r.disks[1].slow = defaultTimeout - time.Millisecond })

@@ -161,12 +161,12 @@ func Document(key, text string) Pair { return Pair{Key: key, Value: text, docume
 
 // AppendJSON appends the record as one JSON object, without its chain link or a newline. Invalid UTF-8 is replaced by
 // U+FFFD.
-func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendOpen(b), "}}"...) }
+func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendUnclosed(b), "}}"...) }
 
-// appendOpen appends the record as JSON without the closing braces, so that chain.AppendLink can add the hash chain's
-// fields. If the line would exceed maxRecord, it shortens the parameters, response and details by the excess. That is
-// always enough, because all other fields take less than 40 KiB.
-func (r *Record) appendOpen(b []byte) []byte {
+// appendUnclosed appends the record as JSON without the closing braces, so that chain.AppendLink can add the hash
+// chain's fields. If the line would exceed maxRecord, it shortens the parameters, response and details by the excess.
+// That is always enough, because all other fields take less than 40 KiB.
+func (r *Record) appendUnclosed(b []byte) []byte {
 	const atLeast = len("nullnullnull") // minimum size of the three truncated fields
 	start := len(b)
 	b, lists := r.appendWithin(b, maxRecord)
@@ -176,7 +176,7 @@ func (r *Record) appendOpen(b []byte) []byte {
 	return b
 }
 
-// appendWithin is like appendOpen, but limits the parameters, response and details to limit bytes in total. It also
+// appendWithin is like appendUnclosed, but limits the parameters, response and details to limit bytes in total. It also
 // returns the number of bytes that they took.
 func (r *Record) appendWithin(b []byte, limit int) (line []byte, lists int) {
 	pairs := func(b []byte, all []Pair) []byte {
@@ -461,7 +461,7 @@ func appendText(b []byte, s string, limit int) []byte {
 		r, size := rune(s[i]), 1
 		if r >= utf8.RuneSelf {
 			r, size = utf8.DecodeRuneInString(s[i:])
-			if !text.Hidden(r) && (r != utf8.RuneError || size > 1) {
+			if !text.IsInvisible(r) && (r != utf8.RuneError || size > 1) {
 				i += size
 				continue
 			}

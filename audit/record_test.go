@@ -127,7 +127,7 @@ func TestEveryFieldIsWritten(t *testing.T) {
 func checkLine(t testing.TB, r *Record) {
 	t.Helper()
 	line := r.AppendJSON(nil)
-	if !utf8.Valid(line) || strings.ContainsFunc(string(line), text.Hidden) {
+	if !utf8.Valid(line) || strings.ContainsFunc(string(line), text.IsInvisible) {
 		t.Fatalf("not one line of UTF-8 that shows: %q", line)
 	}
 	var got struct {
@@ -317,7 +317,7 @@ func TestNoRecordIsTooLong(t *testing.T) {
 				Resources: []Resource{{long, long, long}, {long, long, long}, {long, long, long}}, ErrorCode: long, ErrorMessage: long, Recipient: long,
 				TLS: TLS{tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, long}, Node: long, Door: long, TraceID: long, Epoch: 1<<64 - 1, Index: 1<<64 - 1},
 		} {
-			line, _ := chain.AppendLink(r.appendOpen([]byte("before")), len("before"), 1<<64-1, chain.Hash{})
+			line, _ := chain.AppendLink(r.appendUnclosed([]byte("before")), len("before"), 1<<64-1, chain.Hash{})
 			line = line[len("before"):]
 			if !json.Valid(line) || !utf8.Valid(line) || len(line) >= maxRecord {
 				t.Errorf("%q: %d bytes, JSON: %v", c, len(line), json.Valid(line))

@@ -44,19 +44,19 @@ func (s *FileSink) WantsRotation(now time.Time) bool {
 // maintainFiles runs after a write. It rotates the file and starts the removal of old files, if either is due.
 func (s *FileSink) maintainFiles(rotate bool) {
 	now := s.options.Now()
-	s.full.Store(false)
+	s.diskFull.Store(false)
 	if s.periodEnd.Load() == 0 {
 		s.beginFile(s.size.Load(), now)
 	}
 	if rotate && s.WantsRotation(now) {
 		if err := s.rotate(now); err != nil {
 			s.rotateNotBefore.Store(now.Add(rotateRetryDelay).UnixNano())
-			s.report(&s.rotateErr, "the audit file cannot be rotated; writing continues in the same file", err)
+			s.reportFileError(&s.rotateErr, "the audit file cannot be rotated; writing continues in the same file", err)
 		} else {
-			s.sweepAt = now
+			s.nextSweepAt = now
 		}
 	}
-	if !now.Before(s.sweepAt) {
+	if !now.Before(s.nextSweepAt) {
 		s.startSweep(now)
 	}
 }
@@ -67,7 +67,7 @@ func (s *FileSink) startSweep(now time.Time) {
 	if !s.sweeping.CompareAndSwap(false, true) {
 		return
 	}
-	s.swept, s.sweepAt = now, now.Add(sweepEvery)
+	s.lastSweepAt, s.nextSweepAt = now, now.Add(sweepEvery)
 	s.sweeps.Go(func() {
 		defer s.sweeping.Store(false)
 		s.sweep(now)
@@ -80,8 +80,8 @@ func (s *FileSink) startSweep(now time.Time) {
 // sweepAfterFailure starts the removal of old files after a failed write, because the disk may be full. It does so at
 // most once a minute, because failed writes come in bursts.
 func (s *FileSink) sweepAfterFailure(failure error) {
-	s.full.Store(platform.DiskFull(failure))
-	if now := s.options.Now(); now.Sub(s.swept) >= minSweepInterval {
+	s.diskFull.Store(platform.DiskFull(failure))
+	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval {
 		s.startSweep(now)
 	}
 }
@@ -95,7 +95,7 @@ func (s *FileSink) rotate(now time.Time) error {
 		return err
 	}
 	for _, f := range all {
-		if after := f.at.Add(time.Millisecond); f.ours && after.After(now) {
+		if after := f.rotatedAt.Add(time.Millisecond); f.rotatedByUs && after.After(now) {
 			now = after
 		}
 	}
@@ -120,11 +120,11 @@ func (s *FileSink) rotate(now time.Time) error {
 
 // rotatedFile describes a rotated audit file.
 type rotatedFile struct {
-	path   string
-	ours   bool      // rotated by this sink, not by logrotate(8)
-	zipped bool      // whether the name has the suffix of a compressed file
-	at     time.Time // rotation time from the name, or else the modification time
-	size   int64
+	path        string
+	rotatedByUs bool      // rotated by this sink, not by logrotate(8)
+	zipped      bool      // whether the name has the suffix of a compressed file
+	rotatedAt   time.Time // rotation time from the name, or else the modification time
+	size        int64
 }
 
 // rotatedFiles lists the sink's rotated files, oldest first.
@@ -149,7 +149,7 @@ func (s *FileSink) rotatedFiles() ([]rotatedFile, error) {
 		all = append(all, rotatedFile{filepath.Join(filepath.Dir(s.path), e.Name()), ours,
 			strings.HasSuffix(e.Name(), chain.Compressed), at, info.Size()})
 	}
-	slices.SortStableFunc(all, func(a, b rotatedFile) int { return a.at.Compare(b.at) })
+	slices.SortStableFunc(all, func(a, b rotatedFile) int { return a.rotatedAt.Compare(b.rotatedAt) })
 	return all, nil
 }
 
@@ -163,18 +163,20 @@ func (s *FileSink) rotatedFiles() ([]rotatedFile, error) {
 func (s *FileSink) sweep(now time.Time) {
 	all, err := s.rotatedFiles()
 	if err != nil {
-		s.report(&s.removeErr, "old audit files cannot be listed", err)
+		s.reportFileError(&s.removeErr, "old audit files cannot be listed", err)
 		return
 	}
-	all = slices.DeleteFunc(all, func(f rotatedFile) bool { return !f.ours || f.zipped && !s.compressedByUs(f.path) })
+	all = slices.DeleteFunc(all, func(f rotatedFile) bool {
+		return !f.rotatedByUs || f.zipped && !s.compressedByUs(f.path)
+	})
 	total := s.size.Load()
 	for _, f := range all {
 		total += f.size
 	}
 	for i, f := range all {
-		aged := s.options.Retain > 0 && now.Sub(f.at) > s.options.Retain
+		aged := s.options.Retain > 0 && now.Sub(f.rotatedAt) > s.options.Retain
 		large := s.options.RetainSize > 0 && total > s.options.RetainSize
-		if !aged && !large && !shipped(f.path) {
+		if !aged && !large && !isShipped(f.path) {
 			break
 		}
 		next := s.path
@@ -182,16 +184,16 @@ func (s *FileSink) sweep(now time.Time) {
 			next = all[i+1].path
 		}
 		err := s.recordRemoval(f.path, next, large)
-		if errors.Is(err, ErrClosed) || err != nil && !large && !s.full.Load() {
+		if errors.Is(err, ErrClosed) || err != nil && !large && !s.diskFull.Load() {
 			return
 		}
 		err = s.options.files.remove(f.path)
 		// Stop here, because removing the next file would leave an unexplained hole.
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			s.report(&s.removeErr, "an old audit file cannot be removed", err)
+			s.reportFileError(&s.removeErr, "an old audit file cannot be removed", err)
 			return
 		}
-		delete(s.packed, f.path)
+		delete(s.compressedPaths, f.path)
 		for _, mark := range shippedMarks(f.path) {
 			_ = os.Remove(mark)
 		}
@@ -205,7 +207,7 @@ func (s *FileSink) sweep(now time.Time) {
 // held. If the file is unreadable, its last sequence number and hash are taken from the first record of the following
 // file, next. If unsigned is true, the audit record need not be signed.
 func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
-	if s.record == nil {
+	if s.recordEvent == nil {
 		return nil
 	}
 	first, last, err := rangeOf(path)
@@ -215,7 +217,8 @@ func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 			last.Seq, last.Hash = behind.Seq-1, behind.Prev
 		}
 	}
-	err = s.record(unsigned || s.full.Load(), eventRemoved, Pair{Key: "sink", Value: s.Name()}, Pair{Key: "file", Value: filepath.Base(path)},
+	err = s.recordEvent(unsigned || s.diskFull.Load(), eventRemoved, Pair{Key: "sink", Value: s.Name()},
+		Pair{Key: "file", Value: filepath.Base(path)},
 		Int("firstSeq", int64(first.Seq)), Int("lastSeq", int64(last.Seq)), Pair{Key: "lastHash", Value: last.Hash.String()})
 	if err == nil {
 		err = s.Sync() // A power failure must not lose the record but keep the removal.
@@ -223,9 +226,9 @@ func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	return err
 }
 
-// report logs a failed file operation with the message what, and stores err in *where for Trouble to return. The caller
-// clears *where when the operation succeeds again.
-func (s *FileSink) report(where *atomic.Pointer[error], what string, err error) {
+// reportFileError logs a failed file operation with the message what, and stores err in *where for Trouble to return.
+// The caller clears *where when the operation succeeds again.
+func (s *FileSink) reportFileError(where *atomic.Pointer[error], what string, err error) {
 	where.Store(&err)
 	s.options.Logger.Error(what, "file", s.path, "error", err)
 }

@@ -26,13 +26,13 @@ type SinkStats struct {
 
 // Stats returns the current state of the log.
 func (l *Log) Stats() Stats {
-	s := Stats{Blocked: l.blocked.Load() != nil, Folded: l.fold.foldedCount()}
+	s := Stats{Blocked: l.blocked.Load() != nil, Folded: l.refusals.summarizedCount()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.Seq, s.HeadSeq, s.HeadTime = l.acked, l.headSeq, l.headTime
+	s.Seq, s.HeadSeq, s.HeadTime = l.ackedSeq, l.headSeq, l.headTime
 	for _, m := range l.sinks {
-		st := SinkStats{Name: m.name, Healthy: m.lastErr == nil && !m.hung && m.gap == 0, Records: m.records,
-			Missed: m.misses, LastError: m.lastErr}
+		st := SinkStats{Name: m.name, Healthy: m.lastErr == nil && !m.hung && m.gapStart == 0, Records: m.numAccepted,
+			Missed: m.numMissed, LastError: m.lastErr}
 		for _, b := range m.queue {
 			st.Queue += len(b.Ends)
 		}

@@ -80,7 +80,7 @@ func (l *Log) awaitRecord(m *sinkQueue, seq uint64) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	arrival := make(chan struct{})
-	m.awaited, m.arrival = seq, arrival
+	m.awaitedSeq, m.awaitDone = seq, arrival
 	m.notifyWaiter()
 	return arrival
 }
@@ -88,9 +88,9 @@ func (l *Log) awaitRecord(m *sinkQueue, seq uint64) <-chan struct{} {
 // notifyWaiter wakes the caller of awaitRecord if the sink has accepted or missed the awaited record. Log.mu must be
 // held.
 func (m *sinkQueue) notifyWaiter() {
-	if m.arrival != nil && (m.awaited <= m.taken.seq || m.missedRecord(m.awaited)) {
-		close(m.arrival)
-		m.arrival = nil
+	if m.awaitDone != nil && (m.awaitedSeq <= m.lastAccepted.seq || m.missedRecord(m.awaitedSeq)) {
+		close(m.awaitDone)
+		m.awaitDone = nil
 	}
 }
 
@@ -101,16 +101,16 @@ func (m *sinkQueue) missedRecord(seq uint64) bool {
 	case seq <= m.lastGapEnd:
 		return true
 	case m.gapReport != nil:
-		return m.gap <= seq && seq < m.gapReport.First || m.nextGap != 0 && m.nextGap <= seq
+		return m.gapStart <= seq && seq < m.gapReport.First || m.nextGapStart != 0 && m.nextGapStart <= seq
 	default:
-		return m.gap != 0 && m.gap <= seq
+		return m.gapStart != 0 && m.gapStart <= seq
 	}
 }
 
 func (l *Log) hasRecord(m *sinkQueue, seq uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return seq <= m.taken.seq && !m.missedRecord(seq)
+	return seq <= m.lastAccepted.seq && !m.missedRecord(seq)
 }
 
 // releaseFile stops writing to the open file. If the file's data may not be on disk yet, the file stays open until the
@@ -155,8 +155,8 @@ func (s *FileSink) Sync() error {
 	if s.options.Fsync {
 		return nil
 	}
-	s.syncing.Lock()
-	defer s.syncing.Unlock()
+	s.syncMu.Lock()
+	defer s.syncMu.Unlock()
 	f, err := s.openCurrent()
 	if err != nil {
 		return err

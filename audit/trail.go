@@ -13,14 +13,14 @@ import (
 
 // The names of the events that the trail records about itself. DESIGN.md describes their details.
 const (
-	eventStarted = "AuditStarted"
-	eventStopped = "AuditStopped"
-	eventHead    = "AuditHead"
-	eventMissed  = "AuditRecordsMissed"
-	eventRemoved = "AuditFileRemoved"
-	eventResumed = "AuditResumed"
-	eventDropped = "AuditRecordsDropped"
-	eventFold    = "UnauthenticatedRefusals"
+	eventStarted        = "AuditStarted"
+	eventStopped        = "AuditStopped"
+	eventHead           = "AuditHead"
+	eventMissed         = "AuditRecordsMissed"
+	eventRemoved        = "AuditFileRemoved"
+	eventResumed        = "AuditResumed"
+	eventDropped        = "AuditRecordsDropped"
+	eventRefusalSummary = "UnauthenticatedRefusals"
 
 	serviceEventSource = "lockstep" // eventSource
 )
@@ -44,14 +44,16 @@ func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
 	}
 	return l.serviceRecord(eventStarted, Int("previousSeq", int64(seq-1)),
 		Pair{Key: "previousHash", Value: prev.String()},
-		Int("foundSeq", int64(l.from.Seq)), Bool("clean", seq == l.from.Seq+1 && (l.from.Clean || l.from.Seq == 0)), Pair{Key: "bootId", Value: platform.BootID()}, Pair{Key: "sinks", Value: strings.Join(names, ",")})
+		Int("foundSeq", int64(l.resumedFrom.Seq)), Bool("clean", seq == l.resumedFrom.Seq+1 &&
+			(l.resumedFrom.Clean || l.resumedFrom.Seq == 0)), Pair{Key: "bootId", Value: platform.BootID()},
+		Pair{Key: "sinks", Value: strings.Join(names, ",")})
 }
 
 func (l *Log) stoppedRecord(uint64, chain.Hash) Record { return l.serviceRecord(eventStopped) }
 
 // missedNotice returns the notice that a sink has missed the records up to sequence number to. mu must be held.
 func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
-	taken, gap, why := m.taken, m.gap, m.gapErr
+	taken, gap, why := m.lastAccepted, m.gapStart, m.gapErr
 	return func(uint64, chain.Hash) Record {
 		return l.serviceRecord(eventMissed, Pair{Key: "sink", Value: m.name}, Int("afterSeq", int64(taken.seq)),
 			Pair{Key: "afterHash", Value: taken.hash.String()},
@@ -61,7 +63,7 @@ func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
 
 // sign appends an AuditHead record to b, with a signature that covers all earlier records.
 func (l *Log) sign(b *batch) {
-	head, public, sig := b.signer.Sign(l.seq, l.hash, b.at)
+	head, public, sig := b.signer.Sign(l.seq, l.hash, b.createdAt)
 	if sig == nil {
 		return
 	}
@@ -93,7 +95,7 @@ func (l *Log) announce(m *sinkQueue, unsigned bool, name string, details ...Pair
 	}
 	l.mu.Unlock()
 	a := sinkWaiter{m, make(chan error, 1)}
-	g, err := l.postNoticesWith(func(g *group) { g.head, g.waiters = true, append(g.waiters, a) },
+	g, err := l.postNoticesWith(func(g *group) { g.wantHead, g.waiters = true, append(g.waiters, a) },
 		func(uint64, chain.Hash) Record { return r })
 	if err != nil {
 		return err
@@ -104,11 +106,11 @@ func (l *Log) announce(m *sinkQueue, unsigned bool, name string, details ...Pair
 	wait := time.NewTimer(l.options.Timeout) // The other sinks may have been faster, so wait for this sink.
 	defer wait.Stop()
 	select {
-	case err = <-a.taken:
+	case err = <-a.result:
 	case <-wait.C:
 		err = ErrHung
 	}
-	if err == nil && g.signed == nil && !unsigned {
+	if err == nil && g.signedHead == nil && !unsigned {
 		err = errUnsigned
 	}
 	return err

@@ -29,14 +29,14 @@ func UseOf(path string, compress bool) (u Use, err error) {
 		return u, err
 	}
 	if len(all) > 0 {
-		u.Oldest = all[0].at
+		u.Oldest = all[0].rotatedAt
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		all = append(all, rotatedFile{ours: true, size: info.Size()})
+		all = append(all, rotatedFile{rotatedByUs: true, size: info.Size()})
 	}
 	for _, f := range all {
 		u.Files += f.size
-		if compress && f.ours && !f.zipped {
+		if compress && f.rotatedByUs && !f.zipped {
 			f.size = int64(float64(f.size) * compressionRatio)
 		}
 		u.Settled += f.size

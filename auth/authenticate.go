@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxBasic limits the decoded size of the credentials in a Basic header. An access key ID and its secret take 64 bytes.
-const maxBasic = 256
+// maxBasicCredentials limits the decoded size of the credentials in a Basic header. An access key ID and its secret
+// take 64 bytes.
+const maxBasicCredentials = 256
 
 // Options configures NewAuthenticator. The zero value is usable.
 type Options struct {
@@ -30,8 +31,8 @@ func NewAuthenticator(o Options) Authenticator {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	c := &chain{schemes: map[string]scheme{
-		"basic":         basic,
+	c := &schemeDispatcher{schemes: map[string]scheme{
+		"basic":         authenticateBasic,
 		"bearer":        bearer{o.Now}.authenticate,
 		schemeSignature: signature{o.Now, o.Regions}.authenticate,
 	}}
@@ -46,18 +47,18 @@ type scheme func(Directory, *Request) (*Principal, error)
 
 const schemeSignature = "aws4-hmac-sha256"
 
-// chain dispatches a request to the scheme that the request uses.
-type chain struct {
-	schemes     map[string]scheme // by the lower-case name in the Authorization header
-	certificate *certificates     // nil if client certificates are not accepted
+// schemeDispatcher dispatches a request to the scheme that the request uses.
+type schemeDispatcher struct {
+	schemes     map[string]scheme  // by the lower-case name in the Authorization header
+	certificate *certAuthenticator // nil if client certificates are not accepted
 }
 
 // Authenticate implements Authenticator. A request with several sets of credentials is invalid, even if some use an
 // unknown scheme. A request with only an unknown scheme fails authentication.
-func (c *chain) Authenticate(dir Directory, r *Request) (*Principal, error) {
+func (c *schemeDispatcher) Authenticate(dir Directory, r *Request) (*Principal, error) {
 	headers := r.Header["Authorization"]
 	presented := len(headers)
-	presigned := signedQuery(r.RawQuery)
+	presigned := isPresigned(r.RawQuery)
 	if presigned {
 		presented++
 	}
@@ -79,8 +80,8 @@ func (c *chain) Authenticate(dir Directory, r *Request) (*Principal, error) {
 	return nil, errMissingCredentials("The Authorization header has a scheme that is not taken here.")
 }
 
-// signedQuery reports whether a query string carries a SigV4 signature (a presigned URL).
-func signedQuery(raw string) bool {
+// isPresigned reports whether a query string carries a SigV4 signature (a presigned URL).
+func isPresigned(raw string) bool {
 	for raw != "" {
 		var pair string
 		pair, raw, _ = strings.Cut(raw, "&")
@@ -102,7 +103,7 @@ func errMissingCredentials(reason string) error {
 	return unauthenticated(FailureMissing, "", "Missing Authentication Token", reason)
 }
 
-const invalidToken = "The security token included in the request is invalid."
+const invalidTokenMessage = "The security token included in the request is invalid."
 
 // Failure reasons for the node's log.
 const (
@@ -110,13 +111,13 @@ const (
 	reasonDisabledKey = "The access key, its user or its account is disabled."
 )
 
-// basic implements HTTP Basic authentication (RFC 7617) with an access key ID and its secret. The decoded secret is
-// kept in a single buffer, which is wiped. A session's access key is not accepted, because it is valid only with its
-// token.
-func basic(dir Directory, r *Request) (*Principal, error) {
+// authenticateBasic implements HTTP Basic authentication (RFC 7617) with an access key ID and its secret. The decoded
+// secret is kept in a single buffer, which is wiped. A session's access key is not accepted, because it is valid only
+// with its token.
+func authenticateBasic(dir Directory, r *Request) (*Principal, error) {
 	_, encoded, _ := strings.Cut(r.Header["Authorization"][0], " ")
 	encoded = strings.TrimLeft(encoded, " ")
-	var buf [maxBasic]byte
+	var buf [maxBasicCredentials]byte
 	defer secret.Wipe(buf[:])
 	malformed := func() error {
 		return unauthenticated(FailureIncomplete, "", "The Basic credentials are malformed.", "The Basic credentials are malformed.")
@@ -148,9 +149,9 @@ func verifySecret(dir Directory, id string, given []byte) (*Principal, error) {
 	want, got := sha256.Sum256(stored), sha256.Sum256(given)
 	switch equal := secret.Equal(want[:], got[:]); {
 	case !known:
-		return nil, unauthenticated(FailureUnknown, id, invalidToken, reasonUnknownKey)
+		return nil, unauthenticated(FailureUnknown, id, invalidTokenMessage, reasonUnknownKey)
 	case equal && !usable:
-		return nil, unauthenticated(FailureUnknown, id, invalidToken, reasonDisabledKey)
+		return nil, unauthenticated(FailureUnknown, id, invalidTokenMessage, reasonDisabledKey)
 	case !equal:
 		return nil, unauthenticated(FailureMismatch, id, "The secret access key is wrong.", "The secret access key is wrong.")
 	}
@@ -177,7 +178,8 @@ func openSession(dir Directory, token string, now Clock) (*Session, error) {
 		s, ok = dir.Session(token)
 	}
 	if !ok {
-		return nil, unauthenticated(FailureInvalidToken, "", invalidToken, "The session token is not one of this cluster.")
+		return nil, unauthenticated(FailureInvalidToken, "", invalidTokenMessage,
+			"The session token is not one of this cluster.")
 	}
 	if s.expired(now()) {
 		return nil, unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired", "The session has expired.")
@@ -188,7 +190,8 @@ func openSession(dir Directory, token string, now Clock) (*Session, error) {
 func sessionPrincipal(dir Directory, s *Session) (*Principal, error) {
 	p, ok := dir.Assumed(s)
 	if !ok {
-		return nil, unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidToken, "The session was revoked, or its role, access key or account is deleted or disabled.")
+		return nil, unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidTokenMessage,
+			"The session was revoked, or its role, access key or account is deleted or disabled.")
 	}
 	return p, nil
 }
@@ -224,9 +227,9 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 	err = s.Verify(in, key, dir.SigningKeys())
 	switch {
 	case !known:
-		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidToken, reasonUnknownKey)
+		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidTokenMessage, reasonUnknownKey)
 	case err == nil && credential.Disabled:
-		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidToken, reasonDisabledKey)
+		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidTokenMessage, reasonDisabledKey)
 	case err != nil:
 		return nil, signatureError(err, s.AccessKeyID)
 	}
@@ -237,7 +240,8 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Signature) (*Principal, error) {
 	of, err := openSession(dir, s.SecurityToken, v.now)
 	if err == nil && of.AccessKeyID != s.AccessKeyID {
-		err = unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidToken, "The session token is of another access key.")
+		err = unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidTokenMessage,
+			"The session token is of another access key.")
 	}
 	if err != nil {
 		_ = s.Verify(in, nil, dir.SigningKeys()) // Take as long as a wrong signature would.

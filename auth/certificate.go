@@ -27,27 +27,29 @@ const (
 
 // verificationKey is the cache key for a certificate chain that was verified against one revision of a trust anchor.
 type verificationKey struct {
-	leaf   [32]byte // SHA-256 of the certificates that were sent
-	anchor Ref
+	chainHash [32]byte // SHA-256 of the certificates that were sent
+	anchor    Ref
 }
 
-// certificates authenticates requests by their TLS client certificates, and caches the chains that it has verified.
-type certificates struct {
-	now      Clock
-	operator string
+// certAuthenticator authenticates requests by their TLS client certificates, and caches the chains that it has
+// verified.
+type certAuthenticator struct {
+	now             Clock
+	operatorAccount string
 
-	mu    sync.Mutex
-	until map[verificationKey]time.Time // guarded by mu: when each verified chain expires
+	mu         sync.Mutex
+	validUntil map[verificationKey]time.Time // guarded by mu: when each verified chain expires
 }
 
-func newCertificates(o Options) *certificates {
-	return &certificates{now: o.Now, operator: o.OperatorAccount, until: map[verificationKey]time.Time{}}
+func newCertificates(o Options) *certAuthenticator {
+	return &certAuthenticator{now: o.Now, operatorAccount: o.OperatorAccount,
+		validUntil: map[verificationKey]time.Time{}}
 }
 
 func hasCertificate(r *Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 }
 
-func (c *certificates) authenticate(dir Directory, r *Request) (*Principal, error) {
-	account, ok := requestedAccount(r.Header, c.operator)
+func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal, error) {
+	account, ok := requestedAccount(r.Header, c.operatorAccount)
 	if !ok {
 		return nil, unauthenticated(FailureIncomplete, "", "The request has more than one "+headerAccount+" header.", "The request names more than one account.")
 	}
@@ -56,7 +58,7 @@ func (c *certificates) authenticate(dir Directory, r *Request) (*Principal, erro
 	var valid, invalid *Anchor // the last anchors for which verification succeeded and failed
 	var why error              // why verification against the anchor invalid failed
 	for _, a := range dir.Anchors(account) {
-		if !a.issued(r.TLS.PeerCertificates) {
+		if !a.mayHaveIssued(r.TLS.PeerCertificates) {
 			continue
 		}
 		if tried++; tried > maxAnchorsTried {
@@ -94,7 +96,7 @@ func errUnmapped(reason string) error {
 }
 
 // verify checks that the certificates currently chain to the anchor and are valid for client authentication (RFC 5280).
-func (c *certificates) verify(a *Anchor, chain []*x509.Certificate) error {
+func (c *certAuthenticator) verify(a *Anchor, chain []*x509.Certificate) error {
 	if len(chain) > maxChain {
 		return errChain
 	}
@@ -103,9 +105,9 @@ func (c *certificates) verify(a *Anchor, chain []*x509.Certificate) error {
 		h.Write(one.Raw)
 	}
 	id, now := verificationKey{anchor: a.Ref}, c.now()
-	h.Sum(id.leaf[:0])
+	h.Sum(id.chainHash[:0])
 	c.mu.Lock()
-	until, known := c.until[id]
+	until, known := c.validUntil[id]
 	c.mu.Unlock()
 	if known && now.Before(until) && !now.Before(chain[0].NotBefore) {
 		return nil
@@ -122,10 +124,10 @@ func (c *certificates) verify(a *Anchor, chain []*x509.Certificate) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.until) >= maxCachedVerifications {
-		clear(c.until) // Entries that are still in use are soon added again.
+	if len(c.validUntil) >= maxCachedVerifications {
+		clear(c.validUntil) // Entries that are still in use are soon added again.
 	}
-	c.until[id] = until
+	c.validUntil[id] = until
 	return nil
 }
 
@@ -149,8 +151,8 @@ func VerifyClient(chain []*x509.Certificate, roots *x509.CertPool, now time.Time
 
 var errChain = errors.New("the certificate chain is not one of different authorities, or too long")
 
-// issued reports whether any certificate in chain names one of the anchor's authorities as its issuer.
-func (a *Anchor) issued(chain []*x509.Certificate) bool {
+// mayHaveIssued reports whether any certificate in chain names one of the anchor's authorities as its issuer.
+func (a *Anchor) mayHaveIssued(chain []*x509.Certificate) bool {
 	if a.Names == nil {
 		return true
 	}

@@ -414,13 +414,13 @@ func TestCertificateCacheIsBounded(t *testing.T) {
 	for i := range maxCachedVerifications + 10 {
 		a := anchor(ca)
 		a.Ref.Revision = uint64(i)
-		c.until[verificationKey{anchor: a.Ref}] = testNow
+		c.validUntil[verificationKey{anchor: a.Ref}] = testNow
 		if i >= maxCachedVerifications-1 && c.verify(a, []*x509.Certificate{leaf.cert}) != nil {
 			t.Fatal("refused")
 		}
 	}
-	if len(c.until) > maxCachedVerifications {
-		t.Errorf("%d are remembered", len(c.until))
+	if len(c.validUntil) > maxCachedVerifications {
+		t.Errorf("%d are remembered", len(c.validUntil))
 	}
 }
 

@@ -125,7 +125,8 @@ func Decide(q *Query) Decision {
 		d.Reason = ReasonConsole
 	case op == kms.OpGetSessionToken:
 		d.Reason = ReasonNotOneself
-	case p.Session != nil && p.Session.OfKey != "" && beyondOwnSession(service, action) && p.Session.Issuer != kms.ConsoleDoor:
+	case p.Session != nil && p.Session.OfKey != "" && forbiddenToUserSession(service, action) &&
+		p.Session.Issuer != kms.ConsoleDoor:
 		d.Reason = ReasonOwnSession
 	case own != (op.Resource == kms.ResourceCluster) && !readsAudit:
 		d.Reason = ReasonNoRule
@@ -140,9 +141,9 @@ func Decide(q *Query) Decision {
 	return d
 }
 
-// beyondOwnSession reports whether an action is forbidden to a session from GetSessionToken, that is, a session of a
-// user or root rather than of a role.
-func beyondOwnSession(service, action string) bool {
+// forbiddenToUserSession reports whether an action is forbidden to a session from GetSessionToken, that is, a session
+// of a user or root rather than of a role.
+func forbiddenToUserSession(service, action string) bool {
 	switch strings.ToLower(service) {
 	case "iam", "rolesanywhere":
 		return true

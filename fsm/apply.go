@@ -9,13 +9,13 @@ import (
 // Limits on the cleanup work of one command, so that no command is slow after an idle period. The next command
 // continues the remaining work.
 const (
-	maxExpire = 4096 // remembered transactions that one command forgets
-	maxDrop   = 4096 // tombstones that one command drops
+	maxExpiredPerCommand = 4096 // remembered transactions that one command forgets
+	maxDroppedPerCommand = 4096 // tombstones that one command drops
 )
 
-// begin starts applying a command. It advances the state's index and log time, and forgets the transactions that are
-// too old to be retried.
-func (s *state) begin(index uint64, stamp int64) {
+// beginCommand starts applying a command. It advances the state's index and log time, and forgets the transactions that
+// are too old to be retried.
+func (s *state) beginCommand(index uint64, stamp int64) {
 	s.index = index
 	if s.level >= ClockLevel && stamp-s.logTime > ClockSlack {
 		// Log time is about to advance by a large step, which may be a jump of the clocks. In that case callers are
@@ -27,10 +27,10 @@ func (s *state) begin(index uint64, stamp int64) {
 	s.expire()
 }
 
-// expire forgets the remembered transactions that are too old to be retried, oldest first. It removes at most maxExpire
-// of them. Any that are left over still deduplicate retries, which is harmless.
+// expire forgets the remembered transactions that are too old to be retried, oldest first. It removes at most
+// maxExpiredPerCommand of them. Any that are left over still deduplicate retries, which is harmless.
 func (s *state) expire() {
-	left := maxExpire
+	left := maxExpiredPerCommand
 	for i := range s.queues {
 		q := &s.queues[i]
 		for m := q.first(); m != nil && left > 0 && s.logTime-m.stamp >= memoRetention(m.long); m = q.first() {
@@ -51,7 +51,7 @@ func (s *state) commit(t *Txn, stamp int64) Outcome {
 		return Outcome{Status: status, Index: s.index, Detail: detail}
 	}
 	if body := t.switchBody(); body != nil {
-		next, err := s.replacement(body)
+		next, err := s.buildRestoredState(body)
 		if err != nil {
 			return Outcome{Status: Conflict, Index: s.index, Detail: err.Error()}
 		}
@@ -111,7 +111,7 @@ func (s *state) checkApplicable(t *Txn) (Status, string) {
 			return Stale, fmt.Sprintf("%v: written revision %d, floor %d", Ref{w.Kind, w.ID}, w.Revision, floor)
 		}
 	}
-	if s.fences(t) {
+	if s.blocksForRestore(t) {
 		return Conflict, "a restore is about to replace the state"
 	}
 	if why := s.termConflict(t); why != "" {
@@ -128,9 +128,9 @@ func (s *state) memoLimit(t *Txn) int {
 	case len(t.Writes) > 0 && !slices.ContainsFunc(t.Writes, func(w Write) bool { return w.Kind != KindNode }):
 		return math.MaxInt
 	case t.Long:
-		return s.limit - s.limit/8
+		return s.maxMemos - s.maxMemos/8
 	}
-	return s.limit
+	return s.maxMemos
 }
 
 // write stores one record and updates its scopes.
@@ -142,7 +142,7 @@ func (s *state) write(w *Write) {
 	}
 	s.addDerived(w.Kind, w.ID, e)
 	if replaced {
-		for i := range old.scopes() {
+		for i := range old.numScopes() {
 			if id := old.scope(i); !e.inScope(id) {
 				s.updateScope(id, -1)
 			}
@@ -172,7 +172,7 @@ func (s *state) dropTombstones() Dropped {
 		if !ok || s.logTime-t.stamp <= TombstoneAge {
 			return d
 		}
-		if d.Count == maxDrop {
+		if d.Count == maxDroppedPerCommand {
 			d.More = true
 			return d
 		}

@@ -254,7 +254,7 @@ func TestMemoryKeepsRoom(t *testing.T) {
 
 func TestExpiryIsBoundedPerCommand(t *testing.T) {
 	n := newNode(t)
-	total := maxExpire + 3*MaxTxns/2
+	total := maxExpiredPerCommand + 3*MaxTxns/2
 	for i := 0; i < total; {
 		var txns []Txn
 		for ; len(txns) < MaxTxns && i < total; i++ {
@@ -266,7 +266,7 @@ func TestExpiryIsBoundedPerCommand(t *testing.T) {
 	}
 	n.now += LongMemory
 	n.run(EncodeCheckpoint(n.now))
-	if got := n.View().Remembered(); got != total-maxExpire {
+	if got := n.View().Remembered(); got != total-maxExpiredPerCommand {
 		t.Fatalf("%d remembered after one command, of %d", got, total)
 	}
 	checkInvariants(t, n.View())
@@ -321,7 +321,7 @@ func TestTombstoneOverTombstone(t *testing.T) {
 func TestDroppingIsBoundedPerCommand(t *testing.T) {
 	n := newNode(t)
 	var i int
-	for i < maxDrop+10 {
+	for i < maxDroppedPerCommand+10 {
 		x := txn(i)
 		for range MaxWrites {
 			x.Writes = append(x.Writes, drop(key(ID(txnID(i).String()), 1)))
@@ -330,10 +330,10 @@ func TestDroppingIsBoundedPerCommand(t *testing.T) {
 		n.commit(Applied, x)
 	}
 	n.now += TombstoneAge + 1
-	if d := n.run(EncodeDropTombstones(n.now)).(Dropped); d.Count != maxDrop || !d.More {
+	if d := n.run(EncodeDropTombstones(n.now)).(Dropped); d.Count != maxDroppedPerCommand || !d.More {
 		t.Fatalf("%+v", d)
 	}
-	if d := n.run(EncodeDropTombstones(n.now)).(Dropped); d.Count != i-maxDrop || d.More {
+	if d := n.run(EncodeDropTombstones(n.now)).(Dropped); d.Count != i-maxDroppedPerCommand || d.More {
 		t.Fatalf("%+v", d)
 	}
 	checkInvariants(t, n.View())

@@ -139,7 +139,7 @@ func BenchmarkMemory(b *testing.B) {
 		before := heapInUse()
 		f, index := fsmWithKeys(b, keys)
 		fresh := heapInUse()
-		for i := range uint64(keys/maxExpire + 1) {
+		for i := range uint64(keys/maxExpiredPerCommand + 1) {
 			f.Apply(&raft.Log{Index: index + i + 1, Type: raft.LogCommand, Data: EncodeCheckpoint(start + ShortMemory)})
 		}
 		b.ReportMetric(float64(fresh-before)/keys, "B/key-remembered")

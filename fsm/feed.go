@@ -19,10 +19,10 @@ type Feed struct {
 	wake  chan struct{} // capacity 1
 
 	// The following fields are guarded by fsm.mu.
-	changes []Change // undelivered changes, in log order
-	reset   bool
-	moved   bool // whether the view has advanced since the last delivery
-	closed  bool
+	changes      []Change // undelivered changes, in log order
+	needsReset   bool
+	viewAdvanced bool // whether the view has advanced since the last delivery
+	closed       bool
 }
 
 // Batch holds the changes since the previous call to Feed.Next.
@@ -40,7 +40,7 @@ func (f *FSM) Subscribe(limit int) *Feed {
 	if limit <= 0 {
 		limit = defaultFeedLimit
 	}
-	d := &Feed{fsm: f, limit: limit, wake: make(chan struct{}, 1), reset: true}
+	d := &Feed{fsm: f, limit: limit, wake: make(chan struct{}, 1), needsReset: true}
 	f.mu.Lock()
 	f.feeds = append(f.feeds, d)
 	f.mu.Unlock()
@@ -52,7 +52,7 @@ func (f *FSM) Subscribe(limit int) *Feed {
 // call Next at a time.
 func (d *Feed) Next(ctx context.Context) (Batch, error) {
 	for {
-		b, ready, err := d.take()
+		b, ready, err := d.takeBatch()
 		if ready || err != nil {
 			return b, err
 		}
@@ -64,15 +64,15 @@ func (d *Feed) Next(ctx context.Context) (Batch, error) {
 	}
 }
 
-func (d *Feed) take() (Batch, bool, error) {
+func (d *Feed) takeBatch() (Batch, bool, error) {
 	d.fsm.mu.Lock()
 	defer d.fsm.mu.Unlock()
 	switch {
 	case d.closed:
 		return Batch{}, false, ErrClosed
-	case d.reset, d.moved:
-		b := Batch{View: d.fsm.view.Load(), Changes: d.changes, Reset: d.reset}
-		d.changes, d.reset, d.moved = nil, false, false
+	case d.needsReset, d.viewAdvanced:
+		b := Batch{View: d.fsm.view.Load(), Changes: d.changes, Reset: d.needsReset}
+		d.changes, d.needsReset, d.viewAdvanced = nil, false, false
 		return b, true, nil
 	}
 	return Batch{}, false, d.fsm.err
@@ -95,11 +95,11 @@ func (d *Feed) Close() {
 
 // push adds changes. The caller holds fsm.mu.
 func (d *Feed) push(changes []Change, reset bool) {
-	d.moved = true
+	d.viewAdvanced = true
 	if reset || len(d.changes)+len(changes) > d.limit {
-		d.reset = true
+		d.needsReset = true
 	}
-	if d.reset {
+	if d.needsReset {
 		d.changes = nil
 	} else {
 		d.changes = append(d.changes, changes...)

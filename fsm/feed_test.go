@@ -24,7 +24,7 @@ func wantIdle(t *testing.T, d *Feed) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if b, ready, err := d.take(); ready || err != nil {
+	if b, ready, err := d.takeBatch(); ready || err != nil {
 		t.Fatalf("%+v, %v", b, err)
 	}
 	if _, err := d.Next(ctx); !errors.Is(err, context.Canceled) {

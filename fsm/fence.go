@@ -8,9 +8,9 @@ import "slices"
 const FenceID ID = "fence"
 
 // Fences reports whether the state refuses the transaction because a restore is about to replace it.
-func (v *View) Fences(t *Txn) bool { return v.t.fences(t) }
+func (v *View) Fences(t *Txn) bool { return v.t.blocksForRestore(t) }
 
-func (t *tables) fences(txn *Txn) bool {
+func (t *tables) blocksForRestore(txn *Txn) bool {
 	if e, ok := t.records[KindRestore].Get(FenceID); !ok || e.deleted() {
 		return false
 	}

@@ -116,7 +116,7 @@ func (f *FSM) apply(index uint64, data []byte) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", index, err)
 	}
-	s.begin(index, c.Stamp)
+	s.beginCommand(index, c.Stamp)
 	switch c.Kind {
 	case CommandCheckpoint:
 		s.checkpoint = Checkpoint{index, s.digest()}
@@ -187,7 +187,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
-	s, err := readSnapshot(r, f.state.limit, keepWholeEntry)
+	s, err := readSnapshot(r, f.state.maxMemos, keepWholeEntry)
 	if err != nil {
 		return err
 	}

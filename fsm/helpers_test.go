@@ -130,7 +130,7 @@ func checkInvariants(t tester, v *View) {
 				return true
 			}
 			terms[e.term()]++
-			for i := range e.scopes() {
+			for i := range e.numScopes() {
 				members[e.scope(i)]++
 			}
 			return true
@@ -149,8 +149,8 @@ func checkInvariants(t tester, v *View) {
 		s.putScope(id, sc)
 		return true
 	})
-	for kept, counted := range map[*storage.Tree[uint32, uint64]]map[uint32]uint64{v.t.terms: terms,
-		v.t.tombstoneTerms: buried} {
+	for kept, counted := range map[*storage.Tree[uint32, uint64]]map[uint32]uint64{v.t.recordsByTerm: terms,
+		v.t.tombstonesByTerm: buried} {
 		if kept.Len() != len(counted) {
 			t.Fatalf("%d terms, counted %d", kept.Len(), len(counted))
 		}

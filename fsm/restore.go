@@ -109,7 +109,7 @@ func (s *state) markLogStart() {
 
 // hasKeys reports whether the state contains any encrypted record. A state without such records has nothing to lose.
 func (t *tables) hasKeys() (has bool) {
-	t.terms.Ascend(1, func(uint32, uint64) bool { has = true; return false })
+	t.recordsByTerm.Ascend(1, func(uint32, uint64) bool { has = true; return false })
 	return has
 }
 
@@ -201,20 +201,20 @@ func (v *View) WithoutStaged() *View {
 		return v
 	}
 	s := newState(0)
-	terms, tombstones := s.terms, s.tombstones
-	v.t.terms.All(func(term uint32, n uint64) bool { terms.Load(term, n); return true })
+	terms, tombstones := s.recordsByTerm, s.tombstones
+	v.t.recordsByTerm.All(func(term uint32, n uint64) bool { terms.Load(term, n); return true })
 	v.t.tombstones.All(func(t tombstone, _ struct{}) bool { tombstones.Load(t, struct{}{}); return true })
 	none := s.records[KindStaged]
 	s.tables = v.t
-	s.terms, s.tombstones, s.records[KindStaged] = terms, tombstones, none
+	s.recordsByTerm, s.tombstones, s.records[KindStaged] = terms, tombstones, none
 	parts.All(func(id ID, e *entry) bool { s.removeDerived(KindStaged, id, e); return true })
 	return &View{s.tables}
 }
 
 // OpenStaged returns a reader for a staged snapshot. Reading fails at the first missing part.
-func (v *View) OpenStaged(id StageID, parts uint32) io.Reader { return v.t.staged(id, parts) }
+func (v *View) OpenStaged(id StageID, parts uint32) io.Reader { return v.t.openStaged(id, parts) }
 
-func (t *tables) staged(id StageID, parts uint32) io.Reader {
+func (t *tables) openStaged(id StageID, parts uint32) io.Reader {
 	return &stagedReader{tables: t, id: id, parts: parts}
 }
 
@@ -222,12 +222,12 @@ type stagedReader struct {
 	tables      *tables
 	id          StageID
 	next, parts uint32
-	rest        string
+	unread      string
 }
 
 // Read implements io.Reader.
 func (r *stagedReader) Read(p []byte) (int, error) {
-	if r.rest == "" {
+	if r.unread == "" {
 		if r.next == r.parts {
 			return 0, io.EOF
 		}
@@ -235,11 +235,11 @@ func (r *stagedReader) Read(p []byte) (int, error) {
 		if !ok || e.deleted() {
 			return 0, fmt.Errorf("part %d of %d is missing", r.next, r.parts)
 		}
-		r.rest = e.body()
+		r.unread = e.body()
 		r.next++
 	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
@@ -274,15 +274,15 @@ func (t *tables) highestRevision() uint64 {
 	return top
 }
 
-// replacement builds the restored state that replaces s. The argument is an encoded Switch, which names the snapshot to
-// restore.
-func (s *state) replacement(body []byte) (*state, error) {
+// buildRestoredState builds the restored state that replaces s. The argument is an encoded Switch, which names the
+// snapshot to restore.
+func (s *state) buildRestoredState(body []byte) (*state, error) {
 	w, err := DecodeSwitch(body)
 	if err != nil {
 		return nil, err
 	}
 	hash := sha256.New()
-	from, err := readSnapshot(io.TeeReader(s.staged(w.Stage, w.Parts), hash), s.limit, keepWholeEntry)
+	from, err := readSnapshot(io.TeeReader(s.openStaged(w.Stage, w.Parts), hash), s.maxMemos, keepWholeEntry)
 	switch {
 	case err != nil:
 		return nil, err
@@ -293,7 +293,7 @@ func (s *state) replacement(body []byte) (*state, error) {
 	case from.level > s.level:
 		return nil, fmt.Errorf("the staged state has level %d, and the cluster has not taken it", from.level)
 	}
-	n := newState(s.limit)
+	n := newState(s.maxMemos)
 	n.epoch, n.index, n.logTime = w.Epoch, s.index, max(s.logTime, from.logTime)
 	floor := max(s.highestRevision(), from.highestRevision(), w.Epoch)
 	var scopes []ScopeID // one element for each record in each scope
@@ -309,7 +309,7 @@ func (s *state) replacement(body []byte) (*state, error) {
 		source.records[kind].All(func(id ID, e *entry) bool {
 			n.records[kind].Load(id, e)
 			n.addDerived(kind, id, e)
-			for i := range e.scopes() {
+			for i := range e.numScopes() {
 				scopes = append(scopes, e.scope(i))
 			}
 			return true

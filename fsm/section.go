@@ -35,24 +35,24 @@ type decodedMemo struct {
 func (s *section) kind() byte { return s.raw[0] }
 
 func (s *section) payload() *reader {
-	return &reader{data: s.raw[sectionHead : len(s.raw)-sha256.Size]}
+	return &reader{data: s.raw[sectionHeaderSize : len(s.raw)-sha256.Size]}
 }
 
 // read reads the next section from r into s, reusing s's buffers.
 func (s *section) read(r io.Reader, number uint32) *section {
 	s.number, s.records, s.memos = number, s.records[:0], s.memos[:0]
-	s.raw = slices.Grow(s.raw[:0], sectionHead)[:sectionHead]
+	s.raw = slices.Grow(s.raw[:0], sectionHeaderSize)[:sectionHeaderSize]
 	if _, s.err = io.ReadFull(r, s.raw); s.err != nil {
 		return s
 	}
 	length := binary.BigEndian.Uint32(s.raw[5:])
-	if binary.BigEndian.Uint32(s.raw[1:]) != number || length == 0 || length > sectionMax {
+	if binary.BigEndian.Uint32(s.raw[1:]) != number || length == 0 || length > maxSectionSize {
 		s.err = errors.New("its head is damaged")
 		return s
 	}
 	rest := int(length) + sha256.Size
-	s.raw = slices.Grow(s.raw, rest)[:sectionHead+rest]
-	_, s.err = io.ReadFull(r, s.raw[sectionHead:])
+	s.raw = slices.Grow(s.raw, rest)[:sectionHeaderSize+rest]
+	_, s.err = io.ReadFull(r, s.raw[sectionHeaderSize:])
 	return s
 }
 
@@ -63,15 +63,15 @@ func (s *section) decode() *section {
 	case sha256.Sum256(s.raw[:end]) != [32]byte(s.raw[end:]):
 		s.err = errors.New("its hash does not match")
 	case s.kind() == sectionRecords:
-		s.err = s.payload().all(s.record)
-	case s.kind() == sectionMemory:
-		s.err = s.payload().all(s.memo)
+		s.err = s.payload().readUntilEnd(s.decodeRecord)
+	case s.kind() == sectionMemos:
+		s.err = s.payload().readUntilEnd(s.decodeMemo)
 	}
 	return s
 }
 
-// all calls read repeatedly until the input is consumed.
-func (r *reader) all(read func(*reader) error) error {
+// readUntilEnd calls read repeatedly until the input is consumed.
+func (r *reader) readUntilEnd(read func(*reader) error) error {
 	for len(r.data) > 0 {
 		if err := read(r); err != nil {
 			return err
@@ -80,7 +80,7 @@ func (r *reader) all(read func(*reader) error) error {
 	return r.err
 }
 
-func (s *section) record(r *reader) error {
+func (s *section) decodeRecord(r *reader) error {
 	r.tuple(8)
 	kind := Kind(r.uint(math.MaxUint8))
 	id := ID(r.bytes(1, MaxID))
@@ -104,7 +104,7 @@ func (s *section) record(r *reader) error {
 	return nil
 }
 
-func (s *section) memo(r *reader) error {
+func (s *section) decodeMemo(r *reader) error {
 	r.tuple(6)
 	m := new(memo)
 	r.fixed(m.id[:])

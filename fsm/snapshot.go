@@ -42,13 +42,13 @@ const (
 	sectionMeta    = 1
 	sectionRecords = 2
 	sectionScopes  = 3
-	sectionMemory  = 4
+	sectionMemos   = 4
 	sectionEnd     = 5
 
-	sectionTarget = 256 << 10                 // a section is closed once it exceeds this size
-	sectionMax    = sectionTarget + 2*MaxBody // maximum size of a section
+	sectionTargetSize = 256 << 10                     // a section is closed once it exceeds this size
+	maxSectionSize    = sectionTargetSize + 2*MaxBody // maximum size of a section
 
-	sectionHead = 1 + 4 + 4
+	sectionHeaderSize = 1 + 4 + 4
 )
 
 // ErrSnapshot is wrapped by every error about a snapshot that is damaged or that this release cannot read.
@@ -99,7 +99,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	if _, err := w.Write(head); err != nil {
 		return err
 	}
-	sw := sectionWriter{w: w, buf: make([]byte, sectionHead, 16<<10)}
+	sw := sectionWriter{w: w, buf: make([]byte, sectionHeaderSize, 16<<10)}
 	sw.buf = t.appendMeta(sw.buf)
 	sw.flush(sectionMeta)
 	for kind, table := range t.records {
@@ -117,10 +117,10 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	for _, q := range t.queues {
 		q.all(func(m *memo) bool {
 			sw.buf = m.append(sw.buf)
-			return sw.flushIfFull(sectionMemory)
+			return sw.flushIfFull(sectionMemos)
 		})
 	}
-	sw.flush(sectionMemory)
+	sw.flush(sectionMemos)
 	digest := t.digest()
 	sw.buf = appendBytes(sw.buf, digest[:])
 	sw.flush(sectionEnd)
@@ -137,7 +137,7 @@ type sectionWriter struct {
 
 // flushIfFull flushes the section if it has reached the target size, and reports whether writing can continue.
 func (s *sectionWriter) flushIfFull(kind byte) bool {
-	if len(s.buf) > sectionTarget {
+	if len(s.buf) > sectionTargetSize {
 		s.flush(kind)
 	}
 	return s.err == nil
@@ -145,7 +145,7 @@ func (s *sectionWriter) flushIfFull(kind byte) bool {
 
 // flush writes the section, unless it is empty.
 func (s *sectionWriter) flush(kind byte) {
-	length := len(s.buf) - sectionHead
+	length := len(s.buf) - sectionHeaderSize
 	if length == 0 || s.err != nil {
 		return
 	}
@@ -154,15 +154,15 @@ func (s *sectionWriter) flush(kind byte) {
 	binary.BigEndian.PutUint32(s.buf[5:], uint32(length))
 	hash := sha256.Sum256(s.buf)
 	_, s.err = s.w.Write(append(s.buf, hash[:]...))
-	s.buf = s.buf[:sectionHead]
+	s.buf = s.buf[:sectionHeaderSize]
 	s.number++
 }
 
 // restorer builds a state from sections.
 type restorer struct {
 	*state
-	keep    func(Kind, *entry) *entry // returns the part of a verified record that is kept in memory
-	members map[ScopeID]uint64        // records counted in each scope; an entry is deleted once it is verified
+	keep       func(Kind, *entry) *entry // returns the part of a verified record that is kept in memory
+	scopeSizes map[ScopeID]uint64        // records counted in each scope; an entry is deleted once it is verified
 
 	recordCount, scopeCount, memoCount uint64 // counts from the meta section, decremented as items are read
 	digest                             [32]byte
@@ -205,7 +205,7 @@ func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*stat
 	if err := readHead(r); err != nil {
 		return nil, err
 	}
-	rs := &restorer{state: newState(limit), keep: keep, members: map[ScopeID]uint64{}}
+	rs := &restorer{state: newState(limit), keep: keep, scopeSizes: map[ScopeID]uint64{}}
 	spare := new(section)
 	sections := func(yield func(*section) bool) {
 		for number, more := uint32(0), true; more; number++ {
@@ -240,13 +240,13 @@ func (rs *restorer) addSection(s *section) error {
 	rs.lastType = s.kind()
 	switch r := s.payload(); s.kind() {
 	case sectionMeta:
-		return rs.meta(r)
+		return rs.readMeta(r)
 	case sectionRecords:
-		return each(s.records, rs.record)
+		return each(s.records, rs.addRecord)
 	case sectionScopes:
-		return r.all(rs.scope)
-	case sectionMemory:
-		return each(s.memos, rs.memo)
+		return r.readUntilEnd(rs.readScope)
+	case sectionMemos:
+		return each(s.memos, rs.addMemo)
 	case sectionEnd:
 		r.fixed(rs.digest[:])
 		return r.end()
@@ -263,7 +263,7 @@ func each[T any](items []T, take func(*T) error) error {
 	return nil
 }
 
-func (rs *restorer) meta(r *reader) error {
+func (rs *restorer) readMeta(r *reader) error {
 	r.tuple(7)
 	rs.epoch = r.uint(math.MaxUint64)
 	rs.index = r.uint(math.MaxUint64)
@@ -281,7 +281,7 @@ func (rs *restorer) meta(r *reader) error {
 	return r.end()
 }
 
-func (rs *restorer) record(r *decodedRecord) error {
+func (rs *restorer) addRecord(r *decodedRecord) error {
 	if r.stamp > rs.logTime {
 		return errBounds
 	}
@@ -292,13 +292,13 @@ func (rs *restorer) record(r *decodedRecord) error {
 	rs.records[r.kind].Load(r.id, rs.keep(r.kind, r.entry))
 	rs.addDerivedHashed(r.kind, r.id, r.entry, r.hash)
 	rs.recordCount--
-	for i := range r.scopes() {
-		rs.members[r.scope(i)]++
+	for i := range r.numScopes() {
+		rs.scopeSizes[r.scope(i)]++
 	}
 	return nil
 }
 
-func (rs *restorer) scope(r *reader) error {
+func (rs *restorer) readScope(r *reader) error {
 	r.tuple(3)
 	var id ScopeID
 	r.fixed(id[:])
@@ -306,16 +306,16 @@ func (rs *restorer) scope(r *reader) error {
 	if r.err != nil {
 		return r.err
 	}
-	if sc.members == 0 || rs.members[id] != sc.members {
-		return fmt.Errorf("scope %v has %d members, counted %d", id, sc.members, rs.members[id])
+	if sc.members == 0 || rs.scopeSizes[id] != sc.members {
+		return fmt.Errorf("scope %v has %d members, counted %d", id, sc.members, rs.scopeSizes[id])
 	}
-	delete(rs.members, id)
+	delete(rs.scopeSizes, id)
 	rs.putScope(id, sc)
 	rs.scopeCount--
 	return nil
 }
 
-func (rs *restorer) memo(m *decodedMemo) error {
+func (rs *restorer) addMemo(m *decodedMemo) error {
 	if m.index > rs.index || m.stamp > rs.logTime {
 		return errBounds
 	}
@@ -352,7 +352,7 @@ func (rs *restorer) indexMemos() bool {
 
 // finish checks the computed counts and digest against the values stored in the snapshot.
 func (rs *restorer) finish() error {
-	if rs.recordCount != 0 || rs.scopeCount != 0 || rs.memoCount != 0 || len(rs.members) != 0 {
+	if rs.recordCount != 0 || rs.scopeCount != 0 || rs.memoCount != 0 || len(rs.scopeSizes) != 0 {
 		return errors.New("tables are not as long as it says")
 	}
 	if !rs.indexMemos() {

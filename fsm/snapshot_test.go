@@ -50,7 +50,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if at, err := SnapshotTime(bytes.NewReader(data)); at != n.View().LogTime() || err != nil {
 		t.Errorf("its time is %d, %v", at, err)
 	}
-	data[len(snapshotMagic)+2+sectionHead+4] ^= 1
+	data[len(snapshotMagic)+2+sectionHeaderSize+4] ^= 1
 	if at, err := SnapshotTime(bytes.NewReader(data)); !errors.Is(err, ErrSnapshot) {
 		t.Errorf("of a damaged one it is %d, %v", at, err)
 	}
@@ -108,7 +108,7 @@ func TestLargeSnapshot(t *testing.T) {
 	}
 	n.commit(Applied, txn(100, Write{Kind: KindPolicy, ID: "large", Revision: 1, Term: 1, Body: make([]byte, MaxBody)}))
 	data := persist(t, n.FSM)
-	if len(data) < 4*sectionTarget {
+	if len(data) < 4*sectionTargetSize {
 		t.Fatalf("only %d bytes", len(data))
 	}
 	other := newNode(t)
@@ -168,7 +168,7 @@ func sections(t testing.TB, data []byte) (list []rawSection) {
 func assemble(list []rawSection) []byte {
 	var out bytes.Buffer
 	out.Write(binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion))
-	w := sectionWriter{w: &out, buf: make([]byte, sectionHead)}
+	w := sectionWriter{w: &out, buf: make([]byte, sectionHeaderSize)}
 	for _, s := range list {
 		w.buf = append(w.buf, s.payload...)
 		w.flush(s.kind)
@@ -259,7 +259,7 @@ func TestSnapshotOutOfOrder(t *testing.T) {
 	populate(n)
 	list := sections(t, persist(t, n.FSM))
 	r := reader{data: list[1].payload}
-	if err := new(section).record(&r); err != nil {
+	if err := new(section).decodeRecord(&r); err != nil {
 		t.Fatal(err)
 	}
 	first := list[1].payload[:len(list[1].payload)-len(r.data)]
@@ -291,7 +291,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 		_ = s.Persist(&out)
 		done <- out.Bytes()
 	}()
-	for i := range 3 * queueChunk {
+	for i := range 3 * queueChunkLen {
 		n.commit(Applied, txn(1000+i, key("a", n.revision(), scopeID(i%5)), key(ID(txnID(i).String()), n.revision())))
 	}
 	if !bytes.Equal(<-done, want) {
@@ -343,13 +343,13 @@ func restoreAny(t *testing.T, data []byte) {
 func repairSections(data []byte) []byte {
 	var list []rawSection
 	rest := data[len(snapshotMagic)+2:]
-	for len(rest) > sectionHead+sha256.Size {
-		length := min(int(binary.BigEndian.Uint32(rest[5:])), len(rest)-sectionHead-sha256.Size)
+	for len(rest) > sectionHeaderSize+sha256.Size {
+		length := min(int(binary.BigEndian.Uint32(rest[5:])), len(rest)-sectionHeaderSize-sha256.Size)
 		if length <= 0 {
 			break
 		}
-		list = append(list, rawSection{rest[0], rest[sectionHead : sectionHead+length]})
-		rest = rest[sectionHead+length+sha256.Size:]
+		list = append(list, rawSection{rest[0], rest[sectionHeaderSize : sectionHeaderSize+length]})
+		rest = rest[sectionHeaderSize+length+sha256.Size:]
 	}
 	return assemble(list)
 }
@@ -383,7 +383,7 @@ func TestFloorsOfLaterKinds(t *testing.T) {
 			b = appendUint(b, 0)
 		}
 		rs := &restorer{state: newState(0), keep: keepWholeEntry}
-		if err := rs.meta(&reader{data: b}); (err == nil) != ok {
+		if err := rs.readMeta(&reader{data: b}); (err == nil) != ok {
 			t.Errorf("%d floors of 0: %v", floors, err)
 		}
 	}

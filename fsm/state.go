@@ -21,10 +21,10 @@ type tables struct {
 	queues  [2]queue                            // the same transactions by age; see queueIndex
 
 	// The following fields are derived from the fields above.
-	terms          *storage.Tree[uint32, uint64]      // number of live records by keyring term
-	tombstoneTerms *storage.Tree[uint32, uint64]      // number of encrypted tombstones by keyring term
-	tombstones     *storage.Tree[tombstone, struct{}] // oldest first
-	sum            sum                                // sum of the hashes of all elements; see digest.go
+	recordsByTerm    *storage.Tree[uint32, uint64]      // number of live records by keyring term
+	tombstonesByTerm *storage.Tree[uint32, uint64]      // number of encrypted tombstones by keyring term
+	tombstones       *storage.Tree[tombstone, struct{}] // oldest first
+	sum              sum                                // sum of the hashes of all elements; see digest.go
 	// the highest format level recorded; 0 if there is no level record
 	level uint32
 	// oldest keyring term that may still be used (see terms.go); 0 if none has been retired
@@ -45,8 +45,8 @@ type entry struct {
 
 // The layout of entry.data.
 const (
-	entryHead    = 5
-	entryDeleted = 0x80 // bit in the flags byte; the other bits hold the number of scopes
+	entryHeaderSize = 5
+	entryDeleted    = 0x80 // bit in the flags byte; the other bits hold the number of scopes
 )
 
 func newEntry(revision uint64, term uint32, deleted bool, stamp int64, body []byte, scopes []ScopeID) *entry {
@@ -54,10 +54,10 @@ func newEntry(revision uint64, term uint32, deleted bool, stamp int64, body []by
 	if deleted {
 		flags |= entryDeleted
 	}
-	head := [entryHead]byte{4: flags}
+	head := [entryHeaderSize]byte{4: flags}
 	binary.BigEndian.PutUint32(head[:], term)
 	var data strings.Builder
-	data.Grow(entryHead + len(scopes)*len(ScopeID{}) + len(body))
+	data.Grow(entryHeaderSize + len(scopes)*len(ScopeID{}) + len(body))
 	data.Write(head[:])
 	for i := range scopes {
 		data.Write(scopes[i][:])
@@ -72,15 +72,15 @@ func (e *entry) term() uint32 {
 
 func (e *entry) deleted() bool { return e.data[4]&entryDeleted != 0 }
 
-func (e *entry) scopes() int { return int(e.data[4] &^ entryDeleted) }
+func (e *entry) numScopes() int { return int(e.data[4] &^ entryDeleted) }
 
 func (e *entry) scope(i int) (id ScopeID) {
-	copy(id[:], e.data[entryHead+i*len(id):])
+	copy(id[:], e.data[entryHeaderSize+i*len(id):])
 	return id
 }
 
 func (e *entry) inScope(id ScopeID) bool {
-	for i := range e.scopes() {
+	for i := range e.numScopes() {
 		if e.scope(i) == id {
 			return true
 		}
@@ -88,11 +88,11 @@ func (e *entry) inScope(id ScopeID) bool {
 	return false
 }
 
-func (e *entry) body() string { return e.data[entryHead+e.scopes()*len(ScopeID{}):] }
+func (e *entry) body() string { return e.data[entryHeaderSize+e.numScopes()*len(ScopeID{}):] }
 
 func (e *entry) record() Record {
 	r := Record{Revision: e.revision, Term: e.term(), Deleted: e.deleted(), Stamp: e.stamp, Body: []byte(e.body())}
-	if n := e.scopes(); n > 0 {
+	if n := e.numScopes(); n > 0 {
 		r.Scopes = make([]ScopeID, n)
 		for i := range r.Scopes {
 			r.Scopes[i] = e.scope(i)
@@ -111,8 +111,8 @@ func (e *entry) append(b []byte, kind Kind, id ID) []byte {
 	b = appendBool(b, e.deleted())
 	b = appendUint(b, uint64(e.stamp))
 	b = appendBytes(b, e.body())
-	b = appendArray(b, e.scopes())
-	for i := range e.scopes() {
+	b = appendArray(b, e.numScopes())
+	for i := range e.numScopes() {
 		s := e.scope(i)
 		b = appendBytes(b, s[:])
 	}
@@ -205,28 +205,28 @@ func less16(a, b [16]byte) bool {
 	return binary.BigEndian.Uint64(a[8:]) < binary.BigEndian.Uint64(b[8:])
 }
 
-// queueChunk is the number of elements in each chunk of a queue.
-const queueChunk = 128
+// queueChunkLen is the number of elements in each chunk of a queue.
+const queueChunkLen = 128
 
 // queue is a first-in-first-out list of remembered transactions. A copy of the struct is an unchanging snapshot of the
 // queue, because push writes only to slots that earlier copies never read, and pop does not modify the chunks.
 type queue struct {
 	head, tail *chunk
-	at         int // index of the first memo in head
+	headIndex  int // index of the first memo in head
 	n          int
 }
 
 type chunk struct {
-	memos [queueChunk]*memo
+	memos [queueChunkLen]*memo
 	next  *chunk // set when the chunk is full and another chunk follows
 }
 
 func (q *queue) push(m *memo) {
-	end := (q.at + q.n) % queueChunk
+	end := (q.headIndex + q.n) % queueChunkLen
 	switch {
 	case q.head == nil:
 		q.head = new(chunk)
-		q.tail, q.at, end = q.head, 0, 0
+		q.tail, q.headIndex, end = q.head, 0, 0
 	case end == 0:
 		q.tail.next = new(chunk)
 		q.tail = q.tail.next
@@ -239,17 +239,17 @@ func (q *queue) first() *memo {
 	if q.n == 0 {
 		return nil
 	}
-	return q.head.memos[q.at]
+	return q.head.memos[q.headIndex]
 }
 
 func (q *queue) pop() {
 	q.n--
-	q.at++
+	q.headIndex++
 	switch {
 	case q.n == 0:
 		*q = queue{}
-	case q.at == queueChunk:
-		q.head, q.at = q.head.next, 0
+	case q.headIndex == queueChunkLen:
+		q.head, q.headIndex = q.head.next, 0
 	}
 }
 
@@ -267,20 +267,20 @@ func (q queue) all(visit func(*memo) bool) {
 type state struct {
 	tables
 	hasher
-	limit    int  // maximum number of transactions remembered for retries
+	maxMemos int  // maximum number of transactions remembered for retries
 	replaced bool // whether a restore has replaced the state since subscribers were last notified
 }
 
 func newState(limit int) *state {
-	s := &state{limit: limit}
+	s := &state{maxMemos: limit}
 	s.epoch = FirstEpoch
 	for kind := range s.records {
 		s.records[kind] = storage.NewTreeOfStrings[ID, *entry]()
 	}
 	s.scopes = storage.NewTreeFunc[ScopeID, scope](func(a, b ScopeID) bool { return less16(a, b) })
 	s.memos = storage.NewTreeFunc[TxnID, *memo](func(a, b TxnID) bool { return less16(a, b) })
-	s.terms = storage.NewTree[uint32, uint64]()
-	s.tombstoneTerms = storage.NewTree[uint32, uint64]()
+	s.recordsByTerm = storage.NewTree[uint32, uint64]()
+	s.tombstonesByTerm = storage.NewTree[uint32, uint64]()
 	s.tombstones = storage.NewTreeFunc[tombstone, struct{}](tombstoneLess)
 	return s
 }
@@ -293,8 +293,8 @@ func (t *tables) snapshot() *View {
 	}
 	v.t.scopes = t.scopes.Snapshot()
 	v.t.memos = t.memos.Snapshot()
-	v.t.terms = t.terms.Snapshot()
-	v.t.tombstoneTerms = t.tombstoneTerms.Snapshot()
+	v.t.recordsByTerm = t.recordsByTerm.Snapshot()
+	v.t.tombstonesByTerm = t.tombstonesByTerm.Snapshot()
 	v.t.tombstones = t.tombstones.Snapshot()
 	return v
 }

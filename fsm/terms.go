@@ -47,9 +47,9 @@ func (s *state) termConflict(t *Txn) string {
 
 // countTerm increments the count of records or tombstones for e's keyring term, or decrements it if more is false.
 func (s *state) countTerm(e *entry, more bool) {
-	all := s.terms
+	all := s.recordsByTerm
 	if e.deleted() {
-		if all = s.tombstoneTerms; e.term() == 0 {
+		if all = s.tombstonesByTerm; e.term() == 0 {
 			return
 		}
 	}
@@ -77,7 +77,7 @@ func (t *tables) sealedBefore(term uint32) (live, deleted uint64) {
 		})
 		return sum
 	}
-	return count(t.terms), count(t.tombstoneTerms)
+	return count(t.recordsByTerm), count(t.tombstonesByTerm)
 }
 
 // AscendBefore calls visit for every live record that is encrypted under a keyring term older than term, until visit

@@ -158,9 +158,10 @@ func TestRestoreNeedsInitToken(t *testing.T) {
 	old.c.Stop()
 
 	for _, token := range []string{"", "the-token-of-the-configuration"} {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, c *server.Config) {
-			c.InitToken = token
-		}})
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true,
+			Config: func(_ int, c *server.Config) {
+				c.InitToken = token
+			}})
 		node, err := url.Parse(c.Leader().APIAddr)
 		check(t, err)
 		proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(node)) // it adds X-Forwarded-For
@@ -347,7 +348,8 @@ func TestBackupOfRelease1(t *testing.T) {
 	o.must(nil, "operator", "snapshot", "save", file)
 	old.Stop()
 
-	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: configureForWorld, Empty: true, Hooks: hooks})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: configureForWorld, Uninitialized: true,
+		Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, t.TempDir(), nil}).run(nil, "operator", "snapshot", "restore", file); err != nil {

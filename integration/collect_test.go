@@ -160,7 +160,7 @@ func TestFreshClusterCollectsTheSharesOfABackup(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "old.backup")
 	was := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	(&holders{t: t, c: was}).done("operator snapshot save "+backup, "", "")
-	c := testcluster.Start(t, testcluster.Options{Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Uninitialized: true})
 	c.Leader()
 	(&holders{t: t, c: c}).collect("operator snapshot restore "+backup, was.Shares[:3], "restored")
 }

@@ -20,7 +20,7 @@ import (
 // the document.
 func TestDocumentIsTrueOfNodes(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true})
 	n := c.Nodes[0]
 	var document *resttest.Document
 	ask := func(method, path, query string, body any, status int) []byte {
@@ -80,7 +80,7 @@ func TestDocumentIsTrueOfNodes(t *testing.T) {
 	if err := json.Unmarshal(ask("POST", "/v1/sys/init", "", map[string]any{"shares": 5, "threshold": 3}, 200), &made); err != nil {
 		t.Fatal(err)
 	}
-	c.Keep(&made)
+	c.SetCredentials(&made)
 	everywhere(503)
 	operations(503)
 	var attempt wire.UnsealAnswer

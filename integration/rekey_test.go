@@ -245,7 +245,7 @@ func ageProgram() error {
 // page to distribute new shares.
 func TestSharesToRecipients(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Nodes: 1, Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Nodes: 1, Uninitialized: true})
 	dir := t.TempDir()
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(dir, "lockstep")))
 	self, err := os.Executable()

@@ -76,7 +76,7 @@ func TestBackupOfRelease2(t *testing.T) {
 	k := unpackKept(t, filepath.Join("testdata", "release2", "log.tar.gz"), dir)
 	clock := &pastClock{then: k.Time, start: time.Now()}
 	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: configureForWorld, Empty: true,
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: configureForWorld, Uninitialized: true,
 		Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
@@ -149,7 +149,7 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*server.
 		must(os.WriteFile(filepath.Join(n.Dir, keptBackup), saved.Bytes(), 0o600))
 		files = append(files, keptBackup)
 	}
-	released.HoldRelease(t, release, "audit", recordFields(t, n, 0))
+	released.CheckPromisesOf(t, release, "audit", recordFields(t, n, 0))
 	must(n.Stop())
 	k := kept{time.Now().UTC(), c.Shares, c.AccessKeyID, c.SecretAccessKey, w.transcript}
 	raw, err := json.MarshalIndent(k, "", " ")
@@ -270,7 +270,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
 	}
 	if *keep != release { // Otherwise the release itself has just written the file.
-		released.HoldRelease(t, release, "audit", recordFields(t, n, before))
+		released.CheckPromisesOf(t, release, "audit", recordFields(t, n, before))
 	}
 	verifyTrail(t, c, n)
 }

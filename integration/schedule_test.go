@@ -71,9 +71,9 @@ func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config))
 			timing := hooks.Timing
 			hooks.Timing = func(to *cluster.Timing) {
 				timing(to)
-				to.Schedule, to.Calm = 50*time.Millisecond, 300*time.Millisecond
+				to.Schedule, to.SettleDelay = 50*time.Millisecond, 300*time.Millisecond
 				if !s.suspends {
-					to.Stall = math.MaxInt64
+					to.MaxLeaderPause = math.MaxInt64
 				}
 			}
 		}})

@@ -599,9 +599,10 @@ func TestSystemCallsAreAudited(t *testing.T) {
 // written.
 func TestInitIsNotBegunUnaudited(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, cfg *server.Config) {
-		cfg.Audit.File = "/dev/full"
-	}})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true,
+		Config: func(_ int, cfg *server.Config) {
+			cfg.Audit.File = "/dev/full"
+		}})
 	c.Leader()
 	n := c.Nodes[0].Client()
 	var index uint64

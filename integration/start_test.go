@@ -76,7 +76,7 @@ func oneCluster(t *testing.T, c *testcluster.Cluster) {
 // TestRacingInits initializes through two nodes at once. One request wins, and its shares unseal the cluster.
 func TestRacingInits(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Uninitialized: true})
 	c.Leader()
 	answers := make([]*client.InitAnswer, 2)
 	errs := make([]error, 2)
@@ -95,7 +95,7 @@ func TestRacingInits(t *testing.T) {
 		t.Fatalf("nobody won: %v", errs)
 	}
 	mustCode(t, errs[1-winner], kms.CodeAlreadyInitialized)
-	c.Keep(answers[winner])
+	c.SetCredentials(answers[winner])
 	c.Unseal()
 	createKey(t, c.Nodes[2].Client(), "after the race")
 }
@@ -116,7 +116,7 @@ func (c *skewedBootClock) Boot() time.Duration {
 func TestInitWithoutTheTime(t *testing.T) {
 	t.Parallel()
 	clocks := []*skewedBootClock{{start: time.Now()}, {start: time.Now()}, {start: time.Now()}}
-	c := testcluster.Start(t, testcluster.Options{Empty: true, Hooks: func(i int, s *server.TestHooks) {
+	c := testcluster.Start(t, testcluster.Options{Uninitialized: true, Hooks: func(i int, s *server.TestHooks) {
 		s.Clock = clocks[i]
 		timing := s.Timing
 		// A node then asks for the time every second.
@@ -139,7 +139,7 @@ func TestInitWithoutTheTime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Keep(answer)
+		c.SetCredentials(answer)
 		break
 	}
 	c.Unseal()
@@ -151,7 +151,7 @@ func TestInitWithoutTheTime(t *testing.T) {
 func TestLostInitAnswer(t *testing.T) {
 	t.Parallel()
 	const token = "a token of the configuration"
-	c := testcluster.Start(t, testcluster.Options{Empty: true, Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Uninitialized: true, Config: func(_ int, cfg *server.Config) {
 		cfg.InitToken = token
 	}})
 	c.Init() // Pretend that the response is lost.
@@ -174,7 +174,7 @@ func TestLostInitAnswer(t *testing.T) {
 	_, err = c.Nodes[0].Client().Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(lost[0])})
 	mustCode(t, err, kms.CodeShareSuperseded)
 
-	c.Keep(a)
+	c.SetCredentials(a)
 	c.Unseal()
 	key := createKey(t, c.Nodes[0].Client(), "kept")
 	_, err = again(client.InitRequest{Again: true, InitToken: token})

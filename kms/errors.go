@@ -114,7 +114,7 @@ const (
 	ClassUnknown                          // 504: the operation may or may not have taken effect
 )
 
-var classes = map[Code]Class{
+var classByCode = map[Code]Class{
 	CodeInvalidRequest: ClassInvalid, CodeValidation: ClassInvalid, CodeUnsupported: ClassInvalid,
 	CodeInvalidCiphertext: ClassInvalid, CodeIncorrectKey: ClassInvalid, CodeInvalidSignature: ClassInvalid, CodeInvalidMac: ClassInvalid,
 	CodeInvalidKeyID: ClassInvalid, CodeInvalidARN: ClassInvalid, CodeInvalidAliasName: ClassInvalid, CodeInvalidMarker: ClassInvalid, CodeInvalidTag: ClassInvalid,
@@ -136,8 +136,8 @@ var classes = map[Code]Class{
 
 // Codes returns all error codes, in no particular order. Tests iterate over them.
 func Codes() []Code {
-	all := make([]Code, 0, len(classes))
-	for c := range classes {
+	all := make([]Code, 0, len(classByCode))
+	for c := range classByCode {
 		all = append(all, c)
 	}
 	return all
@@ -145,7 +145,7 @@ func Codes() []Code {
 
 // Class returns the class of c; an unknown code is ClassInternal.
 func (c Code) Class() Class {
-	if k, ok := classes[c]; ok {
+	if k, ok := classByCode[c]; ok {
 		return k
 	}
 	return ClassInternal

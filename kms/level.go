@@ -5,9 +5,9 @@ import "time"
 // CodeLevelNotTaken refuses a request that needs a format level which the cluster has not taken yet. The request would
 // store or send data that the previous release does not understand. That release may still run on some nodes, or be
 // needed for a rollback.
-const CodeLevelNotTaken Code = "level_not_taken" // the feature needs a newer release on every node
+const CodeLevelNotTaken Code = "level_not_taken" // the feature needs a level that the cluster has not taken
 
-func init() { classes[CodeLevelNotTaken] = ClassState }
+func init() { classByCode[CodeLevelNotTaken] = ClassState }
 
 // LevelAnswer describes the cluster's progress in an upgrade from one format level to the next. Releases and format
 // levels use the same numbers.

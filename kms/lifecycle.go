@@ -26,13 +26,13 @@ const (
 	StatesPromote   // UpdatePrimaryRegion
 )
 
-// refusal is the error to return when a key's state does not allow an operation.
-type refusal struct {
+// stateError is the error to return when a key's state does not allow an operation.
+type stateError struct {
 	code Code
 	text string // the part of the message that follows the key's ARN
 }
 
-var refusals = map[KeyState]refusal{
+var stateErrors = map[KeyState]stateError{
 	StateEnabled:                {CodeInvalidState, "is not pending deletion."}, // for CancelKeyDeletion
 	StateDisabled:               {CodeKeyDisabled, "is disabled."},
 	StatePendingDeletion:        {CodeInvalidState, "is pending deletion."},
@@ -43,8 +43,8 @@ var refusals = map[KeyState]refusal{
 	StateUpdating:               {CodeInvalidState, "is updating."},
 }
 
-// allowed lists the states that each rule allows. AnyState has no entry, because it allows all states.
-var allowed = map[StateRule]map[KeyState]bool{
+// allowedStates lists the states that each rule allows. AnyState has no entry, because it allows all states.
+var allowedStates = map[StateRule]map[KeyState]bool{
 	StatesUse:       {StateEnabled: true, StateUpdating: true},
 	StatesRotate:    {StateEnabled: true, StateUpdating: true},
 	StatesToggle:    {StateEnabled: true, StateDisabled: true},
@@ -74,10 +74,10 @@ var ScheduledEvents = []string{EventRotateKey, EventDeleteKey, EventDeleteExpire
 // CheckState returns nil if rule allows the state, and otherwise the error that AWS KMS would return. arn names the key
 // in the error message. A state that this release does not know allows only reads.
 func CheckState(rule StateRule, state KeyState, arn string) error {
-	if rule == AnyState || state == StateEnabled && rule != StatesCancel || allowed[rule][state] {
+	if rule == AnyState || state == StateEnabled && rule != StatesCancel || allowedStates[rule][state] {
 		return nil
 	}
-	r, known := refusals[state]
+	r, known := stateErrors[state]
 	switch {
 	case !known:
 		return Errorf(CodeInvalidState, "%s is in state %s.", arn, state)

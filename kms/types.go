@@ -118,7 +118,7 @@ type Key struct {
 	MultiRegion *MultiRegion `cbor:"17,keyasint,omitempty"`
 	// imported material that the next on-demand rotation makes current
 	Announced  *Material `cbor:"18,keyasint,omitempty"`
-	Destroying bool      `cbor:"19,keyasint,omitempty"` // destruction has begun and cannot be cancelled
+	Destroying bool      `cbor:"19,keyasint,omitempty"` // the waiting period is over, and destruction has begun
 
 	MinDecryption int `cbor:"24,keyasint,omitempty"` // lowest version that may decrypt, through any API
 	MinEncryption int `cbor:"25,keyasint,omitempty"` // lowest version that a caller may select for encryption

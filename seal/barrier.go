@@ -21,9 +21,9 @@ import (
 //	| version 1 | active term 4 | { term 4 | key 32 }, terms ascending |
 //	+-----------+---------------+--------------------------------------+
 const (
-	keyringVersion = 1
-	keyringHeader  = 5
-	keyringEntry   = 4 + keySize
+	keyringVersion    = 1
+	keyringHeaderSize = 5
+	keyringEntrySize  = 4 + keySize
 )
 
 // An encrypted record body has this layout. Sizes are in bytes and numbers are big-endian:
@@ -37,11 +37,11 @@ const (
 //	aead info  = format | term
 //	aead aad   = format | cluster id 16 | kind 1 | id length 4 | id | revision 8
 const (
-	bodyFormat = 1
-	bodyHeader = 5
+	bodyFormat     = 1
+	bodyHeaderSize = 5
 
 	// Overhead is how much longer a record body is than its plaintext.
-	Overhead = bodyHeader + aead.Overhead
+	Overhead = bodyHeaderSize + aead.Overhead
 )
 
 // ErrOpen is the error that Open returns for any body that cannot be decrypted, whatever the cause.
@@ -56,18 +56,18 @@ type Barrier struct {
 	term          atomic.Uint32 // number of the keyring key with which Seal encrypts
 
 	mu      sync.RWMutex // read-locked while a key is in use, write-locked while the keys change
-	current *ring        // the current keys; nil once wiped; guarded by mu
-	next    *ring        // the keys of a rekey that is being finished, or nil; guarded by mu
+	current *keySet      // the current keys; nil once wiped; guarded by mu
+	next    *keySet      // the keys of a rekey that is being finished, or nil; guarded by mu
 }
 
-// ring holds the decrypted keys of one seal configuration. Its key slices point into the locked memory in keys.
-type ring struct {
-	keys    *secret.Locked // the root key, the index key and the keyring, in this order
-	root    []byte
-	index   []byte
-	active  uint32            // term (number) of the key that Seal uses
-	terms   map[uint32][]byte // keys by term
-	wrapped []byte            // the wrapped keyring, as stored in the configuration
+// keySet holds the decrypted keys of one seal configuration. Its key slices point into the locked memory in keys.
+type keySet struct {
+	keys           *secret.Locked // the root key, the index key and the keyring, in this order
+	rootKey        []byte
+	indexKey       []byte
+	activeTerm     uint32            // term (number) of the key that Seal uses
+	keysByTerm     map[uint32][]byte // keys by term
+	wrappedKeyring []byte            // the wrapped keyring, as stored in the configuration
 }
 
 // openBarrier unwraps all keys in c directly into locked memory and checks c's MAC.
@@ -82,17 +82,17 @@ func openBarrier(c Config, unsealKey []byte, allowUnlocked bool) (*Barrier, erro
 
 // newBarrier returns a Barrier with the keys in c. putRoot must write the root key into the slice that it is given.
 func newBarrier(c Config, allowUnlocked bool, putRoot func([]byte) error) (*Barrier, error) {
-	r, err := openRing(c, allowUnlocked, putRoot)
+	r, err := openKeySet(c, allowUnlocked, putRoot)
 	if err != nil {
 		return nil, err
 	}
 	b := &Barrier{clusterID: c.ClusterID, allowUnlocked: allowUnlocked}
-	b.use(r)
+	b.switchKeys(r)
 	return b, nil
 }
 
-// openRing unwraps the keys in c. putRoot must write the root key into the slice that it is given.
-func openRing(c Config, allowUnlocked bool, putRoot func([]byte) error) (*ring, error) {
+// openKeySet unwraps the keys in c. putRoot must write the root key into the slice that it is given.
+func openKeySet(c Config, allowUnlocked bool, putRoot func([]byte) error) (*keySet, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -100,8 +100,8 @@ func openRing(c Config, allowUnlocked bool, putRoot func([]byte) error) (*ring, 
 	if err != nil {
 		return nil, errMemory(err)
 	}
-	r := &ring{keys: keys, root: keys.Bytes()[:keySize:keySize], wrapped: c.WrappedKeyring}
-	if err = putRoot(r.root); err == nil {
+	r := &keySet{keys: keys, rootKey: keys.Bytes()[:keySize:keySize], wrappedKeyring: c.WrappedKeyring}
+	if err = putRoot(r.rootKey); err == nil {
 		err = r.unwrap(c)
 	}
 	if err != nil {
@@ -111,28 +111,29 @@ func openRing(c Config, allowUnlocked bool, putRoot func([]byte) error) (*ring, 
 	return r, nil
 }
 
-func (r *ring) unwrap(c Config) error {
-	if err := c.verify(r.root); err != nil {
+func (r *keySet) unwrap(c Config) error {
+	if err := c.verify(r.rootKey); err != nil {
 		return err
 	}
 	mem := r.keys.Bytes()
 	var err error
-	if r.index, err = aead.Open(mem[keySize:keySize:2*keySize], r.root, labelIndex, c.ClusterID[:], nil, c.WrappedIndexKey); err != nil {
+	if r.indexKey, err = aead.Open(mem[keySize:keySize:2*keySize], r.rootKey, labelIndex, c.ClusterID[:], nil,
+		c.WrappedIndexKey); err != nil {
 		return errConfig("the index key does not open")
 	}
-	keyring, err := aead.Open(mem[2*keySize:2*keySize], r.root, labelKeyring, c.ClusterID[:], nil, c.WrappedKeyring)
+	keyring, err := aead.Open(mem[2*keySize:2*keySize], r.rootKey, labelKeyring, c.ClusterID[:], nil, c.WrappedKeyring)
 	if err != nil {
 		return errConfig("the keyring does not open")
 	}
-	r.active, r.terms, err = parseKeyring(keyring)
+	r.activeTerm, r.keysByTerm, err = parseKeyring(keyring)
 	return err
 }
 
 // keyring returns the plaintext keyring.
-func (r *ring) keyring() []byte { return r.keys.Bytes()[2*keySize:] }
+func (r *keySet) keyring() []byte { return r.keys.Bytes()[2*keySize:] }
 
 // wipe overwrites every key. It does nothing if r is nil.
-func (r *ring) wipe() {
+func (r *keySet) wipe() {
 	if r != nil {
 		_ = r.keys.Close() // Close wipes the memory first, so only releasing the pages can fail.
 	}
@@ -140,18 +141,19 @@ func (r *ring) wipe() {
 
 // parseKeyring returns the active term and the keys of all terms, as slices of keyring.
 func parseKeyring(keyring []byte) (active uint32, terms map[uint32][]byte, err error) {
-	if len(keyring) < keyringHeader || keyring[0] != keyringVersion || (len(keyring)-keyringHeader)%keyringEntry != 0 {
+	if len(keyring) < keyringHeaderSize || keyring[0] != keyringVersion ||
+		(len(keyring)-keyringHeaderSize)%keyringEntrySize != 0 {
 		return 0, nil, errConfig("the keyring cannot be read")
 	}
 	active = binary.BigEndian.Uint32(keyring[1:])
 	terms = make(map[uint32][]byte)
 	last := uint32(0) // Term 0 is reserved for records that are not encrypted.
-	for rest := keyring[keyringHeader:]; len(rest) > 0; rest = rest[keyringEntry:] {
+	for rest := keyring[keyringHeaderSize:]; len(rest) > 0; rest = rest[keyringEntrySize:] {
 		term := binary.BigEndian.Uint32(rest)
 		if term <= last {
 			return 0, nil, errConfig("the keyring's terms are out of order")
 		}
-		terms[term] = rest[4:keyringEntry:keyringEntry]
+		terms[term] = rest[4:keyringEntrySize:keyringEntrySize]
 		last = term
 	}
 	if terms[active] == nil {
@@ -166,20 +168,20 @@ func (b *Barrier) ClusterID() [16]byte { return b.clusterID }
 // Term returns the number of the keyring key with which Seal encrypts.
 func (b *Barrier) Term() uint32 { return b.term.Load() }
 
-// use wipes the current keys and replaces them with r. The caller must hold mu.
-func (b *Barrier) use(r *ring) {
+// switchKeys wipes the current keys and replaces them with r. The caller must hold mu.
+func (b *Barrier) switchKeys(r *keySet) {
 	b.current.wipe()
 	b.current = r
-	b.term.Store(r.active)
+	b.term.Store(r.activeTerm)
 }
 
 // key returns the keyring key with the given term (number), or nil. It also searches the keys that Prepare stored,
 // because another node may already be encrypting with them. The caller must hold mu.
 func (b *Barrier) key(term uint32) []byte {
-	if key := b.current.terms[term]; key != nil || b.next == nil {
+	if key := b.current.keysByTerm[term]; key != nil || b.next == nil {
 		return key
 	}
-	return b.next.terms[term]
+	return b.next.keysByTerm[term]
 }
 
 // Seal encrypts a record's plaintext, bound to exactly this kind, id and revision. It returns the body and the number
@@ -191,13 +193,13 @@ func (b *Barrier) Seal(kind uint8, id string, revision uint64, plaintext []byte)
 		return nil, 0, errSealed()
 	}
 	body = make([]byte, 0, Overhead+len(plaintext))
-	body = binary.BigEndian.AppendUint32(append(body, bodyFormat), b.current.active)
-	body, err = aead.Seal(body, b.current.terms[b.current.active], labelRecord, body[:bodyHeader],
+	body = binary.BigEndian.AppendUint32(append(body, bodyFormat), b.current.activeTerm)
+	body, err = aead.Seal(body, b.current.keysByTerm[b.current.activeTerm], labelRecord, body[:bodyHeaderSize],
 		b.recordAAD(kind, id, revision), plaintext)
 	if err != nil {
 		return nil, 0, fmt.Errorf("seal: record: %w", err)
 	}
-	return body, b.current.active, nil
+	return body, b.current.activeTerm, nil
 }
 
 // Open decrypts a body that Seal made for this kind, id and revision. Any other body gives ErrOpen;
@@ -215,7 +217,8 @@ func (b *Barrier) Open(kind uint8, id string, revision uint64, body []byte) ([]b
 	if key == nil {
 		return nil, ErrOpen
 	}
-	plaintext, err := aead.Open(nil, key, labelRecord, body[:bodyHeader], b.recordAAD(kind, id, revision), body[bodyHeader:])
+	plaintext, err := aead.Open(nil, key, labelRecord, body[:bodyHeaderSize], b.recordAAD(kind, id, revision),
+		body[bodyHeaderSize:])
 	if err != nil {
 		return nil, ErrOpen
 	}
@@ -247,7 +250,7 @@ func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 		message = binary.BigEndian.AppendUint32(message, uint32(len(s)))
 		message = append(message, s...)
 	}
-	h := hmac.New(sha256.New, b.current.index)
+	h := hmac.New(sha256.New, b.current.indexKey)
 	h.Write(message)
 	h.Sum(id[:0])
 	return id
@@ -262,12 +265,12 @@ func (b *Barrier) MarkActivated(c Config) (Config, error) {
 	if b.current == nil {
 		return Config{}, errSealed()
 	}
-	if err := c.verify(b.current.root); err != nil {
+	if err := c.verify(b.current.rootKey); err != nil {
 		return Config{}, err
 	}
 	c.Activated = true
 	var err error
-	c.MAC, err = c.mac(b.current.root)
+	c.MAC, err = c.mac(b.current.rootKey)
 	return c, err
 }
 
@@ -278,7 +281,7 @@ func (b *Barrier) Verify(c Config) error {
 	if b.current == nil {
 		return errSealed()
 	}
-	return c.verify(b.current.root)
+	return c.verify(b.current.rootKey)
 }
 
 // Wipe waits for calls in flight, then overwrites every key. It is safe to call more than once.

@@ -141,8 +141,8 @@ func TestTerms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.current.terms[7] = bytes.Repeat([]byte{7}, keySize)
-	b.current.active = 7
+	b.current.keysByTerm[7] = bytes.Repeat([]byte{7}, keySize)
+	b.current.activeTerm = 7
 	newer, term, err := b.Seal(1, "a", 1, []byte("newer"))
 	if err != nil || term != 7 {
 		t.Fatalf("term %d, %v", term, err)
@@ -152,7 +152,7 @@ func TestTerms(t *testing.T) {
 			t.Errorf("%s: %q, %v", want, got, err)
 		}
 	}
-	copy(older[1:bodyHeader], newer[1:bodyHeader])
+	copy(older[1:bodyHeaderSize], newer[1:bodyHeaderSize])
 	if _, err := b.Open(1, "a", 1, older); err != ErrOpen {
 		t.Errorf("a body moved to another term: %v", err)
 	}
@@ -250,8 +250,8 @@ func TestKeysAreInLockedMemory(t *testing.T) {
 	}
 	mem := b.current.keys.Bytes()
 	start := uintptr(unsafe.Pointer(unsafe.SliceData(mem)))
-	for name, key := range map[string][]byte{"root key": b.current.root, "index key": b.current.index,
-		"term 1": b.current.terms[1]} {
+	for name, key := range map[string][]byte{"root key": b.current.rootKey, "index key": b.current.indexKey,
+		"term 1": b.current.keysByTerm[1]} {
 		at := uintptr(unsafe.Pointer(unsafe.SliceData(key)))
 		if len(key) != keySize || at < start || at+keySize > start+uintptr(len(mem)) {
 			t.Errorf("%s is not in the locked region", name)

@@ -11,9 +11,9 @@ import (
 // against a MAC. Second, characters are translated without table lookups that depend on secret data.
 
 const (
-	bech32mAlphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
-	bech32mConst    = 0x2bc830a3
-	bech32mChecksum = 6 // length of the checksum in characters
+	bech32mAlphabet       = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+	bech32mConst          = 0x2bc830a3
+	bech32mChecksumLength = 6 // length of the checksum in characters
 )
 
 var errBech32m = errors.New("seal: not a bech32m string")
@@ -44,19 +44,19 @@ func startChecksum(hrp string) uint32 {
 
 // encodeBech32m returns hrp, "1", the characters of the 5-bit values and the checksum. hrp must be lower case.
 func encodeBech32m(hrp string, values []byte) []byte {
-	out := make([]byte, 0, len(hrp)+1+len(values)+bech32mChecksum)
+	out := make([]byte, 0, len(hrp)+1+len(values)+bech32mChecksumLength)
 	out = append(append(out, hrp...), '1')
 	register := startChecksum(hrp)
 	for _, v := range values {
 		register = polymod(register, v)
 		out = append(out, toChar(v))
 	}
-	for range bech32mChecksum {
+	for range bech32mChecksumLength {
 		register = polymod(register, 0)
 	}
 	register ^= bech32mConst
-	for i := range bech32mChecksum {
-		out = append(out, toChar(byte(register>>(5*(bech32mChecksum-1-i))&31)))
+	for i := range bech32mChecksumLength {
+		out = append(out, toChar(byte(register>>(5*(bech32mChecksumLength-1-i))&31)))
 	}
 	return out
 }
@@ -81,7 +81,7 @@ func decodeBech32m(s string) (hrp string, values []byte, err error) {
 			separator = i
 		}
 	}
-	if lower && upper || separator < 1 || len(text)-separator-1 < bech32mChecksum {
+	if lower && upper || separator < 1 || len(text)-separator-1 < bech32mChecksumLength {
 		return "", nil, errBech32m
 	}
 	hrp = string(text[:separator])
@@ -98,7 +98,7 @@ func decodeBech32m(s string) (hrp string, values []byte, err error) {
 		clear(values)
 		return "", nil, errBech32m
 	}
-	return hrp, values[:len(values)-bech32mChecksum], nil
+	return hrp, values[:len(values)-bech32mChecksumLength], nil
 }
 
 // toChar returns the character of a 5-bit value.

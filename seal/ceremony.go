@@ -37,7 +37,8 @@ func (c Config) Open(shares []string, allowUnlocked bool) (*Barrier, error) {
 		s.wipe()
 	}
 	if !h.full() {
-		return nil, kms.Errorf(kms.CodeValidation, "%d of the %d key shares that are needed were given.", len(h.xs), h.threshold)
+		return nil, kms.Errorf(kms.CodeValidation, "%d of the %d key shares that are needed were given.",
+			len(h.shareNumbers), h.threshold)
 	}
 	return h.unseal(c, allowUnlocked)
 }
@@ -60,10 +61,10 @@ func (b *Barrier) BackupMAC(c Config, manifest []byte) ([32]byte, error) {
 	if b.current == nil {
 		return [32]byte{}, errSealed()
 	}
-	if c.verify(b.current.root) != nil {
+	if c.verify(b.current.rootKey) != nil {
 		return [32]byte{}, kms.Errorf(kms.CodeUnavailable, "The cluster's keys were replaced while the backup was made; save again.")
 	}
-	key, err := hkdf.Key(sha256.New, b.current.root, nil, labelBackup, keySize)
+	key, err := hkdf.Key(sha256.New, b.current.rootKey, nil, labelBackup, keySize)
 	if err != nil {
 		return [32]byte{}, err
 	}

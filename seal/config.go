@@ -89,7 +89,7 @@ func DecodeConfig(body []byte) (Config, error) {
 }
 
 func (c Config) validate() error {
-	terms := (len(c.WrappedKeyring) - aead.Overhead - keyringHeader) / keyringEntry
+	terms := (len(c.WrappedKeyring) - aead.Overhead - keyringHeaderSize) / keyringEntrySize
 	switch {
 	case c.Schema != configSchema:
 		return errConfig("its schema is %d, which this release does not know", c.Schema)
@@ -101,7 +101,8 @@ func (c Config) validate() error {
 		return errConfig("a wrapped key has the wrong length")
 	case len(c.Wrappers) > MaxWrappers || slices.ContainsFunc(c.Wrappers, func(w Wrapper) bool { return !w.valid() }):
 		return errConfig("a key that unseals beside the shares is too long, too short or one too many")
-	case terms < 1 || terms > maxTerms || len(c.WrappedKeyring) != aead.Overhead+keyringHeader+terms*keyringEntry:
+	case terms < 1 || terms > maxTerms ||
+		len(c.WrappedKeyring) != aead.Overhead+keyringHeaderSize+terms*keyringEntrySize:
 		return errConfig("the keyring has the wrong length")
 	}
 	return nil

@@ -225,11 +225,13 @@ func TestDecodeConfigRefuses(t *testing.T) {
 		"too few MACs":      variant(func(c *Config) { c.ShareMACs = c.ShareMACs[:2] }),
 		"no root key":       variant(func(c *Config) { c.WrappedRoot = nil }),
 		"long index key":    variant(func(c *Config) { c.WrappedIndexKey = append(bytes.Clone(c.WrappedIndexKey), 0) }),
-		"empty keyring":     variant(func(c *Config) { c.WrappedKeyring = c.WrappedKeyring[:aead.Overhead+keyringHeader] }),
-		"cut keyring":       variant(func(c *Config) { c.WrappedKeyring = c.WrappedKeyring[:len(c.WrappedKeyring)-1] }),
-		"no keyring":        variant(func(c *Config) { c.WrappedKeyring = nil }),
+		"empty keyring": variant(func(c *Config) {
+			c.WrappedKeyring = c.WrappedKeyring[:aead.Overhead+keyringHeaderSize]
+		}),
+		"cut keyring": variant(func(c *Config) { c.WrappedKeyring = c.WrappedKeyring[:len(c.WrappedKeyring)-1] }),
+		"no keyring":  variant(func(c *Config) { c.WrappedKeyring = nil }),
 		"too many terms": variant(func(c *Config) {
-			c.WrappedKeyring = make([]byte, aead.Overhead+keyringHeader+keyringEntry*(maxTerms+1))
+			c.WrappedKeyring = make([]byte, aead.Overhead+keyringHeaderSize+keyringEntrySize*(maxTerms+1))
 		}),
 	} {
 		if _, err := DecodeConfig(body); !isConfigError(err) {

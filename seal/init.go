@@ -41,7 +41,7 @@ func initialize(clusterID [16]byte, p Params) (Config, []secret.Bytes, *Barrier,
 		return Config{}, nil, nil, err
 	}
 	// The memory holds, in order, the unseal key, the root key, the index key and the keyring.
-	mem, err := secret.NewLocked(3*keySize+keyringHeader+keyringEntry, p.AllowUnlocked)
+	mem, err := secret.NewLocked(3*keySize+keyringHeaderSize+keyringEntrySize, p.AllowUnlocked)
 	if err != nil {
 		return Config{}, nil, nil, errMemory(err)
 	}
@@ -51,7 +51,7 @@ func initialize(clusterID [16]byte, p Params) (Config, []secret.Bytes, *Barrier,
 	unsealKey, root, index, keyring := keys[:keySize], keys[keySize:2*keySize], keys[2*keySize:3*keySize], keys[3*keySize:]
 	keyring[0] = keyringVersion
 	binary.BigEndian.PutUint32(keyring[1:], 1)
-	binary.BigEndian.PutUint32(keyring[keyringHeader:], 1)
+	binary.BigEndian.PutUint32(keyring[keyringHeaderSize:], 1)
 
 	c := Config{Schema: configSchema, ClusterID: clusterID, Threshold: uint8(p.Threshold), Shares: uint8(p.Shares)}
 	rand.Read(c.SetID[:])

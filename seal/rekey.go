@@ -39,14 +39,15 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	if b.current == nil {
 		return Config{}, nil, errSealed()
 	}
-	if err := c.verify(b.current.root); err != nil {
+	if err := c.verify(b.current.rootKey); err != nil {
 		return Config{}, nil, err
 	}
 	keyring := b.current.keyring()
-	if !sharesOnly && len(b.current.terms) == maxTerms {
+	if !sharesOnly && len(b.current.keysByTerm) == maxTerms {
 		return Config{}, nil, kms.Errorf(kms.CodeLimitExceeded, "The keyring has %d terms, which is the limit.", maxTerms)
 	}
-	mem, err := secret.NewLocked(2*keySize+len(keyring)+keyringEntry, p.AllowUnlocked) // unseal key | root key | keyring
+	// unseal key | root key | keyring
+	mem, err := secret.NewLocked(2*keySize+len(keyring)+keyringEntrySize, p.AllowUnlocked)
 	if err != nil {
 		return Config{}, nil, errMemory(err)
 	}
@@ -61,13 +62,13 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	if sharesOnly {
 		next.WrappedKeyring, next.WrappedIndexKey = c.WrappedKeyring, c.WrappedIndexKey
 		if next.WrappedRoot, err = aead.Seal(nil, unsealKey, labelRoot, next.rootInfo(), nil,
-			b.current.root); err == nil {
-			next.MAC, err = next.mac(b.current.root)
+			b.current.rootKey); err == nil {
+			next.MAC, err = next.mac(b.current.rootKey)
 		}
 	} else {
 		rand.Read(root)
 		addTerm(grown, keyring)
-		err = next.wrap(unsealKey, root, b.current.index, grown)
+		err = next.wrap(unsealKey, root, b.current.indexKey, grown)
 	}
 	if err != nil {
 		for _, s := range shares {
@@ -83,7 +84,7 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 func addTerm(grown, keyring []byte) {
 	copy(grown, keyring)
 	entry := grown[len(keyring):]
-	term := binary.BigEndian.Uint32(keyring[len(keyring)-keyringEntry:]) + 1
+	term := binary.BigEndian.Uint32(keyring[len(keyring)-keyringEntrySize:]) + 1
 	binary.BigEndian.PutUint32(entry, term)
 	rand.Read(entry[4:])
 	binary.BigEndian.PutUint32(grown[1:], term)
@@ -98,20 +99,21 @@ func (b *Barrier) Retire(c Config) (Config, error) {
 	if b.current == nil {
 		return Config{}, errSealed()
 	}
-	if err := c.verify(b.current.root); err != nil || len(b.current.terms) == 1 {
+	if err := c.verify(b.current.rootKey); err != nil || len(b.current.keysByTerm) == 1 {
 		return c, err
 	}
-	mem, err := secret.NewLocked(keyringHeader+keyringEntry, b.allowUnlocked)
+	mem, err := secret.NewLocked(keyringHeaderSize+keyringEntrySize, b.allowUnlocked)
 	if err != nil {
 		return Config{}, errMemory(err)
 	}
 	defer mem.Close()
 	keyring := mem.Bytes()
-	copy(keyring, b.current.keyring()[:keyringHeader])
-	binary.BigEndian.PutUint32(keyring[keyringHeader:], b.current.active)
-	copy(keyring[keyringHeader+4:], b.current.terms[b.current.active])
-	if c.WrappedKeyring, err = aead.Seal(nil, b.current.root, labelKeyring, c.ClusterID[:], nil, keyring); err == nil {
-		c.MAC, err = c.mac(b.current.root)
+	copy(keyring, b.current.keyring()[:keyringHeaderSize])
+	binary.BigEndian.PutUint32(keyring[keyringHeaderSize:], b.current.activeTerm)
+	copy(keyring[keyringHeaderSize+4:], b.current.keysByTerm[b.current.activeTerm])
+	if c.WrappedKeyring, err = aead.Seal(nil, b.current.rootKey, labelKeyring, c.ClusterID[:], nil,
+		keyring); err == nil {
+		c.MAC, err = c.mac(b.current.rootKey)
 	}
 	return c, err
 }
@@ -123,7 +125,7 @@ func (b *Barrier) OldestTerm() uint32 {
 	if b.current == nil {
 		return 0
 	}
-	return slices.Min(slices.Collect(maps.Keys(b.current.terms)))
+	return slices.Min(slices.Collect(maps.Keys(b.current.keysByTerm)))
 }
 
 // Prepare decrypts the keys of c, the configuration that a rekey is about to install, with a threshold of c's shares.
@@ -140,7 +142,7 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	r := opened.current
 	if b.current == nil {
 		err = errSealed()
-	} else if c.ClusterID != b.clusterID || !r.covers(b.current) {
+	} else if c.ClusterID != b.clusterID || !r.hasAllKeysOf(b.current) {
 		err = errConfig("the one that is to follow lacks a key that is in use")
 	}
 	if err != nil {
@@ -152,14 +154,14 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	return nil
 }
 
-// covers reports whether r has every keyring key that the given ring has, and the same index key.
-func (r *ring) covers(now *ring) bool {
-	for term, key := range now.terms {
-		if !secret.Equal(key, r.terms[term]) {
+// hasAllKeysOf reports whether r has every keyring key that the given ring has, and the same index key.
+func (r *keySet) hasAllKeysOf(now *keySet) bool {
+	for term, key := range now.keysByTerm {
+		if !secret.Equal(key, r.keysByTerm[term]) {
 			return false
 		}
 	}
-	return secret.Equal(now.index, r.index)
+	return secret.Equal(now.indexKey, r.indexKey)
 }
 
 // Forget wipes the keys that Prepare stored.
@@ -179,20 +181,20 @@ func (b *Barrier) Follow(c Config) error {
 	if b.current == nil {
 		return errSealed()
 	}
-	if c.verify(b.current.root) != nil {
-		if b.next == nil || c.verify(b.next.root) != nil {
+	if c.verify(b.current.rootKey) != nil {
+		if b.next == nil || c.verify(b.next.rootKey) != nil {
 			return kms.Errorf(kms.CodeShareSuperseded, "A newer set of key shares has replaced the one that unsealed this node; unseal it with shares of that set.")
 		}
-		b.use(b.next)
+		b.switchKeys(b.next)
 		b.next = nil
 	}
-	if string(c.WrappedKeyring) == string(b.current.wrapped) {
+	if string(c.WrappedKeyring) == string(b.current.wrappedKeyring) {
 		return nil
 	}
-	r, err := openRing(c, b.allowUnlocked, func(root []byte) error { copy(root, b.current.root); return nil })
+	r, err := openKeySet(c, b.allowUnlocked, func(root []byte) error { copy(root, b.current.rootKey); return nil })
 	if err != nil {
 		return err
 	}
-	b.use(r)
+	b.switchKeys(r)
 	return nil
 }

@@ -64,12 +64,12 @@ func TestRekey(t *testing.T) {
 	defer follower.Wipe()
 
 	// Nothing in the new configuration decrypts with the root key that the old shares give.
-	if _, err := aead.Open(nil, again.current.root, labelKeyring, c.ClusterID[:], nil,
+	if _, err := aead.Open(nil, again.current.rootKey, labelKeyring, c.ClusterID[:], nil,
 		marked.WrappedKeyring); err != nil {
 		t.Fatal(err)
 	}
 	for label, wrapped := range map[string][]byte{labelKeyring: next.WrappedKeyring, labelIndex: next.WrappedIndexKey, labelRoot: next.WrappedRoot} {
-		if _, err := aead.Open(nil, again.current.root, label, c.ClusterID[:], nil, wrapped); err == nil {
+		if _, err := aead.Open(nil, again.current.rootKey, label, c.ClusterID[:], nil, wrapped); err == nil {
 			t.Errorf("%s opens with the old root key", label)
 		}
 	}
@@ -173,7 +173,7 @@ func TestRekeySharesOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Wipe()
-	if n.Term() != 1 || !bytes.Equal(n.current.root, b.current.root) || !sealBody(t, n).opens(b) {
+	if n.Term() != 1 || !bytes.Equal(n.current.rootKey, b.current.rootKey) || !sealBody(t, n).opens(b) {
 		t.Error("the root key or the term changed")
 	}
 	if err := b.Follow(next); err != nil {

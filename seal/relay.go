@@ -13,9 +13,9 @@ import (
 
 // Timing of a Relay.
 const (
-	defaultRelayEvery = 500 * time.Millisecond
-	askTimeout        = 2 * time.Second
-	deliveryTimeout   = 5 * time.Second
+	defaultRelayInterval = 500 * time.Millisecond
+	askTimeout           = 2 * time.Second
+	deliveryTimeout      = 5 * time.Second
 )
 
 // RelayConfig tells a Relay how to reach the other members. Its functions must return when their context ends.
@@ -45,30 +45,30 @@ type RelayConfig struct {
 type Relay struct {
 	config RelayConfig
 
-	mu     sync.Mutex
-	round  *round // nil if no shares are held; guarded by mu
-	closed bool   // guarded by mu
-	tasks  sync.WaitGroup
+	mu       sync.Mutex
+	delivery *delivery // nil if no shares are held; guarded by mu
+	closed   bool      // guarded by mu
+	tasks    sync.WaitGroup
 }
 
-// round tracks the delivery of the shares of one set. Fields that are not marked immutable are guarded by the Relay's
-// mu.
-type round struct {
+// delivery tracks the delivery of the shares of one set. Fields that are not marked immutable are guarded by the
+// Relay's mu.
+type delivery struct {
 	config Config          // immutable
 	wake   chan struct{}   // immutable
 	ctx    context.Context // immutable; done when the round ended
-	end    context.CancelFunc
+	cancel context.CancelFunc
 
-	holding   shareBuffer     // the shares, whose memory is closed when the round ends
-	submitted []time.Time     // when each share in holding was last submitted
-	count     uint64          // number of submissions so far
-	checking  bool            // whether checkMembers is running
-	busy      map[string]bool // members for which visit is running
-	// unsealed holds the members that reported being unsealed. Each value is count at the time the member was asked,
-	// which shows whether a share has arrived since.
-	unsealed map[string]uint64
-	// refused holds, for each member, the submission time of the newest share that the member refused as too old.
-	refused map[string]time.Time
+	shares          shareBuffer     // the shares, whose memory is closed when the round ends
+	submittedAt     []time.Time     // when each share in holding was last submitted
+	submissionCount uint64          // number of submissions so far
+	checking        bool            // whether checkMembers is running
+	busy            map[string]bool // members for which visit is running
+	// unsealedAtCount holds the members that reported being unsealed. Each value is count at the time the member was
+	// asked, which shows whether a share has arrived since.
+	unsealedAtCount map[string]uint64
+	// refusedUpTo holds, for each member, the submission time of the newest share that the member refused as too old.
+	refusedUpTo map[string]time.Time
 }
 
 // NewRelay returns a Relay that holds nothing.
@@ -77,7 +77,7 @@ func NewRelay(config RelayConfig) *Relay {
 		config.Expiry = DefaultExpiry
 	}
 	if config.Every <= 0 {
-		config.Every = defaultRelayEvery
+		config.Every = defaultRelayInterval
 	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
@@ -99,16 +99,16 @@ func (r *Relay) Add(c Config, text string) error {
 	if r.closed {
 		return kms.Errorf(kms.CodeUnavailable, "This node is stopping.")
 	}
-	if r.round != nil && (!r.round.holding.belongsTo(c) || r.round.ctx.Err() != nil) {
-		r.drop(r.round)
+	if r.delivery != nil && (!r.delivery.shares.belongsTo(c) || r.delivery.ctx.Err() != nil) {
+		r.drop(r.delivery)
 	}
-	if r.round == nil {
+	if r.delivery == nil {
 		if err := r.begin(c); err != nil {
 			return err
 		}
 	}
-	r.round.addShare(s)
-	r.round.poke()
+	r.delivery.addShare(s)
+	r.delivery.checkNow()
 	return nil
 }
 
@@ -116,18 +116,18 @@ func (r *Relay) Add(c Config, text string) error {
 func (r *Relay) Held() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.round == nil {
+	if r.delivery == nil {
 		return 0
 	}
-	return len(r.round.holding.xs)
+	return len(r.delivery.shares.shareNumbers)
 }
 
 // Drop wipes the held shares and cancels deliveries in progress, without waiting for them. The Relay can be used again.
 func (r *Relay) Drop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.round != nil {
-		r.drop(r.round)
+	if r.delivery != nil {
+		r.drop(r.delivery)
 	}
 }
 
@@ -135,8 +135,8 @@ func (r *Relay) Drop() {
 func (r *Relay) Close() {
 	r.mu.Lock()
 	r.closed = true
-	if r.round != nil {
-		r.drop(r.round)
+	if r.delivery != nil {
+		r.drop(r.delivery)
 	}
 	r.mu.Unlock()
 	r.tasks.Wait()
@@ -148,49 +148,49 @@ func (r *Relay) begin(c Config) error {
 	if err != nil {
 		return err
 	}
-	n := &round{config: c, holding: h, wake: make(chan struct{}, 1),
-		busy: map[string]bool{}, unsealed: map[string]uint64{}, refused: map[string]time.Time{}}
-	n.ctx, n.end = context.WithTimeout(context.Background(), r.config.Expiry)
-	r.round = n
+	n := &delivery{config: c, shares: h, wake: make(chan struct{}, 1),
+		busy: map[string]bool{}, unsealedAtCount: map[string]uint64{}, refusedUpTo: map[string]time.Time{}}
+	n.ctx, n.cancel = context.WithTimeout(context.Background(), r.config.Expiry)
+	r.delivery = n
 	r.tasks.Go(func() { r.run(n) })
 	return nil
 }
 
 // drop stops the delivery n and wipes its shares. It is safe to call more than once. The caller must hold mu.
-func (r *Relay) drop(n *round) {
-	n.end()
-	n.holding.close()
-	if r.round == n {
-		r.round = nil
+func (r *Relay) drop(n *delivery) {
+	n.cancel()
+	n.shares.close()
+	if r.delivery == n {
+		r.delivery = nil
 	}
 }
 
 // addShare stores a verified share and records its submission time. The caller must hold mu.
-func (n *round) addShare(s *share) {
+func (n *delivery) addShare(s *share) {
 	now := time.Now()
-	n.count++
-	i := slices.Index(n.holding.xs, s.x)
+	n.submissionCount++
+	i := slices.Index(n.shares.shareNumbers, s.x)
 	switch {
 	case i >= 0:
-	case !n.holding.full():
-		i = len(n.holding.xs)
-		n.holding.add(s)
-		n.submitted = append(n.submitted, now)
+	case !n.shares.full():
+		i = len(n.shares.shareNumbers)
+		n.shares.add(s)
+		n.submittedAt = append(n.submittedAt, now)
 	default:
-		i = slices.Index(n.submitted, slices.MinFunc(n.submitted, time.Time.Compare))
-		n.holding.replace(i, s)
+		i = slices.Index(n.submittedAt, slices.MinFunc(n.submittedAt, time.Time.Compare))
+		n.shares.replace(i, s)
 	}
-	n.submitted[i] = now
+	n.submittedAt[i] = now
 }
 
 // replace overwrites the i-th share with s, which must already be verified.
 func (h *shareBuffer) replace(i int, s *share) {
 	copy(h.slot(i), s.y[:])
-	h.xs[i] = s.x
+	h.shareNumbers[i] = s.x
 }
 
-// poke makes run check the members immediately.
-func (n *round) poke() {
+// checkNow makes run check the members immediately.
+func (n *delivery) checkNow() {
 	select {
 	case n.wake <- struct{}{}:
 	default:
@@ -198,7 +198,7 @@ func (n *round) poke() {
 }
 
 // run calls checkMembers periodically until the delivery n ends, and then wipes the shares.
-func (r *Relay) run(n *round) {
+func (r *Relay) run(n *delivery) {
 	ticker := time.NewTicker(r.config.Every)
 	defer ticker.Stop()
 	for {
@@ -214,7 +214,7 @@ func (r *Relay) run(n *round) {
 		r.mu.Lock()
 		if !n.checking && n.ctx.Err() == nil {
 			n.checking = true
-			count := n.count
+			count := n.submissionCount
 			r.tasks.Go(func() { r.checkMembers(n, count) })
 		}
 		r.mu.Unlock()
@@ -223,7 +223,7 @@ func (r *Relay) run(n *round) {
 
 // checkMembers starts a goroutine for each member, which delivers the shares if the member is sealed. If n holds a
 // threshold of shares and no member needs them any more, checkMembers ends n instead.
-func (r *Relay) checkMembers(n *round, count uint64) {
+func (r *Relay) checkMembers(n *delivery, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	defer cancel()
 	members := r.config.Members(ctx)
@@ -233,34 +233,34 @@ func (r *Relay) checkMembers(n *round, count uint64) {
 	if n.ctx.Err() != nil {
 		return
 	}
-	if n.holding.full() && !slices.ContainsFunc(members, n.awaitedBy) {
+	if n.shares.full() && !slices.ContainsFunc(members, n.neededBy) {
 		r.drop(n)
 		return
 	}
 	for _, member := range members {
 		if !n.busy[member] {
 			n.busy[member] = true
-			count := n.count
-			r.tasks.Go(func() { r.visit(n, member, count) })
+			count := n.submissionCount
+			r.tasks.Go(func() { r.deliverIfSealed(n, member, count) })
 		}
 	}
-	if n.count != count {
-		n.poke()
+	if n.submissionCount != count {
+		n.checkNow()
 	}
 }
 
-// awaitedBy reports whether a member may still need a share. A member needs none if it has reported being unsealed
+// neededBy reports whether a member may still need a share. A member needs none if it has reported being unsealed
 // since the last share arrived, or if it has refused all the shares. The caller must hold mu.
-func (n *round) awaitedBy(member string) bool {
-	if count, ok := n.unsealed[member]; ok && count == n.count {
+func (n *delivery) neededBy(member string) bool {
+	if count, ok := n.unsealedAtCount[member]; ok && count == n.submissionCount {
 		return false
 	}
-	return slices.ContainsFunc(n.submitted, n.refused[member].Before)
+	return slices.ContainsFunc(n.submittedAt, n.refusedUpTo[member].Before)
 }
 
-// visit asks a member whether it is sealed and, if so, delivers n's shares to it. count is the value of n.count when
-// the visit began.
-func (r *Relay) visit(n *round, member string, count uint64) {
+// deliverIfSealed asks a member whether it is sealed and, if so, delivers n's shares to it. count is the value of
+// n.submissionCount when the visit began.
+func (r *Relay) deliverIfSealed(n *delivery, member string, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	sealed, err := r.config.Sealed(ctx, member)
 	cancel()
@@ -273,17 +273,17 @@ func (r *Relay) visit(n *round, member string, count uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(n.busy, member)
-	delete(n.unsealed, member)
+	delete(n.unsealedAtCount, member)
 	if err == nil && !sealed {
-		n.unsealed[member] = count
+		n.unsealedAtCount[member] = count
 	}
-	if n.count != count {
-		n.poke()
+	if n.submissionCount != count {
+		n.checkNow()
 	}
 }
 
 // deliverAll makes one attempt to deliver each of n's shares to a member.
-func (r *Relay) deliverAll(n *round, member string) {
+func (r *Relay) deliverAll(n *delivery, member string) {
 	ctx, cancel := context.WithTimeout(n.ctx, deliveryTimeout)
 	defer cancel()
 	for i := range int(n.config.Threshold) {
@@ -305,23 +305,23 @@ func (r *Relay) deliverAll(n *round, member string) {
 }
 
 // noteRefusal records that a member refuses the shares submitted up to the given time, because it was sealed later.
-func (r *Relay) noteRefusal(n *round, member string, given time.Time) {
+func (r *Relay) noteRefusal(n *delivery, member string, given time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n.refused[member].Before(given) {
-		n.refused[member] = given
+	if n.refusedUpTo[member].Before(given) {
+		n.refusedUpTo[member] = given
 	}
 }
 
 // shareText returns the text of n's i-th share and its submission time. It returns nil if there is no such share, if
 // the member has refused it, or if n has ended.
-func (r *Relay) shareText(n *round, member string, i int) (secret.Bytes, time.Time) {
+func (r *Relay) shareText(n *delivery, member string, i int) (secret.Bytes, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n.ctx.Err() != nil || i >= len(n.holding.xs) || !n.refused[member].Before(n.submitted[i]) {
+	if n.ctx.Err() != nil || i >= len(n.shares.shareNumbers) || !n.refusedUpTo[member].Before(n.submittedAt[i]) {
 		return nil, time.Time{}
 	}
-	s := n.holding.share(n.config, i)
+	s := n.shares.share(n.config, i)
 	defer s.wipe()
-	return s.text(), n.submitted[i]
+	return s.text(), n.submittedAt[i]
 }

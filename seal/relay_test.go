@@ -429,7 +429,7 @@ func TestRelaySealedSince(t *testing.T) {
 		if got := f.Waiting(); !slices.Equal(got, []string{"d"}) {
 			t.Errorf("%v wait after shares were given again", got)
 		}
-		if got := r.round.holding.xs; !slices.Equal(got, []byte{4, 2}) {
+		if got := r.delivery.shares.shareNumbers; !slices.Equal(got, []byte{4, 2}) {
 			t.Errorf("shares %v are held, of 2 and 4 given last", got)
 		}
 	})

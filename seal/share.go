@@ -22,7 +22,7 @@ const (
 	shareHRP     = "lockstep"
 	shareVersion = 1
 	shareSize    = 52
-	shareLength  = len(shareHRP) + 1 + (shareSize*8+4)/5 + bech32mChecksum
+	shareLength  = len(shareHRP) + 1 + (shareSize*8+4)/5 + bech32mChecksumLength
 )
 
 type share struct {

@@ -21,11 +21,11 @@ import (
 // The version and term have a fixed length, so info is unambiguous. Package aead uses it to derive a separate key for
 // every purpose and token.
 const (
-	tokenVersion = 1
-	tokenHeader  = 5
+	tokenVersion    = 1
+	tokenHeaderSize = 5
 
 	// TokenOverhead is how much longer a token is than its plaintext.
-	TokenOverhead = tokenHeader + aead.Overhead
+	TokenOverhead = tokenHeaderSize + aead.Overhead
 )
 
 // SealToken encrypts data that a client holds and presents later, so that no node has to store it. The purpose names
@@ -39,9 +39,10 @@ func (b *Barrier) SealToken(purpose string, aad, plaintext []byte) ([]byte, erro
 		return nil, errSealed()
 	}
 	token := make([]byte, 0, TokenOverhead+len(plaintext))
-	token = binary.BigEndian.AppendUint32(append(token, tokenVersion), b.current.active)
+	token = binary.BigEndian.AppendUint32(append(token, tokenVersion), b.current.activeTerm)
 	info := tokenInfo(token, purpose)
-	token, err := aead.Seal(token, b.current.terms[b.current.active], labelToken, info, b.tokenAAD(purpose, aad),
+	token, err := aead.Seal(token, b.current.keysByTerm[b.current.activeTerm], labelToken, info,
+		b.tokenAAD(purpose, aad),
 		plaintext)
 	if err != nil {
 		return nil, fmt.Errorf("seal: token: %w", err)
@@ -64,7 +65,8 @@ func (b *Barrier) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
 	if key == nil {
 		return nil, ErrOpen
 	}
-	plaintext, err := aead.Open(nil, key, labelToken, tokenInfo(token[:tokenHeader], purpose), b.tokenAAD(purpose, aad), token[tokenHeader:])
+	plaintext, err := aead.Open(nil, key, labelToken, tokenInfo(token[:tokenHeaderSize], purpose),
+		b.tokenAAD(purpose, aad), token[tokenHeaderSize:])
 	if err != nil {
 		return nil, ErrOpen
 	}
@@ -76,7 +78,7 @@ func (b *Barrier) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
 func TokenTerm(token []byte) uint32 { return binary.BigEndian.Uint32(token[1:]) }
 
 func tokenInfo(header []byte, purpose string) []byte {
-	info := make([]byte, 0, tokenHeader+len(purpose))
+	info := make([]byte, 0, tokenHeaderSize+len(purpose))
 	return append(append(info, header...), purpose...)
 }
 

@@ -84,7 +84,7 @@ func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier,
 	a.shares.add(s)
 	p := u.progress(c)
 	p.AttemptID = a.id
-	if len(a.shares.xs) < int(c.Threshold) {
+	if len(a.shares.shareNumbers) < int(c.Threshold) {
 		return p, nil, nil
 	}
 	b, err := a.shares.unseal(c, u.allowUnlocked)
@@ -162,18 +162,18 @@ func (u *Unsealer) drop() {
 func (u *Unsealer) progress(c Config) Progress {
 	p := Progress{Sealed: true, Threshold: int(c.Threshold), Shares: int(c.Shares)}
 	if a := u.attempt; a != nil {
-		p.Progress, p.AttemptLabel, p.ExpiresAt = len(a.shares.xs), a.label, a.expiresAt
+		p.Progress, p.AttemptLabel, p.ExpiresAt = len(a.shares.shareNumbers), a.label, a.expiresAt
 	}
 	return p
 }
 
 // shareBuffer holds up to a threshold of shares of one set in locked memory. It is not safe for concurrent use.
 type shareBuffer struct {
-	cluster   [16]byte
-	set       [8]byte
-	threshold int
-	xs        []byte         // numbers of the shares held; not secret
-	mem       *secret.Locked // one slot per share value, and one for the unseal key
+	cluster      [16]byte
+	set          [8]byte
+	threshold    int
+	shareNumbers []byte         // numbers of the shares held; not secret
+	mem          *secret.Locked // one slot per share value, and one for the unseal key
 }
 
 func newShareBuffer(c Config, allowUnlocked bool) (shareBuffer, error) {
@@ -186,35 +186,35 @@ func newShareBuffer(c Config, allowUnlocked bool) (shareBuffer, error) {
 
 func (h *shareBuffer) belongsTo(c Config) bool { return h.cluster == c.ClusterID && h.set == c.SetID }
 
-func (h *shareBuffer) has(x byte) bool { return slices.Contains(h.xs, x) }
+func (h *shareBuffer) has(x byte) bool { return slices.Contains(h.shareNumbers, x) }
 
-func (h *shareBuffer) full() bool { return len(h.xs) == h.threshold }
+func (h *shareBuffer) full() bool { return len(h.shareNumbers) == h.threshold }
 
 // slot returns the memory for the i-th value.
 func (h *shareBuffer) slot(i int) []byte { return h.mem.Bytes()[i*keySize : (i+1)*keySize] }
 
 // add stores a copy of a verified share. The share must be new, and the buffer must not be full.
 func (h *shareBuffer) add(s *share) {
-	copy(h.slot(len(h.xs)), s.y[:])
-	h.xs = append(h.xs, s.x)
+	copy(h.slot(len(h.shareNumbers)), s.y[:])
+	h.shareNumbers = append(h.shareNumbers, s.x)
 }
 
 // share returns a copy of the i-th stored share, which belongs to c's set. The caller must wipe it.
 func (h *shareBuffer) share(c Config, i int) *share {
 	return &share{
-		fingerprint: fingerprint(h.cluster), set: h.set, t: c.Threshold, n: c.Shares, x: h.xs[i],
+		fingerprint: fingerprint(h.cluster), set: h.set, t: c.Threshold, n: c.Shares, x: h.shareNumbers[i],
 		y: [keySize]byte(h.slot(i)),
 	}
 }
 
 // unseal combines the shares of a full buffer into the unseal key and uses it to decrypt c's keys.
 func (h *shareBuffer) unseal(c Config, allowUnlocked bool) (*Barrier, error) {
-	ys := make([][]byte, len(h.xs))
+	ys := make([][]byte, len(h.shareNumbers))
 	for i := range ys {
 		ys[i] = h.slot(i)
 	}
 	key := h.slot(h.threshold)
-	if err := combine(key, h.xs, ys); err != nil {
+	if err := combine(key, h.shareNumbers, ys); err != nil {
 		return nil, errConfig("the shares do not combine")
 	}
 	return openBarrier(c, key, allowUnlocked)

@@ -38,7 +38,7 @@ func (b *Barrier) Wrap(key []byte) ([]byte, error) {
 	if b.current == nil {
 		return nil, errSealed()
 	}
-	return aead.Seal(nil, key, labelWrapper, b.clusterID[:], nil, b.current.root)
+	return aead.Seal(nil, key, labelWrapper, b.clusterID[:], nil, b.current.rootKey)
 }
 
 // WithWrappers returns a copy of c with the given wrappers and a new MAC. c must have been made with this Barrier's
@@ -49,7 +49,7 @@ func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 	if b.current == nil {
 		return Config{}, errSealed()
 	}
-	if c.verify(b.current.root) != nil { // The keys may have been replaced during the slow call to the provider.
+	if c.verify(b.current.rootKey) != nil { // The keys may have been replaced during the slow call to the provider.
 		return Config{}, kms.Errorf(kms.CodeConflict, "The cluster's keys were replaced meanwhile; nothing was changed.")
 	}
 	if len(all) > MaxWrappers {
@@ -57,7 +57,7 @@ func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 	}
 	c.Wrappers = all
 	var err error
-	c.MAC, err = c.mac(b.current.root)
+	c.MAC, err = c.mac(b.current.rootKey)
 	return c, err
 }
 

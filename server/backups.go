@@ -42,7 +42,7 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 // destination.
 func backupStore(to string) (store.Store, error) {
 	if !strings.HasPrefix(to, store.Scheme) {
-		return store.Directory{Path: to, Spare: backupDiskReserve}, nil
+		return store.Directory{Path: to, MinFreeBytes: backupDiskReserve}, nil
 	}
 	b, err := store.NewBucket(to, os.Getenv)
 	if err != nil {
@@ -61,14 +61,14 @@ func (s *Server) openBackups(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	n.Backups = &backup.Schedule{Keeper: n.Keeper, Place: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
-		Turn: n.mayBackUp, Tell: func(event, file string) {
+	n.Backups = &backup.Schedule{Keeper: n.Keeper, Store: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
+		MayBackUp: n.mayBackUp, OnEvent: func(event, file string) {
 			n.recordEvent(event, audit.Pair{Key: "file", Value: file})
 		}, Logger: s.logs.Of("service")}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); n.Backups.Run(ctx) }()
-	s.closeLater("backups", func() error {
+	s.closeOnShutdown("backups", func() error {
 		cancel()
 		select {
 		case <-done:

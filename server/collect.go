@@ -30,17 +30,18 @@ func (s *Server) openCollector() {
 	n.collector = collect.New(collect.Config{
 		Node:          n.cfg.Name,
 		AllowUnlocked: n.cfg.AllowUnlockedMemory,
-		Open:          func() bool { return !n.catalog.Sealed() || n.keyless() },
+		Open:          func() bool { return !n.catalog.Sealed() || n.clusterHasNoKeys() },
 		Others:        n.otherCollectors,
 		Leader:        func() string { return n.cluster.Status().LeaderName },
 		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
 			return n.transport.CallPeer(ctx, node, methodCollect, payload, n.cluster.Trusted)
 		},
 		Ended: func(c ceremony.Collection, why string) {
-			n.recordEvent(eventCollectionEnded, append(collectionAudit(&c), audit.Pair{Key: "reason", Value: why})...)
+			n.recordEvent(eventCollectionEnded,
+				append(collectionAuditFields(&c), audit.Pair{Key: "reason", Value: why})...)
 		},
 	})
-	s.closeLater("collected shares", func() error { n.collector.Wipe("the node stopped"); return nil })
+	s.closeOnShutdown("collected shares", func() error { n.collector.Wipe("the node stopped"); return nil })
 	n.transport.Handle(methodCollect, func(_ context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		if err := n.cluster.Trusted(p); err != nil {
 			return nil, err
@@ -53,7 +54,7 @@ func (s *Server) openCollector() {
 // cluster has taken the level that adds share collection, because nodes of release 2 do not understand such calls. A
 // cluster without keys has no level yet, so the restriction does not apply to it.
 func (n *node) collectsAlone() bool {
-	return !n.keyless() && !level.Taken(n.fsm.View(), level.CollectedShares)
+	return !n.clusterHasNoKeys() && !level.Taken(n.fsm.View(), level.CollectedShares)
 }
 
 func (n *node) otherCollectors(ctx context.Context) []string {
@@ -63,13 +64,13 @@ func (n *node) otherCollectors(ctx context.Context) []string {
 	return n.otherMembers(ctx)
 }
 
-// keyless reports whether the cluster has no keys yet, because it has been neither initialized nor restored.
-func (n *node) keyless() bool {
+// clusterHasNoKeys reports whether the cluster has no keys yet, because it has been neither initialized nor restored.
+func (n *node) clusterHasNoKeys() bool {
 	_, revision, _ := n.sealConfig()
 	return !n.initialized(revision)
 }
 
-func collectionAudit(c *ceremony.Collection) []audit.Pair {
+func collectionAuditFields(c *ceremony.Collection) []audit.Pair {
 	numbers := make([]string, len(c.Submitted))
 	for i, number := range c.Submitted {
 		numbers[i] = strconv.Itoa(number)
@@ -92,7 +93,7 @@ func (n *node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	rec.ReadOnly = q.Preview
 	answer, err := n.collect(ctx, who, q)
 	if err == nil {
-		rec.Response = collectionAudit(&answer.Collection)
+		rec.Response = collectionAuditFields(&answer.Collection)
 	}
 	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
@@ -105,7 +106,7 @@ func (n *node) collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	if len(q.KeyShares) == 0 || len(q.KeyShares) > seal.MaxShares {
 		return nil, kms.Errorf(kms.CodeValidation, "Submit 1 to %d key shares.", seal.MaxShares)
 	}
-	p, err := n.propose(ctx, who, q)
+	p, err := n.prepareSubmission(ctx, who, q)
 	if err != nil {
 		return nil, kmsError(err)
 	}
@@ -130,7 +131,7 @@ func (n *node) CancelCollect(ctx context.Context, who sys.Caller, id string) (*c
 	rec := n.newCallRecord(ctx, who, eventCancelCollect)
 	c, err := n.collector.Cancel(ctx, strings.TrimSpace(id))
 	if err == nil {
-		rec.Response = collectionAudit(c)
+		rec.Response = collectionAuditFields(c)
 	}
 	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
@@ -138,11 +139,11 @@ func (n *node) CancelCollect(ctx context.Context, who sys.Caller, id string) (*c
 	return c, nil
 }
 
-// redeem returns the key shares for a ceremony with the parameters t. If given holds a ticket (a token that stands in
-// for shares collected earlier), redeem returns the collected shares. Otherwise it returns given. Once the ceremony has
-// succeeded, the caller must call spend, which invalidates the ticket. Ceremonies that run as a gate transaction use
-// gate.Request.KeyShares instead.
-func (n *node) redeem(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
+// redeemTicket returns the key shares for a ceremony with the parameters t. If given holds a ticket (a token that
+// stands in for shares collected earlier), redeem returns the collected shares. Otherwise it returns given. Once the
+// ceremony has succeeded, the caller must call spend, which invalidates the ticket. Ceremonies that run as a gate
+// transaction use gate.Request.KeyShares instead.
+func (n *node) redeemTicket(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	ticket := gate.Ticket(given)
 	if ticket == "" {

@@ -11,7 +11,7 @@ import (
 // a ticket, a token that stands in for shares collected earlier.
 func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
-	shares, spend, err := n.redeemBackup(ctx, q.KeyShares,
+	shares, spend, err := n.redeemBackupTicket(ctx, q.KeyShares,
 		ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Proof: q.Proof, Drill: q.Drill})
 	if err != nil {
 		return nil, 0, err
@@ -31,7 +31,7 @@ func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotR
 // a token that stands in for shares collected earlier.
 func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
-	shares, spend, err := n.redeemBackup(ctx, q.KeyShares, ceremony.CollectRequest{
+	shares, spend, err := n.redeemBackupTicket(ctx, q.KeyShares, ceremony.CollectRequest{
 		Ceremony: ceremony.KindMerge, Proof: q.Proof, Drill: q.DryRun, Keys: q.Keys, Secrets: q.Secrets})
 	if err != nil {
 		return 0, err

@@ -152,7 +152,7 @@ type RaftConfig struct {
 }
 
 const (
-	unset = time.Duration(-1) // marks a setting whose default depends on other settings
+	unsetDuration = time.Duration(-1) // marks a setting whose default depends on other settings
 	// defaultStopDelay gives a load balancer time to notice that the node is stopping. It covers two failed health
 	// checks, 2 s apart, and their timeout.
 	defaultStopDelay = 5 * time.Second
@@ -160,7 +160,7 @@ const (
 
 func defaultConfig() Config {
 	return Config{
-		APIListen: ":8200", PeerListen: ":8300", StopDelay: unset,
+		APIListen: ":8200", PeerListen: ":8300", StopDelay: unsetDuration,
 		MetricsKeys: 50, LevelSoak: 24 * time.Hour,
 		Partition: "aws", OperatorAccountID: "000000000000", Regions: []string{"us-east-1"},
 		Audit:   AuditConfig{Durability: "write", Timeout: 2 * time.Second, Require: 1, MaxSize: 256 << 20, MaxAge: 24 * time.Hour, Compress: true},
@@ -191,7 +191,7 @@ func LoadConfig(path string, lookupEnv func(string) (string, bool), flags map[st
 	if cfg.PeerAddr == "" {
 		cfg.PeerAddr = cfg.peerAddrFromPeers()
 	}
-	if cfg.StopDelay == unset {
+	if cfg.StopDelay == unsetDuration {
 		if cfg.StopDelay = defaultStopDelay; cfg.Dev {
 			cfg.StopDelay = 0
 		}

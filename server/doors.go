@@ -33,12 +33,12 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
 	router := d.Router()
 	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
-	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.mayScrape})
+	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.checkMetricsToken})
 	system.Mount(router)
 	if cfg.Console {
 		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
 	}
-	operations := mount(router, d, cfg, hooks.Version, svc, s.node.isOwnHost)
+	operations := mountOperationDoors(router, d, cfg, hooks.Version, svc, s.node.isOwnHost)
 	s.node.limiters = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(),
 		"system": system.Limiter()}
 	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
@@ -50,7 +50,7 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 			return fmt.Errorf("api_listen: %w", err)
 		}
 	}
-	s.closeLater("API listener", func() error { return ignoreClosed(s.api.Close()) })
+	s.closeOnShutdown("API listener", func() error { return ignoreClosed(s.api.Close()) })
 	if err := s.openMetricsListener(cfg, scrapes); err != nil {
 		return err
 	}
@@ -71,8 +71,9 @@ func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
 	return l, l.Drain
 }
 
-// mount adds the routes of the AWS, REST and XKS doors to router, and returns the REST door.
-func mount(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service, named func(host string) bool) *rest.Door {
+// mountOperationDoors adds the routes of the AWS, REST and XKS doors to router, and returns the REST door.
+func mountOperationDoors(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service,
+	named func(host string) bool) *rest.Door {
 	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
 	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
 	router.MatcherFunc(door.Path("/")).Handler(d.Methods(

@@ -54,7 +54,7 @@ func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id str
 	cfg.Regions = []string{"us-east-1"}
 	d := door.New(door.Config{Logger: l.Of("api")})
 	router := d.Router()
-	mount(router, d, cfg, "1", svc, nil)
+	mountOperationDoors(router, d, cfg, "1", svc, nil)
 	r := requests[name]
 	q := httptest.NewRequest("POST", r.path, strings.NewReader(r.body))
 	if r.target != "" {
@@ -117,7 +117,7 @@ func TestDoorsCountWhatTheyRefuse(t *testing.T) {
 		router := d.Router()
 		cfg := defaultConfig()
 		cfg.Regions = []string{"us-east-1"}
-		mount(router, d, cfg, "1", failing{kms.Errorf(kms.CodeAccessDenied, "No.")}, nil)
+		mountOperationDoors(router, d, cfg, "1", failing{kms.Errorf(kms.CodeAccessDenied, "No.")}, nil)
 		q := httptest.NewRequest(tt.method, tt.path, strings.NewReader(tt.body))
 		if tt.target != "" {
 			q.Header.Set("X-Amz-Target", tt.target)

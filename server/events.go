@@ -21,9 +21,9 @@ const (
 )
 
 const (
-	eventQueueSize = 256             // events that may wait to be recorded
-	eventRetry     = time.Second     // pause between attempts to record an event
-	eventGrace     = 2 * time.Second // time allowed for queued events when the node stops
+	eventQueueSize     = 256             // events that may wait to be recorded
+	eventRetryInterval = time.Second     // pause between attempts to record an event
+	eventFlushTimeout  = 2 * time.Second // time allowed for queued events when the node stops
 )
 
 // eventRecorder writes audit records for things that happen without a request, such as a node starting. It writes them
@@ -86,7 +86,7 @@ func (e *eventRecorder) record(ctx context.Context, rec *audit.Record) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(eventRetry):
+		case <-time.After(eventRetryInterval):
 		}
 	}
 	e.mu.Lock()
@@ -100,12 +100,12 @@ func (e *eventRecorder) record(ctx context.Context, rec *audit.Record) {
 	}
 }
 
-// close stops the recorder, and waits up to eventGrace for queued events to be written.
+// close stops the recorder, and waits up to eventFlushTimeout for queued events to be written.
 func (e *eventRecorder) close() error {
 	e.cancel()
 	select {
 	case <-e.done:
-	case <-time.After(eventGrace): // Stop waiting, because an audit sink may hang.
+	case <-time.After(eventFlushTimeout): // Stop waiting, because an audit sink may hang.
 	}
 	return nil
 }

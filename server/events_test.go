@@ -63,12 +63,12 @@ func TestEventsWaitForTheTrail(t *testing.T) {
 				synctest.Wait() // The first event is now being recorded, and the queue is empty.
 			}
 		}
-		time.Sleep(10 * eventRetry)
+		time.Sleep(10 * eventRetryInterval)
 		if r.told() != "" {
 			t.Fatal(r.told())
 		}
 		r.set(false)
-		time.Sleep(2 * eventRetry)
+		time.Sleep(2 * eventRetryInterval)
 		e.enqueue(event("later"))
 		synctest.Wait()
 		want := "0,EventsDropped 9"
@@ -99,7 +99,7 @@ func TestEventsEnd(t *testing.T) {
 		e.enqueue(event("a"))
 		began := time.Now()
 		e.close()
-		if waited := time.Since(began); waited != eventGrace {
+		if waited := time.Since(began); waited != eventFlushTimeout {
 			t.Errorf("it waited %s for a sink that hangs", waited)
 		}
 		close(hung.hang)

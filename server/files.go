@@ -92,7 +92,7 @@ func Check(cfg Config) (warnings []string, err error) {
 	}
 	now := time.Now()
 	warnings = f.warnings(cfg, now)
-	for _, n := range expiryNotes(f.expiries(), now) {
+	for _, n := range expiryWarnings(f.expiries(), now) {
 		warnings = append(warnings, n.text)
 	}
 	if err := secret.Harden(cfg.AllowUnlockedMemory); err != nil {
@@ -153,7 +153,7 @@ func checkPEMComplete(file string, pems []byte) error {
 }
 
 // warnings returns the problems with the files that do not prevent the node from starting. Certificate expiry is
-// reported separately (see expiryNotes).
+// reported separately (see expiryWarnings).
 func (f *configFiles) warnings(cfg Config, now time.Time) (all []string) {
 	for _, one := range []struct {
 		name string
@@ -185,8 +185,8 @@ func hostOf(addr string) string {
 
 const day = 24 * time.Hour
 
-// expiryNotes returns warnings for certificates that have expired, or that expire within 30, 14 or 3 days.
-func expiryNotes(certificates []metrics.Certificate, now time.Time) (all []warning) {
+// expiryWarnings returns warnings for certificates that have expired, or that expire within 30, 14 or 3 days.
+func expiryWarnings(certificates []metrics.Certificate, now time.Time) (all []warning) {
 	for _, c := range certificates {
 		left, on := c.NotAfter.Sub(now), c.NotAfter.UTC().Format(time.DateOnly)
 		if left <= 0 {

@@ -15,22 +15,22 @@ const (
 	releaseCommand = "'lockstep operator snapshot release'"
 )
 
-// heldDeletions counts the key deletions that are on hold until an operator releases them. It returns 0 on a sealed
-// node.
-func (n *node) heldDeletions() int {
+// countHeldDeletions counts the key deletions that are on hold until an operator releases them. It returns 0 on a
+// sealed node.
+func (n *node) countHeldDeletions() int {
 	if n.service == nil {
 		return 0
 	}
 	return n.service.Held(heldScanLimit)
 }
 
-// releaseWarning returns a warning if scheduled rotations or deletions are on hold, or if the cluster's time is ahead
+// onHoldWarning returns a warning if scheduled rotations or deletions are on hold, or if the cluster's time is ahead
 // of the nodes' clocks. The warning gives the cause and tells the operator to run releaseCommand. It is "" if there is
 // nothing to report.
-func (n *node) releaseWarning() string {
+func (n *node) onHoldWarning() string {
 	v := n.fsm.View()
 	var says []string
-	switch held := n.heldDeletions(); {
+	switch held := n.countHeldDeletions(); {
 	case v.Held():
 		says = append(says, "the cluster was restored from a backup, and no key is rotated or deleted by itself "+
 			"before "+releaseCommand)
@@ -42,7 +42,7 @@ func (n *node) releaseWarning() string {
 		says = append(says, fmt.Sprintf("deletions of keys are held (%d), since %s: %s shows them and asks",
 			held, why, releaseCommand))
 	}
-	if ahead := n.cluster.Ahead(); ahead > 0 {
+	if ahead := n.cluster.LogTimeAhead(); ahead > 0 {
 		when := "once the clocks are right"
 		if !level.Taken(v, level.SeenTime) {
 			when += " and level 3 is taken"

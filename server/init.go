@@ -39,10 +39,11 @@ func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*s
 		}
 		return nil, blocked
 	}
-	answer := &sys.InitAnswer{AccessKeyID: m.first.AccessKeyID, SecretAccessKey: kms.SensitiveString(m.first.Secret)}
+	answer := &sys.InitAnswer{AccessKeyID: m.firstRecords.AccessKeyID,
+		SecretAccessKey: kms.SensitiveString(m.firstRecords.Secret)}
 	for i, s := range m.shares {
-		if m.encrypted != nil {
-			s = secret.Bytes(m.encrypted[i])
+		if m.encryptedShares != nil {
+			s = secret.Bytes(m.encryptedShares[i])
 		}
 		answer.Shares = append(answer.Shares, kms.SensitiveString(s))
 	}
@@ -51,17 +52,17 @@ func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*s
 
 // initSecrets holds the secrets that an init generated. No other copy of them exists.
 type initSecrets struct {
-	shares    []secret.Bytes
-	encrypted []string       // the shares as age files, if there are recipients
-	first     *iam.Bootstrap // nil if the first records were not created
+	shares          []secret.Bytes
+	encryptedShares []string       // the shares as age files, if there are recipients
+	firstRecords    *iam.Bootstrap // nil if the first records were not created
 }
 
 func (m initSecrets) wipe() {
 	for _, s := range m.shares {
 		s.Wipe()
 	}
-	if m.first != nil {
-		m.first.Secret.Wipe()
+	if m.firstRecords != nil {
+		m.firstRecords.Secret.Wipe()
 	}
 }
 
@@ -70,7 +71,7 @@ func (m initSecrets) wipe() {
 // even after an error.
 func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitRequest, rec audit.Record) (
 	m initSecrets, err error) {
-	if err := n.mayInit(who, r); err != nil {
+	if err := n.checkInitToken(who, r); err != nil {
 		return m, err
 	}
 	recipients, err := recipient.Parse(r.Recipients)
@@ -111,7 +112,7 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 	}
 	defer barrier.Wipe()
 	if len(recipients) > 0 {
-		if m.encrypted, err = recipient.EncryptAll(recipients, m.shares); err != nil {
+		if m.encryptedShares, err = recipient.EncryptAll(recipients, m.shares); err != nil {
 			return m, err
 		}
 	}
@@ -119,18 +120,18 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 	if err := n.writeRecord(ctx, &rec, nil); err != nil {
 		return m, err
 	}
-	if m.first, err = n.proposeFirst(ctx, c, barrier, revision); err != nil {
+	if m.firstRecords, err = n.proposeFirstRecords(ctx, c, barrier, revision); err != nil {
 		return m, err
 	}
 	n.log.InfoContext(ctx, "the cluster was initialized", "shares", r.Shares, "threshold", r.Threshold, "again", r.Again)
 	return m, nil
 }
 
-// proposeFirst commits the cluster's first records, replacing the seal configuration that has the given revision. If
-// the transaction is rejected and the seal configuration has changed, a concurrent init has won. If the configuration
-// is unchanged, proposeFirst retries. The likely cause is then that a new cluster rejects proposals as stale until its
-// nodes know the time of the Raft log.
-func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (
+// proposeFirstRecords commits the cluster's first records, replacing the seal configuration that has the given
+// revision. If the transaction is rejected and the seal configuration has changed, a concurrent init has won. If the
+// configuration is unchanged, proposeFirstRecords retries. The likely cause is then that a new cluster rejects
+// proposals as stale until its nodes know the time of the Raft log.
+func (n *node) proposeFirstRecords(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (
 	*iam.Bootstrap, error) {
 	for range initAttempts {
 		txn, first, err := n.firstTransaction(c, b, revision)
@@ -165,9 +166,9 @@ func errAlreadyInitialized(activated bool) error {
 	return kms.Errorf(kms.CodeAlreadyInitialized, "The cluster is initialized. If the answer was lost, --again with the init token replaces everything until the first unseal.")
 }
 
-// mayInit checks the init token. The token is required for a caller that is not on loopback. If a token is configured,
-// it is also required to replace an earlier init.
-func (n *node) mayInit(who sys.Caller, r *sys.InitRequest) error {
+// checkInitToken checks the init token. The token is required for a caller that is not on loopback. If a token is
+// configured, it is also required to replace an earlier init.
+func (n *node) checkInitToken(who sys.Caller, r *sys.InitRequest) error {
 	if who.Loopback && (!r.Again || n.cfg.InitToken == "") {
 		return nil
 	}

@@ -13,25 +13,25 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// issuerReach returns the rules for the addresses from which the node may fetch the documents of OpenID Connect
+// issuerAddressRules returns the rules for the addresses from which the node may fetch the documents of OpenID Connect
 // issuers.
-func (n *node) issuerReach() (oidc.Reach, error) {
+func (n *node) issuerAddressRules() (oidc.Reach, error) {
 	reach, err := oidc.ParseReach(n.cfg.IssuerHosts)
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
 		// Without a leader, Members times out and returns the members that this node knows of.
 		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
 		members, _ := n.cluster.Members(brief)
-		// servedBy's DNS lookups use the deadline of the whole fetch, not the short one above. A lookup that times out
-		// therefore cannot let the fetch through, because the fetch has timed out too.
-		return n.cfg.serves(at) ||
-			slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.servedBy(ctx, m, at) })
+		// memberListensOn's DNS lookups use the deadline of the whole fetch, not the short one above. A lookup that
+		// times out therefore cannot let the fetch through, because the fetch has timed out too.
+		return n.cfg.listensOn(at) ||
+			slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.memberListensOn(ctx, m, at) })
 	}
 	return reach, err
 }
 
-// serves reports whether this node listens on the given address.
-func (c *Config) serves(at netip.AddrPort) bool {
+// listensOn reports whether this node listens on the given address.
+func (c *Config) listensOn(at netip.AddrPort) bool {
 	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
 	}
@@ -42,11 +42,11 @@ func (c *Config) serves(at netip.AddrPort) bool {
 	})
 }
 
-// servedBy reports whether member m listens on the given address. It compares the address with m's peer address, and
-// with m's peer host on the port of this node's API. It also compares it with m's advertised API address, unless that
-// is likely a proxy, which may serve OpenID Connect issuers too. A proxy is assumed if this node's own api_addr and
-// api_listen have different ports.
-func (c *Config) servedBy(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
+// memberListensOn reports whether member m listens on the given address. It compares the address with m's peer address,
+// and with m's peer host on the port of this node's API. It also compares it with m's advertised API address, unless
+// that is likely a proxy, which may serve OpenID Connect issuers too. A proxy is assumed if this node's own api_addr
+// and api_listen have different ports.
+func (c *Config) memberListensOn(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
 	host, _, _ := net.SplitHostPort(m.PeerAddr)
 	api := portOf(c.APIListen)
 	if (at.Port() == portOf(m.PeerAddr) || at.Port() == api) && resolvesTo(ctx, host, at.Addr()) {

@@ -32,7 +32,7 @@ func TestNodesPorts(t *testing.T) {
 	} {
 		at := netip.MustParseAddrPort(c.at)
 		other := cluster.Member{PeerAddr: "192.0.2.2:8301", APIAddr: c.api}
-		if got := c.config.serves(at) || c.config.servedBy(t.Context(), other, at); got != c.want {
+		if got := c.config.listensOn(at) || c.config.memberListensOn(t.Context(), other, at); got != c.want {
 			t.Errorf("%s, with %s and %s: %v", c.at, c.config.APIAddr, c.api, got)
 		}
 	}

@@ -31,10 +31,10 @@ func (n *node) newMetrics(lostLines func() uint64) *metrics.Metrics {
 	n.disks = disk.New(writtenPaths(n.cfg))
 	started := time.Now()
 	return metrics.New(metrics.Options{
-		Node: n.cfg.Name, Version: n.version, Commit: commit(), FIPS: fips140.Enabled(), Keys: n.cfg.MetricsKeys,
+		Node: n.cfg.Name, Version: n.version, Commit: buildCommit(), FIPS: fips140.Enabled(), Keys: n.cfg.MetricsKeys,
 		Doors:       door.Names,
 		LostLines:   lostLines,
-		ToBeDeleted: n.toBeDeleted,
+		ToBeDeleted: n.isPendingDeletion,
 		State: func() metrics.State {
 			s := n.metricsState()
 			s.Certificates, s.Audit = n.files.expiries(), n.auditMetrics(started)
@@ -47,8 +47,8 @@ func (n *node) newMetrics(lostLines func() uint64) *metrics.Metrics {
 	})
 }
 
-// commit returns the VCS revision that the binary was built from, or "unknown".
-func commit() string {
+// buildCommit returns the VCS revision that the binary was built from, or "unknown".
+func buildCommit() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if s.Key == "vcs.revision" {
@@ -110,9 +110,9 @@ func (n *node) auditMetrics(started time.Time) metrics.Audit {
 	return a
 }
 
-// toBeDeleted reports whether a key is still pending deletion. A sealed node cannot check. It returns true, so that the
-// metrics go on showing the key as pending deletion.
-func (n *node) toBeDeleted(arn string) bool {
+// isPendingDeletion reports whether a key is still pending deletion. A sealed node cannot check. It returns true, so
+// that the metrics go on showing the key as pending deletion.
+func (n *node) isPendingDeletion(arn string) bool {
 	view := n.catalog.View()
 	if view == nil {
 		return true
@@ -138,7 +138,7 @@ func (n *node) addKeyMetrics(s *metrics.State) {
 	for kind, count := range view.KeyKinds() {
 		s.Keys = append(s.Keys, metrics.KeyCount{Spec: string(kind.Spec), State: string(kind.State), Keys: count})
 	}
-	s.Held, s.TimeAhead = n.heldDeletions(), n.cluster.Ahead()
+	s.Held, s.TimeAhead = n.countHeldDeletions(), n.cluster.LogTimeAhead()
 	now := n.cluster.Clock()
 	s.Scheduler = make([]metrics.Due, len(kms.ScheduledEvents))
 	for i, event := range kms.ScheduledEvents {
@@ -152,8 +152,8 @@ func (n *node) addKeyMetrics(s *metrics.State) {
 	}
 }
 
-// mayScrape checks that the bearer token allows the caller to read the metrics on the API address.
-func (n *node) mayScrape(bearer string) error {
+// checkMetricsToken checks that the bearer token allows the caller to read the metrics on the API address.
+func (n *node) checkMetricsToken(bearer string) error {
 	switch {
 	case n.cfg.MetricsToken == "" && n.cfg.Dev:
 		return nil
@@ -175,7 +175,7 @@ func (s *Server) openMetricsListener(cfg Config, scrapes http.Handler) error {
 		return fmt.Errorf("metrics_listen: %w", err)
 	}
 	s.metricsListener = l
-	s.closeLater("metrics listener", func() error { return ignoreClosed(l.Close()) })
+	s.closeOnShutdown("metrics listener", func() error { return ignoreClosed(l.Close()) })
 	rt := wire.SystemRoute(wire.Metrics)
 	mux := http.NewServeMux()
 	mux.Handle(rt.Method+" "+rt.Path, scrapes)

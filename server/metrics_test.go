@@ -52,7 +52,7 @@ func TestMayScrape(t *testing.T) {
 		"development, token":           {Config{Dev: true, MetricsToken: token}, token, ""},
 		"development, token not given": {Config{Dev: true, MetricsToken: token}, "", kms.CodeUnauthenticated},
 	} {
-		if got := kms.CodeOf((&node{cfg: tt.cfg}).mayScrape(tt.bearer)); got != tt.want {
+		if got := kms.CodeOf((&node{cfg: tt.cfg}).checkMetricsToken(tt.bearer)); got != tt.want {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}

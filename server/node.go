@@ -57,12 +57,12 @@ type node struct {
 	events       *eventRecorder
 	service      *service.Service
 	anchors      *anchor.Keeper
-	watch        *watch
+	watch        *problemWatcher
 	gossip       *transport.Gossip
 	metrics      *metrics.Metrics
 	disks        *disk.Disks
 	autoUnsealer *autounseal.Unsealer // nil unless the node has an auto-unseal provider
-	sponsor      *peerunseal.Sponsor
+	peerUnsealer *peerunseal.Sponsor
 	limiters     map[string]*door.Limiter // by queue name in the metrics; not modified once the API is open
 	apiTLS       atomic.Pointer[tls.Config]
 
@@ -73,7 +73,7 @@ type node struct {
 
 	barrierLock     chan struct{} // capacity 1; held while the node is being unsealed or sealed
 	decrypting      atomic.Bool   // an unseal is decrypting the records, which can take long
-	sealConfigCache atomic.Pointer[sealRecord]
+	sealConfigCache atomic.Pointer[cachedSealConfig]
 	sealHistory     sealHistory
 }
 
@@ -85,8 +85,8 @@ func (n *node) lockBarrier() (unlock func()) {
 	return func() { <-n.barrierLock }
 }
 
-// sealRecord caches the decoded seal configuration of one revision.
-type sealRecord struct {
+// cachedSealConfig caches the decoded seal configuration of one revision.
+type cachedSealConfig struct {
 	revision uint64
 	config   seal.Config
 	err      error
@@ -102,7 +102,7 @@ func (n *node) sealConfig() (seal.Config, uint64, error) {
 		return got.config, got.revision, got.err
 	}
 	c, err := seal.DecodeConfig(rec.Body)
-	n.sealConfigCache.Store(&sealRecord{revision: rec.Revision, config: c, err: err})
+	n.sealConfigCache.Store(&cachedSealConfig{revision: rec.Revision, config: c, err: err})
 	return c, rec.Revision, err
 }
 
@@ -193,7 +193,7 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	if err != nil {
 		return nil, err
 	}
-	p, open, err := n.submit(ctx, c, share, attempt, time.Since(given))
+	p, open, err := n.submitShare(ctx, c, share, attempt, time.Since(given))
 	if cluster && (err == nil || kms.CodeOf(err) == kms.CodeShareDuplicate) {
 		// Relay a duplicate share too, because other nodes may still lack it.
 		if relayErr := n.relay.Add(c, share); relayErr != nil && err == nil {
@@ -231,10 +231,11 @@ func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 	return c, err
 }
 
-// submit passes one share to this node's unsealer. The age is the time since the share was given to the cluster. If the
-// node needs no more shares, the share is only validated. When the share completes the threshold, submit returns a
-// function, open, which the caller must call to unseal the node.
-func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string, age time.Duration) (p seal.Progress, open func() error, err error) {
+// submitShare passes one share to this node's unsealer. The age is the time since the share was given to the cluster.
+// If the node needs no more shares, the share is only validated. When the share completes the threshold, submit returns
+// a function, open, which the caller must call to unseal the node.
+func (n *node) submitShare(ctx context.Context, c seal.Config, share, attempt string,
+	age time.Duration) (p seal.Progress, open func() error, err error) {
 	if n.decrypting.Load() || !n.catalog.Sealed() {
 		return seal.Progress{Threshold: int(c.Threshold), Shares: int(c.Shares)}, nil, c.CheckShare(share)
 	}
@@ -256,10 +257,10 @@ func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string,
 // sealHistory tracks when this node was last sealed on purpose, so that shares given before then cannot unseal it
 // again. This covers both shares that another node is still relaying and shares that this node is still processing.
 type sealHistory struct {
-	mu    sync.Mutex
-	count int       // guarded by mu
-	last  time.Time // guarded by mu; has a monotonic clock reading
-	abort func()    // guarded by mu; cancels the most recent unseal
+	mu           sync.Mutex
+	count        int       // guarded by mu
+	lastSealedAt time.Time // guarded by mu; has a monotonic clock reading
+	cancelUnseal func()    // guarded by mu; cancels the most recent unseal
 }
 
 // unlessSealedWithin runs f, unless the node was last sealed no longer than age ago, in which case it returns an error.
@@ -267,8 +268,8 @@ type sealHistory struct {
 func (s *sealHistory) unlessSealedWithin(age time.Duration, f func() error) (count int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.count > 0 && time.Since(s.last) <= age {
-		return s.count, errSealedSince()
+	if s.count > 0 && time.Since(s.lastSealedAt) <= age {
+		return s.count, errSealedAfterShare()
 	}
 	return s.count, f()
 }
@@ -278,9 +279,9 @@ func (s *sealHistory) unlessSealedWithin(age time.Duration, f func() error) (cou
 func (s *sealHistory) record(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.count, s.last = s.count+1, time.Now()
-	if s.abort != nil {
-		s.abort()
+	s.count, s.lastSealedAt = s.count+1, time.Now()
+	if s.cancelUnseal != nil {
+		s.cancelUnseal()
 	}
 	f()
 }
@@ -289,7 +290,7 @@ func (s *sealHistory) record(f func()) {
 func (s *sealHistory) untilNextSeal(ctx context.Context) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ctx, s.abort = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, s.cancelUnseal = context.WithCancel(context.WithoutCancel(ctx))
 	return ctx
 }
 
@@ -300,7 +301,7 @@ func (s *sealHistory) notSealedSince(count int) bool {
 	return s.count == count
 }
 
-func errSealedSince() error {
+func errSealedAfterShare() error {
 	return kms.Errorf(kms.CodeConflict, "The node was sealed after this key share was given; give the shares again to unseal it.")
 }
 
@@ -316,9 +317,9 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 		return nil
 	}
 	unsealCtx := n.sealHistory.untilNextSeal(ctx) // Decrypting the records continues even if the caller stops waiting.
-	err := n.activate(ctx, c, b)
+	err := n.activateSealConfig(ctx, c, b)
 	if err == nil && !n.sealHistory.notSealedSince(seals) {
-		err = errSealedSince()
+		err = errSealedAfterShare()
 	}
 	if err != nil {
 		b.Wipe()
@@ -331,20 +332,20 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 	n.log.InfoContext(ctx, "decrypting the records")
 	// Note now which members are unsealed, so that this node can unseal them after a restart. In a rolling restart, the
 	// next member may go down as soon as this node serves.
-	n.sponsor.ProbeAll(unsealCtx, b, c.Wrappers)
+	n.peerUnsealer.ProbeAll(unsealCtx, b, c.Wrappers)
 	switch err := n.catalog.Unseal(unsealCtx, b); { // Unseal wipes b on failure.
 	case n.closed.Load(): // The server has shut down, so nothing else would wipe the keys.
 		n.catalog.Seal()
-		return errSealedSince()
+		return errSealedAfterShare()
 	case unsealCtx.Err() != nil:
-		return errSealedSince()
+		return errSealedAfterShare()
 	case err != nil:
 		return kms.AsError(err)
 	}
 	n.cluster.Unsealed()
 	n.log.InfoContext(ctx, "the node is unsealed")
 	if len(by) == 0 {
-		n.updateHeld(autounseal.Unseal(n.cluster.LogNow()))
+		n.updateOperatorSeal(autounseal.Unseal(n.cluster.LogNow()))
 	}
 	n.recordEvent(eventUnsealed, by...)
 	n.anchors.Wake()
@@ -352,9 +353,9 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 	return nil
 }
 
-// activate marks the seal configuration as activated, which means that its shares have unsealed a node and that init
-// cannot replace the keys any more. It returns an error if b does not hold the cluster's current keys.
-func (n *node) activate(ctx context.Context, was seal.Config, b *seal.Barrier) error {
+// activateSealConfig marks the seal configuration as activated, which means that its shares have unsealed a node and
+// that init cannot replace the keys any more. It returns an error if b does not hold the cluster's current keys.
+func (n *node) activateSealConfig(ctx context.Context, was seal.Config, b *seal.Barrier) error {
 	for {
 		c, revision, err := n.sealConfig()
 		switch {
@@ -398,7 +399,7 @@ func (n *node) CancelUnseal(ctx context.Context, who sys.Caller, attempt string)
 	if err := n.audit.Healthy(); err != nil {
 		return err
 	}
-	rec := n.newCallRecord(ctx, who, eventCancel)
+	rec := n.newCallRecord(ctx, who, eventCancelUnseal)
 	addSealStatus(rec, n.SealStatus())
 	return n.finishRecord(ctx, rec, n.unsealer.Cancel(attempt))
 }
@@ -407,16 +408,17 @@ func (n *node) CancelUnseal(ctx context.Context, who sys.Caller, attempt string)
 func (n *node) SealedMembers(ctx context.Context, who sys.Caller, chain []*x509.Certificate) (*kms.MembersAnswer, error) {
 	rec := n.newCallRecord(ctx, who, kms.OpReadMembers.Name)
 	rec.ReadOnly = true
-	answer, err := n.sealedMembers(ctx, chain, &rec.Identity)
+	answer, err := n.listMembersWhileSealed(ctx, chain, &rec.Identity)
 	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return answer, nil
 }
 
-// sealedMembers lists the members for a caller who presents an operator certificate from the configured client CA. It
-// stores the operator's identity in who.
-func (n *node) sealedMembers(ctx context.Context, chain []*x509.Certificate, who *audit.Identity) (*kms.MembersAnswer, error) {
+// listMembersWhileSealed lists the members for a caller who presents an operator certificate from the configured client
+// CA. It stores the operator's identity in who.
+func (n *node) listMembersWhileSealed(ctx context.Context, chain []*x509.Certificate,
+	who *audit.Identity) (*kms.MembersAnswer, error) {
 	roots := x509.NewCertPool() // an empty pool trusts no CA
 	if api := n.files.api.Load(); api != nil && api.pool != nil {
 		roots = api.pool
@@ -484,7 +486,7 @@ func (n *node) Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error) {
 	if cluster {
 		// Record the cluster-wide seal before contacting the others. A node that starts in the meantime asks this node
 		// whether the cluster is sealed, and must not unseal itself.
-		n.updateHeld(autounseal.Seal(true, n.cluster.LogNow()))
+		n.updateOperatorSeal(autounseal.Seal(true, n.cluster.LogNow()))
 		n.relay.Drop()
 		names := n.otherMembers(ctx)
 		errs := make([]error, len(names))
@@ -528,7 +530,7 @@ func (n *node) sealLocal(ctx context.Context, by string) {
 	if n.cluster.Status().CanWrite {
 		// Save the key usage only if the cluster accepts writes, so that a futile attempt does not delay an emergency
 		// seal.
-		n.writeUsage(context.WithoutCancel(ctx), usageGrace)
+		n.writeUsage(context.WithoutCancel(ctx), finalUsageWriteTimeout)
 	}
 	n.catalog.Seal()
 	n.anchors.Forget()

@@ -33,7 +33,7 @@ func (s *Server) openDir(cfg Config) error {
 		return err
 	}
 	s.node.dir = dir
-	s.closeLater("data directory", dir.Close)
+	s.closeOnShutdown("data directory", dir.Close)
 	return nil
 }
 
@@ -51,7 +51,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 		n.log.Error("the cluster has switched to keys that this node does not have", "error", err)
 		n.sealLocal(context.Background(), "the cluster, whose rekey was finished without this node")
 	})
-	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
+	s.closeOnShutdown("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
 
 	peer := n.files.peer.Load()
 	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr,
@@ -65,31 +65,33 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	if err != nil {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
-	s.closeLater("transport", n.transport.Close)
+	s.closeOnShutdown("transport", n.transport.Close)
 	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
 		CommitTimeout: cfg.Raft.CommitTimeout,
 		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
-		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, Soak: cfg.LevelSoak}
+		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold,
+		SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, LevelDelay: cfg.LevelSoak}
 	if hooks.Timing != nil {
 		hooks.Timing(&timing)
 	}
 	logOptions := hooks.Log
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
 	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog,
-		Bound: n.revocationBound, Longest: n.longestBound, Unfit: n.auditProblem,
-		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
+		RevocationBound: n.revocationBound, LongestRevocationBound: n.longestRevocationBound,
+		UnfitReason: n.auditProblem,
+		Clock:       hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
 		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent})
 	if err != nil {
 		return err
 	}
-	s.closeLater("replica", n.cluster.Close)
+	s.closeOnShutdown("replica", n.cluster.Close)
 	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
-	s.closeLater("unsealer", func() error { n.unsealer.Close(); return nil })
-	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver,
+	s.closeOnShutdown("unsealer", func() error { n.unsealer.Close(); return nil })
+	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliverShare,
 		Expiry:        hooks.UnsealExpiry,
 		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
-	s.closeLater("relay", func() error { n.relay.Close(); return nil })
-	s.background("binding of the data directory", n.bindDirectory)
+	s.closeOnShutdown("relay", func() error { n.relay.Close(); return nil })
+	s.runInBackground("binding of the data directory", n.bindDirectory)
 	gossip, err := transport.NewGossip(n.transport, transport.GossipConfig{Name: cfg.Name, Advertise: cfg.PeerAddr,
 		Seeds: func() []string { return gossipSeeds(cfg) }, Logger: s.logs.Of("gossip")})
 	if err != nil {
@@ -97,7 +99,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	}
 	n.gossip = gossip
 	identity.Hint(gossip.Addr)
-	s.closeLater("gossip", gossip.Close)
+	s.closeOnShutdown("gossip", gossip.Close)
 	return nil
 }
 
@@ -105,7 +107,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing provider.Provider, watch gate.Watch) (
 	*service.Service, error) {
 	n, cfg := s.node, s.node.cfg
-	reach, err := n.issuerReach()
+	reach, err := n.issuerAddressRules()
 	if err != nil {
 		return nil, err
 	}
@@ -123,9 +125,9 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Cluster:         n,
 		Authenticator:   authenticator,
 		Audit:           auditLog,
-		Trail:           s.openTrail(cfg),
+		Trail:           s.openAuditIndex(cfg),
 		Provider:        unsealing,
-		ProviderAt:      cfg.AutoUnseal,
+		ProviderSetting: cfg.AutoUnseal,
 		Collector:       n.collector,
 		Partition:       cfg.Partition,
 		Regions:         cfg.Regions,
@@ -141,8 +143,8 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 	}), nil
 }
 
-// newKeeper returns the part of the node that saves and restores backups.
-func (s *Server) newKeeper() *backup.Keeper {
+// newBackupKeeper returns the part of the node that saves and restores backups.
+func (s *Server) newBackupKeeper() *backup.Keeper {
 	n := s.node
 	return &backup.Keeper{
 		FSM:           n.fsm,
@@ -151,7 +153,7 @@ func (s *Server) newKeeper() *backup.Keeper {
 		LogNow:        n.cluster.LogNow,
 		Clock:         n.cluster.Clock,
 		ClusterID:     n.dir.ClusterID,
-		Reach:         n.cluster.OldestTimes,
+		OldestTimes:   n.cluster.OldestTimes,
 		Name:          n.cfg.Name,
 		Version:       n.version,
 		Partition:     n.cfg.Partition,
@@ -160,13 +162,13 @@ func (s *Server) newKeeper() *backup.Keeper {
 	}
 }
 
-// openTrail starts indexing the audit file, if one is configured, so that its records can be searched.
-func (s *Server) openTrail(cfg Config) gate.Trail {
+// openAuditIndex starts indexing the audit file, if one is configured, so that its records can be searched.
+func (s *Server) openAuditIndex(cfg Config) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}
 	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit")})
-	s.closeLater("index of the audit trail", trail.Close)
+	s.closeOnShutdown("index of the audit trail", trail.Close)
 	return trail
 }
 
@@ -197,10 +199,10 @@ func (n *node) revocationBound() time.Duration {
 	return kms.DefaultRevocationBound
 }
 
-// longestBound returns the longest value of revocation_bound that may still apply to a lease on any node. After the
-// setting is lowered, that is the old value until the old leases have expired. A sealed node cannot read the setting
-// and returns the maximum.
-func (n *node) longestBound() time.Duration {
+// longestRevocationBound returns the longest value of revocation_bound that may still apply to a lease on any node.
+// After the setting is lowered, that is the old value until the old leases have expired. A sealed node cannot read the
+// setting and returns the maximum.
+func (n *node) longestRevocationBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
 		return v.LongestRevocationBound(min(v.LogTime(), n.cluster.Clock()))
 	}

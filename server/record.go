@@ -13,10 +13,10 @@ import (
 
 // These are the names of audited calls that are not kms operations, because their callers have no identity yet.
 const (
-	eventInit    = "InitializeCluster"
-	eventUnseal  = "SubmitUnsealShare"
-	eventCancel  = "CancelUnseal"
-	eventRootKey = "CreateRootAccessKey"
+	eventInit          = "InitializeCluster"
+	eventUnseal        = "SubmitUnsealShare"
+	eventCancelUnseal  = "CancelUnseal"
+	eventRootAccessKey = "CreateRootAccessKey"
 
 	eventCollect       = "CollectKeyShares"
 	eventCancelCollect = "CancelCollect"
@@ -32,8 +32,9 @@ func (n *node) newCallRecord(ctx context.Context, who sys.Caller, name string, p
 
 // Refuse implements sys.Node.
 func (n *node) Refuse(ctx context.Context, who sys.Caller, name string, err error) error {
-	event := map[string]string{sys.RouteInit: eventInit, sys.RouteUnseal: eventUnseal, sys.RouteCancel: eventCancel,
-		sys.RouteRootKey: eventRootKey, sys.RouteCollect: eventCollect,
+	event := map[string]string{sys.RouteInit: eventInit, sys.RouteUnseal: eventUnseal,
+		sys.RouteCancel:  eventCancelUnseal,
+		sys.RouteRootKey: eventRootAccessKey, sys.RouteCollect: eventCollect,
 		sys.RouteCancelCollect: eventCancelCollect}[name]
 	return n.finishRecord(ctx, n.newCallRecord(ctx, who, event), err)
 }

@@ -19,10 +19,10 @@ import (
 // payload of methodShare is the share's age in nanoseconds, as 8 big-endian bytes, followed by the share. When a rekey
 // is finished, shares travel inside a methodAsk query instead.
 const (
-	methodShare  = "seal.share"
-	methodSeal   = "seal.now"
-	methodSealed = "seal.status" // returns one byte: 1 if sealed, 0 if unsealed
-	methodAsk    = "service.ask" // carries a query that the service has encrypted, and its response
+	methodShare      = "seal.share"
+	methodSeal       = "seal.now"
+	methodSealStatus = "seal.status" // returns one byte: 1 if sealed, 0 if unsealed
+	methodAsk        = "service.ask" // carries a query that the service has encrypted, and its response
 )
 
 // maxFrame is the maximum size in bytes of a request or response between nodes. A page of audit records can take up to
@@ -44,8 +44,8 @@ type rpcError struct{ err *kms.Error }
 func (e rpcError) Error() string   { return e.err.Message }
 func (e rpcError) RPCCode() string { return string(e.err.Code) }
 
-// handlePeers registers the handlers for calls from other nodes.
-func (n *node) handlePeers() {
+// registerPeerHandlers registers the handlers for calls from other nodes.
+func (n *node) registerPeerHandlers() {
 	n.transport.Handle(methodShare, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		defer secret.Wipe(payload)
 		arrived := time.Now()
@@ -85,10 +85,10 @@ func (n *node) handlePeers() {
 		}
 		return answer, nil
 	})
-	n.transport.Handle(methodHeld, func(context.Context, transport.Peer, []byte) ([]byte, error) {
+	n.transport.Handle(methodOperatorSeal, func(context.Context, transport.Peer, []byte) ([]byte, error) {
 		return autounseal.EncodeHeld(n.dir.Held()), nil
 	})
-	n.transport.Handle(methodSealed, func(context.Context, transport.Peer, []byte) ([]byte, error) {
+	n.transport.Handle(methodSealStatus, func(context.Context, transport.Peer, []byte) ([]byte, error) {
 		if n.catalog.Sealed() {
 			return []byte{1}, nil
 		}
@@ -101,7 +101,7 @@ func (n *node) handlePeers() {
 func (n *node) submitRelayed(ctx context.Context, p transport.Peer, c seal.Config, share []byte, age time.Duration) error {
 	rec := n.newPeerRecord(ctx, p, eventUnseal, audit.Bool("cluster", true))
 	sealed := !n.decrypting.Load() && n.catalog.Sealed()
-	progress, open, err := n.submit(ctx, c, string(share), "", age)
+	progress, open, err := n.submitShare(ctx, c, string(share), "", age)
 	if open != nil {
 		err = open()
 	}
@@ -120,9 +120,9 @@ func readShare(payload []byte) (age time.Duration, share []byte, err error) {
 	return time.Duration(binary.BigEndian.Uint64(payload)), payload[ageSize:], nil
 }
 
-// deliver sends a share and its age to a member. The receiver must have the node ID and the key that the cluster has
-// recorded for the member. A certificate with the member's name is not enough.
-func (n *node) deliver(ctx context.Context, member string, share secret.Bytes, age time.Duration) error {
+// deliverShare sends a share and its age to a member. The receiver must have the node ID and the key that the cluster
+// has recorded for the member. A certificate with the member's name is not enough.
+func (n *node) deliverShare(ctx context.Context, member string, share secret.Bytes, age time.Duration) error {
 	payload := secret.Bytes(binary.BigEndian.AppendUint64(make([]byte, 0, ageSize+len(share)), uint64(max(age, 0))))
 	payload = append(payload, share...)
 	defer payload.Wipe()
@@ -139,7 +139,7 @@ func (n *node) deliver(ctx context.Context, member string, share secret.Bytes, a
 
 // askSealed asks one member whether it is sealed.
 func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
-	answer, err := n.transport.Call(ctx, member, methodSealed, nil)
+	answer, err := n.transport.Call(ctx, member, methodSealStatus, nil)
 	return len(answer) != 1 || answer[0] != 0, err
 }
 
@@ -187,7 +187,7 @@ func (n *node) AllowKey(ctx context.Context, name, key string) (uint64, error) {
 	return index, kmsError(err)
 }
 
-func (n *node) expectedOthers() []string {
+func (n *node) otherConfiguredPeers() []string {
 	var names []string
 	for _, p := range n.cfg.Peers {
 		if p.Name != n.cfg.Name {
@@ -202,7 +202,7 @@ func (n *node) expectedOthers() []string {
 func (n *node) otherMembers(ctx context.Context) []string {
 	members, err := n.cluster.Members(ctx)
 	if err != nil || len(members) == 0 {
-		return n.expectedOthers()
+		return n.otherConfiguredPeers()
 	}
 	var names []string
 	for _, m := range members {

@@ -73,7 +73,7 @@ func TestSealings(t *testing.T) {
 	if s.notSealedSince(before) {
 		t.Error("what went on when the node was sealed goes on")
 	}
-	s.last = time.Now().Add(-time.Minute)
+	s.lastSealedAt = time.Now().Add(-time.Minute)
 	if _, err := s.unlessSealedWithin(time.Hour, func() error {
 		t.Error("an older share counts")
 		return nil
@@ -115,13 +115,13 @@ func TestActivateAsksForTheKeysOfTheCluster(t *testing.T) {
 	}
 	n.fsm.Apply(&raft.Log{Index: 1, Type: raft.LogCommand, Data: command})
 
-	if err := n.activate(t.Context(), c, barrier); err != nil {
+	if err := n.activateSealConfig(t.Context(), c, barrier); err != nil {
 		t.Errorf("the cluster's keys: %v", err)
 	}
-	if err := n.activate(t.Context(), old, oldBarrier); kms.CodeOf(err) != kms.CodeShareSuperseded {
+	if err := n.activateSealConfig(t.Context(), old, oldBarrier); kms.CodeOf(err) != kms.CodeShareSuperseded {
 		t.Errorf("keys of the set before: %v", err)
 	}
-	if err := n.activate(t.Context(), c, oldBarrier); kms.CodeOf(err) != kms.CodeUnavailable {
+	if err := n.activateSealConfig(t.Context(), c, oldBarrier); kms.CodeOf(err) != kms.CodeUnavailable {
 		t.Errorf("other keys under the set's name: %v", err)
 	}
 }

@@ -14,7 +14,7 @@ func TestReleased(t *testing.T) {
 	for _, s := range Settings() {
 		now = append(now, "variable "+s.Env)
 	}
-	released.Hold(t, "settings", append(now, settingsIn("", reflect.TypeFor[Config]())...))
+	released.CheckPromises(t, "settings", append(now, settingsIn("", reflect.TypeFor[Config]())...))
 }
 
 // settingsIn lists the settings by their names in a configuration file.

@@ -44,11 +44,11 @@ func apiTLS(c *credentials, clientCertificates bool) *tls.Config {
 	return conf
 }
 
-// renew applies any changes in the TLS files and returns a warning for each change that it could not apply. For such a
-// change, the previous credentials stay in use.
-func (n *node) renew(ctx context.Context, now time.Time) (notes []warning) {
+// reloadTLSFiles applies any changes in the TLS files and returns a warning for each change that it could not apply.
+// For such a change, the previous credentials stay in use.
+func (n *node) reloadTLSFiles(ctx context.Context, now time.Time) (notes []warning) {
 	if err := n.renewAPI(now); err != nil {
-		notes = append(notes, apiNote(err))
+		notes = append(notes, apiTLSWarning(err))
 	}
 	return slices.Concat(notes, n.renewPeer(ctx), n.renewSinks())
 }
@@ -175,7 +175,7 @@ func (c *credentials) syslogTLS() *tls.Config {
 	return conf
 }
 
-func apiNote(err error) warning {
+func apiTLSWarning(err error) warning {
 	return warning{text: "api_tls: the files have changed and are not used", detail: err.Error()}
 }
 

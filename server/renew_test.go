@@ -46,7 +46,7 @@ func TestRefusedRenewals(t *testing.T) {
 			test.change(ca, cfg)
 			var said []string
 			if err := n.renewAPI(time.Now()); err != nil {
-				said = append(said, apiNote(err).line())
+				said = append(said, apiTLSWarning(err).line())
 			}
 			if len(said) != 1 || !strings.Contains(said[0], test.says) || files.api.Load() != api {
 				t.Errorf("%q, want %q", said, test.says)

@@ -28,15 +28,15 @@ func (n *node) sealAfterRestore() {
 	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
 }
 
-// keepPreviousStates sets the directory for the backups that the node saves automatically before a restore. It also
-// starts a task that removes each of these backups when it expires.
-func (s *Server) keepPreviousStates() {
+// managePreRestoreBackups sets the directory for the backups that the node saves automatically before a restore. It
+// also starts a task that removes each of these backups when it expires.
+func (s *Server) managePreRestoreBackups() {
 	n := s.node
 	n.PreviousDir = filepath.Join(n.dir.Path(), "before-restore")
 	if err := n.SweepPrevious(context.Background()); err != nil {
 		n.log.Warn("an unfinished backup from before a restore could not be removed", "error", err)
 	}
-	s.background("states from before restores", func(ctx context.Context) {
+	s.runInBackground("states from before restores", func(ctx context.Context) {
 		for tick.Wait(ctx, 10*time.Minute) {
 			if may, _ := n.mayBackUp(); !may {
 				// These backups are kept until an operator has released the restore. A node that is not up to date
@@ -56,7 +56,7 @@ func (s *Server) keepPreviousStates() {
 
 // StageFirst implements sys.Node.
 func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.StageSnapshotRequest) error {
-	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
+	if err := n.checkInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return n.finishRecord(ctx, n.newCallRecord(ctx, who, eventRestore), err)
 	}
 	// A new cluster rejects the upload of a backup until its nodes have agreed on a format level, so wait for that.
@@ -73,7 +73,7 @@ func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 	rec := n.newCallRecord(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
 	answer, err := n.restoreFirst(ctx, who, q)
 	if err == nil {
-		rec.Response = operator.RestoreElements(answer)
+		rec.Response = operator.RestoreAuditFields(answer)
 	}
 	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
-	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
+	if err := n.checkInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return nil, err
 	}
 	answer, _, err := n.RestoreSnapshot(ctx, q)

@@ -13,7 +13,7 @@ import (
 // RootAccessKey implements sys.Node. The caller needs no identity, because anyone with a threshold of the shares could
 // read every record anyway.
 func (n *node) RootAccessKey(ctx context.Context, who sys.Caller, given []kms.SensitiveString) (*sys.RootAccessKeyAnswer, error) {
-	rec := n.newCallRecord(ctx, who, eventRootKey, audit.Int("keyShares", int64(len(given))))
+	rec := n.newCallRecord(ctx, who, eventRootAccessKey, audit.Int("keyShares", int64(len(given))))
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func (n *node) rootAccessKey(ctx context.Context, given []kms.SensitiveString) (
 	if len(given) > seal.MaxShares {
 		return nil, kms.Errorf(kms.CodeValidation, "A set has at most %d key shares.", seal.MaxShares)
 	}
-	given, spend, err := n.redeem(ctx, given, ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID))
+	given, spend, err := n.redeemTicket(ctx, given, ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID))
 	if err != nil {
 		return nil, err
 	}

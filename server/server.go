@@ -73,7 +73,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 		stopNow: make(chan struct{})}
 	s.log = s.logs.Of("node")
 	// The log is closed last, so that it receives the final lines of all other components.
-	s.closeLater("log", s.logs.Close)
+	s.closeOnShutdown("log", s.logs.Close)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())
@@ -94,7 +94,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	}
 	n := &node{cfg: cfg, version: hooks.Version, log: s.log, files: files, barrierLock: make(chan struct{}, 1),
 		refusalLogLimit: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
-	n.anchors, n.watch = anchor.New(), newWatch(n)
+	n.anchors, n.watch = anchor.New(), newProblemWatcher(n)
 	s.node = n
 	n.metrics = n.newMetrics(s.logs.Lost)
 	// Lock the data directory first, so that a second process with the same configuration fails before it touches any
@@ -102,7 +102,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	if err := s.openDir(cfg); err != nil {
 		return nil, err
 	}
-	s.closeLater("audit key", func() error { n.anchors.Forget(); return nil })
+	s.closeOnShutdown("audit key", func() error { n.anchors.Forget(); return nil })
 	// The audit log is closed after the components below, so that their last actions are recorded.
 	auditLog, err := s.openAudit(cfg)
 	if err != nil {
@@ -110,14 +110,14 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	}
 	watching, cancel := context.WithCancel(context.Background())
 	go n.disks.Run(watching)
-	s.closeLater("disks", func() error { cancel(); return nil })
+	s.closeOnShutdown("disks", func() error { cancel(); return nil })
 	n.events = newEventRecorder(auditLog.Append)
-	s.closeLater("events", n.events.close)
+	s.closeOnShutdown("events", n.events.close)
 	n.recordEvent(eventStarted, audit.Pair{Key: "version", Value: hooks.Version})
 	if err := s.openState(cfg, hooks); err != nil {
 		return nil, err
 	}
-	unsealing, err := autounseal.Provider(cfg.AutoUnseal, cfg.Name, n.applicant)
+	unsealing, err := autounseal.Provider(cfg.AutoUnseal, cfg.Name, n.peerUnsealProvider)
 	if err != nil {
 		return nil, err
 	}
@@ -127,25 +127,26 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n.service, n.Keeper = svc, s.newKeeper()
-	s.keepPreviousStates()
-	s.openSponsor(cfg)
-	n.handlePeers() // Peer calls need the audit log and the service, so they are registered only now.
+	n.service, n.Keeper = svc, s.newBackupKeeper()
+	s.managePreRestoreBackups()
+	s.startPeerUnsealer(cfg)
+	n.registerPeerHandlers() // Peer calls need the audit log and the service, so they are registered only now.
 	n.cluster.Schedule("keys that are due", svc.RunDue)
 	n.cluster.Schedule("sealing records anew", svc.Reseal)
 	n.cluster.Schedule("restores that were given up", n.DropAbandoned)
 	if err := s.openBackups(cfg); err != nil {
 		return nil, err
 	}
-	s.openUsage()
-	s.closeLater("audit anchors", n.anchors.Start(anchor.Node{Name: cfg.Name, Audit: auditLog, Catalog: n.catalog, Service: svc, Log: s.log,
+	s.startUsageWriter()
+	s.closeOnShutdown("audit anchors", n.anchors.Start(anchor.Node{Name: cfg.Name, Audit: auditLog, Catalog: n.catalog,
+		Service: svc, Log: s.log,
 		CanWrite: func() bool { return n.cluster.Status().CanWrite }}))
 	s.openAutoUnseal(cfg, unsealing)
 	if err := s.openAPI(cfg, hooks, svc); err != nil {
 		return s, err
 	}
 	s.openWatch()
-	s.background("counts of the last hour", watch.Run)
+	s.runInBackground("counts of the last hour", watch.Run)
 	return s, nil
 }
 
@@ -238,16 +239,16 @@ func (s *Server) stop(err error) {
 	}
 }
 
-func (s *Server) closeLater(name string, close func() error) {
+func (s *Server) closeOnShutdown(name string, close func() error) {
 	s.closers = append(s.closers, closer{name, close})
 }
 
-// background runs f in a goroutine. Closing the server cancels f's context and waits for f to return.
-func (s *Server) background(name string, f func(context.Context)) {
+// runInBackground runs f in a goroutine. Closing the server cancels f's context and waits for f to return.
+func (s *Server) runInBackground(name string, f func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); f(ctx) }()
-	s.closeLater(name, func() error { cancel(); <-done; return nil })
+	s.closeOnShutdown(name, func() error { cancel(); <-done; return nil })
 }
 
 // close closes all opened components in reverse order.

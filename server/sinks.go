@@ -25,7 +25,7 @@ func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
 		return nil, err
 	}
 	s.node.audit = s.audit
-	s.closeLater("audit", s.audit.Close)
+	s.closeOnShutdown("audit", s.audit.Close)
 	return s.audit, nil
 }
 

@@ -18,20 +18,20 @@ import (
 
 const eventUnsealPeer = "UnsealPeer"
 
-// openSponsor starts the task that unseals other members after they restart. It unseals only members for which the
-// share holders have allowed this.
-func (s *Server) openSponsor(cfg Config) {
+// startPeerUnsealer starts the task that unseals other members after they restart. It unseals only members for which
+// the share holders have allowed this.
+func (s *Server) startPeerUnsealer(cfg Config) {
 	configured := map[string]string{}
 	for _, p := range cfg.Peers {
 		configured[p.Name] = p.Addr
 	}
 	n := s.node
-	n.sponsor = peerunseal.NewSponsor(peerUnsealNode{n.cluster, n}, n.transport, configured)
-	s.background("unsealing of peers", n.sponsor.Run)
+	n.peerUnsealer = peerunseal.NewSponsor(peerUnsealNode{n.cluster, n}, n.transport, configured)
+	s.runInBackground("unsealing of peers", n.peerUnsealer.Run)
 }
 
-// applicant returns the auto-unseal provider through which other members unseal this node.
-func (n *node) applicant(key tpm.Key) provider.Provider {
+// peerUnsealProvider returns the auto-unseal provider through which other members unseal this node.
+func (n *node) peerUnsealProvider(key tpm.Key) provider.Provider {
 	return peerunseal.NewApplicant(peerUnsealNode{n.cluster, n}, n.transport, key)
 }
 

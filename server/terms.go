@@ -25,20 +25,21 @@ import (
 // audit records.
 const maxTermsBytes = 64 << 10
 
-// proposal holds the key shares that one holder submits, together with the parameters of the ceremony that they are
-// meant for.
-type proposal struct {
+// shareSubmission holds the key shares that one holder submits, together with the parameters of the ceremony that they
+// are meant for.
+type shareSubmission struct {
 	collect.Submission
-	unproven []int // numbers of a rekey's new shares whose receipt no holder has proven yet
+	unprovenShares []int // numbers of a rekey's new shares whose receipt no holder has proven yet
 }
 
-// propose validates a holder's key shares and computes the ceremony's parameters (its terms), to which the holder
-// agrees by submitting them.
-func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (p *proposal, err error) {
+// prepareSubmission validates a holder's key shares and computes the ceremony's parameters (its terms), to which the
+// holder agrees by submitting them.
+func (n *node) prepareSubmission(ctx context.Context, who sys.Caller,
+	q *ceremony.CollectRequest) (p *shareSubmission, err error) {
 	if q.Ceremony == ceremony.KindRestore || q.Ceremony == ceremony.KindMerge {
-		p, err = n.proposeBackup(who, q)
+		p, err = n.prepareBackupSubmission(who, q)
 	} else {
-		p, err = n.proposeOwn(ctx, q)
+		p, err = n.prepareClusterSubmission(ctx, q)
 	}
 	if err == nil && len(p.Terms.String()) > maxTermsBytes {
 		err = kms.Errorf(kms.CodeValidation, "The parameters of a ceremony have at most %d bytes.", maxTermsBytes)
@@ -50,10 +51,10 @@ func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	return p, err
 }
 
-// proposeOwn implements propose for the cluster's own shares. The shares are validated first, so that a caller without
-// a valid share learns nothing from the other errors.
-func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*proposal, error) {
-	if n.keyless() {
+// prepareClusterSubmission implements propose for the cluster's own shares. The shares are validated first, so that a
+// caller without a valid share learns nothing from the other errors.
+func (n *node) prepareClusterSubmission(ctx context.Context, q *ceremony.CollectRequest) (*shareSubmission, error) {
+	if n.clusterHasNoKeys() {
 		return nil, n.errNoSealConfig()
 	}
 	if err := (gateNode{n.cluster}).Confirm(ctx); err != nil {
@@ -81,7 +82,7 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 		p.Terms, err = operator.RekeyTerms(r, &ceremony.RekeyRequest{
 			Shares: q.Shares, Threshold: q.Threshold, SharesOnly: q.SharesOnly, Recipients: q.Recipients})
 	case ceremony.KindRekeyFinish:
-		p.Terms, p.unproven = ceremony.FinishTerms(pending), pending.Missing
+		p.Terms, p.unprovenShares = ceremony.FinishTerms(pending), pending.Missing
 	case ceremony.KindRootAccessKey:
 		p.Terms = ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID)
 	case ceremony.KindAutoUnsealAdd:
@@ -99,9 +100,9 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 
 // warning returns a message that lists the new shares of a rekey that may be lost. These are the shares that no holder
 // has shown yet, either to 'rekey prove' or for this ceremony. It returns "" if there are none.
-func (p *proposal) warning(submitted []int) string {
+func (p *shareSubmission) warning(submitted []int) string {
 	var missing []string
-	for _, number := range p.unproven {
+	for _, number := range p.unprovenShares {
 		if p.Shares[number] == "" && !slices.Contains(submitted, number) {
 			missing = append(missing, fmt.Sprint(number))
 		}
@@ -112,16 +113,16 @@ func (p *proposal) warning(submitted []int) string {
 	return "'rekey prove' has not seen share " + strings.Join(missing, ", ") + ". A lost one cannot be made again."
 }
 
-// proposeBackup implements propose for the shares of a backup. They are checked against the seal configuration that the
-// holder read from the backup file. A forged configuration is harmless: its shares are collected apart from the shares
-// of any other configuration, and they cannot decrypt a real backup.
-func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*proposal, error) {
+// prepareBackupSubmission implements propose for the shares of a backup. They are checked against the seal
+// configuration that the holder read from the backup file. A forged configuration is harmless: its shares are collected
+// apart from the shares of any other configuration, and they cannot decrypt a real backup.
+func (n *node) prepareBackupSubmission(who sys.Caller, q *ceremony.CollectRequest) (*shareSubmission, error) {
 	switch {
-	case !n.keyless():
+	case !n.clusterHasNoKeys():
 	case q.Ceremony == ceremony.KindMerge:
 		return nil, n.errNoSealConfig()
 	default:
-		if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
+		if err := n.checkInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 			return nil, err
 		}
 	}
@@ -138,7 +139,7 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 	if err != nil {
 		return nil, err
 	}
-	if own, _, err := n.sealConfig(); err != nil || setDigest(own) != p.Subject {
+	if own, _, err := n.sealConfig(); err != nil || shareSetDigest(own) != p.Subject {
 		p.Source = cmp.Or(who.Addr, "unknown")
 	}
 	p.Terms, err = backupTerms(q)
@@ -176,9 +177,9 @@ func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	return t, nil
 }
 
-// redeemBackup is like redeem, but for a restore or a merge. Shares collected for a real run also authorize a drill (a
-// trial run), which does not use them up. Shares collected for a drill authorize only a drill.
-func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q ceremony.CollectRequest) (
+// redeemBackupTicket is like redeem, but for a restore or a merge. Shares collected for a real run also authorize a
+// drill (a trial run), which does not use them up. Shares collected for a drill authorize only a drill.
+func (n *node) redeemBackupTicket(ctx context.Context, given []kms.SensitiveString, q ceremony.CollectRequest) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	if gate.Ticket(given) == "" {
 		return given, func() {}, nil
@@ -187,9 +188,9 @@ func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q 
 	if err != nil {
 		return nil, nil, err
 	}
-	if shares, spend, err = n.redeem(ctx, given, t); q.Drill && kms.CodeOf(err) == kms.CodeConflict {
+	if shares, spend, err = n.redeemTicket(ctx, given, t); q.Drill && kms.CodeOf(err) == kms.CodeConflict {
 		q.Drill = false
-		shares, _, err = n.redeemBackup(ctx, given, q)
+		shares, _, err = n.redeemBackupTicket(ctx, given, q)
 		spend = func() {}
 	}
 	return shares, spend, err
@@ -197,9 +198,9 @@ func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q 
 
 // validateShares checks that the given shares belong to the seal configuration set. One invalid share causes all of
 // them to be rejected.
-func validateShares(set seal.Config, given []kms.SensitiveString) (*proposal, error) {
-	p := &proposal{Submission: collect.Submission{
-		Subject: setDigest(set), Threshold: int(set.Threshold), Shares: map[int]kms.SensitiveString{}}}
+func validateShares(set seal.Config, given []kms.SensitiveString) (*shareSubmission, error) {
+	p := &shareSubmission{Submission: collect.Submission{
+		Subject: shareSetDigest(set), Threshold: int(set.Threshold), Shares: map[int]kms.SensitiveString{}}}
 	for _, share := range given {
 		number, err := set.ShareNumber(string(share))
 		if err != nil {
@@ -210,8 +211,8 @@ func validateShares(set seal.Config, given []kms.SensitiveString) (*proposal, er
 	return p, nil
 }
 
-// setDigest returns a hash that is equal for two seal configurations only if they accept the same shares.
-func setDigest(c seal.Config) string {
+// shareSetDigest returns a hash that is equal for two seal configurations only if they accept the same shares.
+func shareSetDigest(c seal.Config) string {
 	sum := sha256.Sum256(fmt.Append(nil, c.ClusterID, c.SetID, c.Threshold, c.ShareSalt, c.ShareMACs))
 	return hex.EncodeToString(sum[:])
 }

@@ -15,8 +15,8 @@ import (
 // maxAutoUnsealLag is how far a node's state may lag behind the leader's for the node to unseal itself.
 const maxAutoUnsealLag = 10 * time.Second
 
-// methodHeld asks a member whether an operator has sealed the cluster; see autounseal.EncodeHeld.
-const methodHeld = "seal.held"
+// methodOperatorSeal asks a member whether an operator has sealed the cluster; see autounseal.EncodeHeld.
+const methodOperatorSeal = "seal.held"
 
 func (c *Config) validateAutoUnseal(bad func(string, ...any)) {
 	if c.AutoUnseal == "" {
@@ -39,7 +39,7 @@ func (s *Server) openAutoUnseal(cfg Config, p provider.Provider) {
 	n := s.node
 	n.autoUnsealer = &autounseal.Unsealer{Node: autoUnsealNode{n}, Provider: p, At: cfg.AutoUnseal,
 		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")}
-	s.background("auto-unseal", n.autoUnsealer.Run)
+	s.runInBackground("auto-unseal", n.autoUnsealer.Run)
 }
 
 // autoUnsealNode adapts the node to the autounseal.Node interface.
@@ -62,10 +62,10 @@ func (u autoUnsealNode) Sealed() bool { return u.catalog.Sealed() }
 // if a majority responded, because any majority includes a node that was up at the time.
 func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 	told, silent := askAll(ctx, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
-		return u.transport.Call(ctx, name, methodHeld, nil)
+		return u.transport.Call(ctx, name, methodOperatorSeal, nil)
 	})
 	if was := u.dir.Held(); autounseal.MergeHeld(was, told) != was {
-		u.updateHeld(func(h storage.Held) storage.Held { return autounseal.MergeHeld(h, told) })
+		u.updateOperatorSeal(func(h storage.Held) storage.Held { return autounseal.MergeHeld(h, told) })
 	}
 	now := u.dir.Held()
 	return now.Node || now.Cluster, 1+len(told) > silent
@@ -75,7 +75,7 @@ func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 func (u autoUnsealNode) Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error {
 	seals, err := u.sealHistory.unlessSealedWithin(0, func() error {
 		if h := u.dir.Held(); h.Node || h.Cluster {
-			return errSealedSince()
+			return errSealedAfterShare()
 		}
 		if now, nowIn, known := u.SealConfig(); !known || now.MAC != c.MAC || nowIn != epoch {
 			return kms.Errorf(kms.CodeConflict, "The cluster's keys or its state were replaced while the provider was asked.")
@@ -93,16 +93,16 @@ func (u autoUnsealNode) Open(ctx context.Context, c seal.Config, epoch uint64, b
 // sealed too.
 func (n *node) sealOnPurpose(ctx context.Context, by string, cluster bool) {
 	change := autounseal.Seal(cluster, n.cluster.LogNow())
-	n.updateHeld(change)
+	n.updateOperatorSeal(change)
 	n.sealLocal(ctx, by)
 	// Record the seal again, because a concurrent unseal with key shares may have cleared the record.
-	n.updateHeld(change)()
+	n.updateOperatorSeal(change)()
 }
 
-// updateHeld updates the record in the data directory that says whether an operator has sealed this node or the
+// updateOperatorSeal updates the record in the data directory that says whether an operator has sealed this node or the
 // cluster. The record is written to disk in the background. The returned function waits for the write, but only
 // briefly, because nothing may delay sealing.
-func (n *node) updateHeld(change func(storage.Held) storage.Held) (wait func()) {
+func (n *node) updateOperatorSeal(change func(storage.Held) storage.Held) (wait func()) {
 	done, write := make(chan struct{}), n.dir.Hold(change)
 	go func() {
 		defer close(done)

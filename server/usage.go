@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	usageEvery = time.Hour   // interval between writes of the key usage held in memory
-	usageGrace = time.Second // timeout for the last write before a node is sealed or stops
+	usageWriteInterval     = time.Hour   // interval between writes of the key usage held in memory
+	finalUsageWriteTimeout = time.Second // timeout for the last write before a node is sealed or stops
 )
 
-// openUsage starts a task that saves this node's in-memory record of key usage to the cluster every hour, and once more
-// when the node stops.
-func (s *Server) openUsage() {
+// startUsageWriter starts a task that saves this node's in-memory record of key usage to the cluster every hour, and
+// once more when the node stops.
+func (s *Server) startUsageWriter() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		// Randomize the first wait, so that nodes that start together write at different times.
-		for wait := usageEvery/2 + rand.N(usageEvery/2); ; wait = usageEvery {
+		for wait := usageWriteInterval/2 + rand.N(usageWriteInterval/2); ; wait = usageWriteInterval {
 			select {
 			case <-ctx.Done():
 				return
@@ -30,12 +30,12 @@ func (s *Server) openUsage() {
 			}
 		}
 	}()
-	s.closeLater("key usage", func() error {
+	s.closeOnShutdown("key usage", func() error {
 		cancel()
 		<-done
 		patient, cancel := s.shutdownContext()
 		defer cancel()
-		s.node.writeUsage(patient, usageGrace)
+		s.node.writeUsage(patient, finalUsageWriteTimeout)
 		return nil
 	})
 }

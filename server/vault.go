@@ -18,7 +18,7 @@ func (s *Server) openVault(cfg Config, d *door.Door, svc vault.Service) error {
 	if err != nil {
 		return fmt.Errorf("vault_listen: %w", err)
 	}
-	s.closeLater("Vault listener", func() error { return ignoreClosed(l.Close()) })
+	s.closeOnShutdown("Vault listener", func() error { return ignoreClosed(l.Close()) })
 	s.vault = l
 	if s.node.apiTLS.Load() != nil {
 		s.vault = renewableListener{l, &s.node.apiTLS}

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	watchEvery   = 20 * time.Second
-	shutdownWait = 2 * time.Second // how long a stopping node waits for final background work
+	watchInterval = 20 * time.Second
+	shutdownWait  = 2 * time.Second // how long a stopping node waits for final background work
 )
 
-// watch periodically checks for problems that will cause harm unless an operator acts. It logs each problem once and
-// shows it in the health response for as long as it lasts.
-type watch struct {
+// problemWatcher periodically checks for problems that will cause harm unless an operator acts. It logs each problem
+// once and shows it in the health response for as long as it lasts.
+type problemWatcher struct {
 	node     *node
 	wakeUp   chan struct{}             // capacity 1
 	warnings atomic.Pointer[[]warning] // warnings from the last check
@@ -38,8 +38,8 @@ func (n warning) line() string {
 	return n.text + ": " + n.detail
 }
 
-func newWatch(n *node) *watch {
-	w := &watch{node: n, wakeUp: make(chan struct{}, 1)}
+func newProblemWatcher(n *node) *problemWatcher {
+	w := &problemWatcher{node: n, wakeUp: make(chan struct{}, 1)}
 	w.warnings.Store(&[]warning{})
 	return w
 }
@@ -47,12 +47,12 @@ func newWatch(n *node) *watch {
 // openWatch starts the periodic checks.
 func (s *Server) openWatch() {
 	stop := s.node.watch.start()
-	s.closeLater("watch", func() error { stop(shutdownWait); return nil })
+	s.closeOnShutdown("watch", func() error { stop(shutdownWait); return nil })
 }
 
 // start starts the periodic checks. The returned function stops them and waits for at most the given time, because a
 // check may be stuck on a hung file system.
-func (w *watch) start() (stop func(wait time.Duration)) {
+func (w *problemWatcher) start() (stop func(wait time.Duration)) {
 	last, forget := context.WithCancel(context.Background())
 	ctx, cancel := context.WithCancel(last)
 	done := make(chan struct{})
@@ -69,8 +69,8 @@ func (w *watch) start() (stop func(wait time.Duration)) {
 
 // run checks periodically until ctx ends. It then checks once more for a renewed peer certificate, because the other
 // members must know the key that this node will restart with. The context last limits that final check.
-func (w *watch) run(ctx, last context.Context) {
-	ticker := time.NewTicker(watchEvery)
+func (w *problemWatcher) run(ctx, last context.Context) {
+	ticker := time.NewTicker(watchInterval)
 	defer ticker.Stop()
 	for {
 		w.check(ctx, time.Now())
@@ -87,15 +87,15 @@ func (w *watch) run(ctx, last context.Context) {
 }
 
 // wake triggers a check immediately.
-func (w *watch) wake() {
+func (w *problemWatcher) wake() {
 	select {
 	case w.wakeUp <- struct{}{}:
 	default:
 	}
 }
 
-func (w *watch) check(ctx context.Context, now time.Time) {
-	notes := append(append(w.node.renew(ctx, now), expiryNotes(w.node.files.expiries(), now)...),
+func (w *problemWatcher) check(ctx context.Context, now time.Time) {
+	notes := append(append(w.node.reloadTLSFiles(ctx, now), expiryWarnings(w.node.files.expiries(), now)...),
 		w.node.regionWarnings()...)
 	for _, n := range notes {
 		if !slices.Contains(*w.warnings.Load(), n) {
@@ -110,7 +110,7 @@ func (w *watch) check(ctx context.Context, now time.Time) {
 }
 
 // text returns the warnings for the health response.
-func (w *watch) text() string {
+func (w *problemWatcher) text() string {
 	var all []string
 	for _, n := range *w.warnings.Load() {
 		if !slices.Contains(all, n.text) {

@@ -14,7 +14,7 @@ import (
 )
 
 // watched returns the certificate watcher of a node that has files but no state.
-func watched(t *testing.T, cfg Config, log io.Writer) *watch {
+func watched(t *testing.T, cfg Config, log io.Writer) *problemWatcher {
 	t.Helper()
 	files, err := readFiles(cfg)
 	if err != nil {
@@ -22,7 +22,7 @@ func watched(t *testing.T, cfg Config, log io.Writer) *watch {
 	}
 	quiet := slog.New(slog.DiscardHandler)
 	n := &node{cfg: cfg, files: files, log: slog.New(slog.NewTextHandler(log, nil)), catalog: catalog.New(fsm.New(fsm.Options{Logger: quiet}), "aws", quiet)}
-	n.watch = newWatch(n)
+	n.watch = newProblemWatcher(n)
 	return n.watch
 }
 

@@ -83,7 +83,7 @@ func TestNothingSecretIsShown(t *testing.T) {
 			for _, secret := range slices.Compact(secrets) {
 				looked++
 				for where, text := range texts {
-					if servicetest.Shows(text, secret) {
+					if servicetest.ContainsSecret(text, secret) {
 						t.Errorf("%s by %s: %s show %q", op.Name, w.door, where, secret)
 					}
 				}
@@ -118,7 +118,7 @@ func TestPanicsShowNothing(t *testing.T) {
 			t.Errorf("%s: %d %s", rt.Name, a.status, a.body)
 		}
 		for _, secret := range append(f.secrets(request), "canary of a token", servicetest.Message) {
-			if servicetest.Shows(a.body, secret) || servicetest.Shows(f.log.Bytes(), secret) {
+			if servicetest.ContainsSecret(a.body, secret) || servicetest.ContainsSecret(f.log.Bytes(), secret) {
 				t.Errorf("%s: a panic shows %q", rt.Name, secret)
 			}
 		}

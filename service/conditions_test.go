@@ -374,7 +374,7 @@ func TestConditionsOfKeyPolicies(t *testing.T) {
 		{`{"ArnLike":{"aws:PrincipalArn":"arn:aws:iam::*:user/dora"}}`, nil, ""},
 		{`{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`, nil, kms.CodeAccessDenied},
 	} {
-		w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo("*", "kms:Encrypt", row.condition)))
+		w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo("*", "kms:Encrypt", row.condition)))
 		servicetest.Want(t, fmt.Sprint(row.condition, row.context), encrypt(row.context), row.code)
 	}
 }
@@ -467,7 +467,7 @@ func TestTrailingDaysOfOtherRequests(t *testing.T) {
 	servicetest.Want(t, "use of what is not there", servicetest.TryEncrypt(w.Node, carl, "alias/none"),
 		kms.CodeNotFound)
 	_, err := w.Do(carl, kms.OpCreateKey,
-		&kms.CreateKeyRequest{Policy: servicetest.Delegating(servicetest.DenyTo("*", "kms:*", days))})
+		&kms.CreateKeyRequest{Policy: servicetest.DelegatingPolicy(servicetest.DenyTo("*", "kms:*", days))})
 	servicetest.Want(t, "create", err, "")
 	_, err = w.Do(carl, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	servicetest.Want(t, "disable", err, kms.CodeAccessDenied)

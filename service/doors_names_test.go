@@ -73,7 +73,7 @@ func TestKeyIDsInCapitalLetters(t *testing.T) {
 func TestLongMessagesAreSignedByTheirDigest(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	long := make([]byte, 4097)
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"long", kms.OpSign, &kms.SignRequest{KeyID: "alias/a", Message: long, SigningAlgorithm: kms.ECDSASHA256}, kms.CodeValidation, "send the digest"},
 		{"long", kms.OpVerify, &kms.VerifyRequest{KeyID: "alias/a", Message: long, Signature: long[:64], SigningAlgorithm: kms.ECDSASHA256}, kms.CodeValidation, "message_type DIGEST"},
 		{"long", kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: "alias/a", Message: long, MacAlgorithm: kms.HMACSHA256}, kms.CodeValidation, "less than or equal to 4096"},

@@ -46,7 +46,7 @@ func TestDryRun(t *testing.T) {
 			}
 			request := servicetest.ValidRequests[op].Request(s)
 			asked, _ := asDryRun(request)
-			used, before, index, proposals := usage(), w.Recorded(), w.State().Index(), w.Counts().Proposals
+			used, before, index, proposals := usage(), w.RecordCount(), w.State().Index(), w.Counts().Proposals
 			answer, err := w.Do(w.Alice, op, asked)
 			servicetest.Want(t, "dry run", err, kms.CodeDryRun)
 			if answer != nil || !strings.HasSuffix(err.Error(), ": The request would have succeeded, but the DryRun option is set.") {
@@ -105,7 +105,7 @@ func TestDryRunFindsWhatIsWrong(t *testing.T) {
 	re := func(from string, blob []byte, modifiers ...string) *kms.ReEncryptRequest {
 		return &kms.ReEncryptRequest{KeyID: other, SourceKeyID: from, CiphertextBlob: blob, DryRun: true, DryRunModifiers: modifiers}
 	}
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"signature", kms.OpVerify, &kms.VerifyRequest{KeyID: sign, Message: []byte("m"), Signature: []byte("s"), SigningAlgorithm: kms.ECDSASHA256, DryRun: true}, kms.CodeInvalidSignature, ""},
 		{"mac", kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: mac, Message: []byte("m"), Mac: []byte("s"), MacAlgorithm: kms.HMACSHA256, DryRun: true}, kms.CodeInvalidMac, ""},
 		{"algorithm", kms.OpSign, &kms.SignRequest{KeyID: sign, Message: []byte("m"), SigningAlgorithm: kms.ECDSASHA384, DryRun: true}, kms.CodeInvalidKeyUsage, ""},

@@ -16,13 +16,13 @@ import (
 func TestNoSessionIsIssuedOnAStaleState(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	who := w.NewUser(t, "u", servicetest.Permit("sts:AssumeRole", "*"))
-	w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "user/u")), servicetest.AllowAll)
+	w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "user/u")), servicetest.AllowAll)
 	n := w.LaggingNode(t)
 	w.Must(t, w.Alice, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r",
-		PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root"))})
+		PolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.BobID, "root"))})
 	call := servicetest.Call(who, kms.OpAssumeRole,
 		&kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session"})
-	call.Stale = true
+	call.AllowStale = true
 	_, err := n.Service.Do(t.Context(), call)
 	servicetest.Want(t, "stale", err, kms.CodeAccessDenied)
 
@@ -30,7 +30,7 @@ func TestNoSessionIsIssuedOnAStaleState(t *testing.T) {
 	n = w.LaggingNode(t)
 	w.Must(t, w.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "u", AccessKeyID: owner.AccessKeyID})
 	call = servicetest.Call(owner, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{})
-	call.Stale = true
+	call.AllowStale = true
 	_, err = n.Service.Do(t.Context(), call)
 	servicetest.Want(t, "stale, of a key that is gone", err, kms.CodeUnauthenticated)
 }
@@ -64,7 +64,7 @@ func TestWhatIsMadeHasNoTags(t *testing.T) {
 	for op, q := range map[*kms.Operation]any{
 		kms.OpCreateUser: &kms.CreateUserRequest{Name: "x", Tags: map[string]string{"team": "a"}},
 		kms.OpCreateRole: &kms.CreateRoleRequest{Name: "x",
-			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+			AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 			Tags:                     map[string]string{"team": "a"}},
 		kms.OpCreatePolicy: &kms.CreatePolicyRequest{Name: "x", PolicyDocument: servicetest.AllowAll,
 			Tags: map[string]string{"team": "a"}},
@@ -93,7 +93,8 @@ func TestARepeatKnowsThePolicyToo(t *testing.T) {
 func TestKeysOfADisabledAccount(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.IAMARN(servicetest.BobID, "root"),
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.IAMARN(servicetest.BobID,
+		"root"),
 		"kms:*")))
 	sealed := w.Encrypt(t, w.Bob, servicetest.KeyARN(key), servicetest.Message, nil)
 	grant := func() error {
@@ -104,14 +105,14 @@ func TestKeysOfADisabledAccount(t *testing.T) {
 	}
 	servicetest.Want(t, "grant", grant(), "")
 	met := false
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if !met {
 			met = true
 			w.Must(t, w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: servicetest.AliceID})
 		}
 	}})
 	servicetest.Want(t, "grant, and disabled meanwhile", grant(), kms.CodeAccessDenied)
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	_, err := w.Do(w.Bob, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.KeyARN(key), Plaintext: []byte("x")})
 	servicetest.Want(t, "encrypt", err, kms.CodeAccessDenied)
 	_, err = w.Do(w.Bob, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: sealed})
@@ -126,7 +127,7 @@ func TestAliasesThatAllowAreGuarded(t *testing.T) {
 	dev := w.NewUser(t, "dev",
 		servicetest.Permit("kms:DisableKey", "*", `{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/test"}}`))
 	met := false
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if !met {
 			met = true
 			w.Must(t, w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/test"})
@@ -141,10 +142,10 @@ func TestUnreadableAliasesAllowNothing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/prod", TargetKeyID: key})
-	w.PutKeyPolicy(t, key, servicetest.Delegating(
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(
 		`{"Effect":"Deny","Principal":"*","Action":"kms:DisableKey","Resource":"*","Condition":{`+
 			`"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/prod"}}}`))
-	w.Spoil(t, func(ids catalog.IDs) fsm.Ref { return ids.Alias(servicetest.AliceScope, "alias/prod") })
+	w.CorruptRecord(t, func(ids catalog.IDs) fsm.Ref { return ids.Alias(servicetest.AliceScope, "alias/prod") })
 	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	servicetest.Want(t, "an alias that does not open", err, kms.CodeUnavailable)
 }
@@ -153,12 +154,12 @@ func TestUnreadableAliasesAllowNothing(t *testing.T) {
 func TestUnreadableUseIsNoLackOfUse(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(
 		`{"Effect":"Deny","Principal":"*","Action":"kms:ScheduleKeyDeletion","Resource":"*","Condition":{`+
 			`"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"90"}}}`))
 	w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	servicetest.Want(t, "write the use", w.WriteUsage(t.Context()), "")
-	w.Spoil(t, func(ids catalog.IDs) fsm.Ref { return ids.Usage(servicetest.AliceScope, key) })
+	w.CorruptRecord(t, func(ids catalog.IDs) fsm.Ref { return ids.Usage(servicetest.AliceScope, key) })
 	w.Advance(100 * 24 * time.Hour)
 	_, err := w.Do(w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key})
 	servicetest.Want(t, "delete", err, kms.CodeAccessDenied)
@@ -169,8 +170,10 @@ func TestSimulationKnowsTrust(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.NewUser(t, "u", servicetest.Permit("sts:AssumeRole", "*"))
 	w.NewUser(t, "v", "")
-	w.NewRole(t, "foreign", servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root")), servicetest.AllowAll)
-	w.NewRole(t, "named", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "user/v")), servicetest.AllowAll)
+	w.NewRole(t, "foreign", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.BobID, "root")),
+		servicetest.AllowAll)
+	w.NewRole(t, "named", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "user/v")),
+		servicetest.AllowAll)
 	for _, tt := range []struct{ who, role, decision string }{
 		{"u", "foreign", "implicitDeny"}, {"v", "foreign", "implicitDeny"}, {"u", "named", "implicitDeny"}, {"v", "named", "allowed"},
 	} {
@@ -186,7 +189,7 @@ func TestSimulationKnowsTrust(t *testing.T) {
 // A caller from another account who may assume a role cannot learn which policies the role's account has.
 func TestPoliciesAreNotToldAbroad(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root")), "")
+	w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.BobID, "root")), "")
 	w.NewPolicy(t, "hidden", servicetest.Permit("kms:Encrypt", "*"))
 	for _, name := range []string{"hidden", "none"} {
 		_, err := w.Do(w.Bob, kms.OpAssumeRole,

@@ -51,7 +51,7 @@ func TestFreshRefusal(t *testing.T) {
 		}, ""},
 		{"a policy names a new role", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new",
-				AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
+				AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))})
 			return w.Alice, kms.OpCreateKey,
 				&kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"),
 					servicetest.IAMARN(servicetest.AliceID, "role/new"))}
@@ -74,11 +74,14 @@ func TestFreshRefusal(t *testing.T) {
 			n := w.LaggingNode(t)
 			who, op, request := row.make(t, w)
 			call := servicetest.Call(who, op, request)
-			call.Stale = true
-			n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
+			call.AllowStale = true
+			n.SetFaults(servicetest.Faults{Confirm: func() error {
+				return kms.Errorf(kms.CodeCannotConfirm,
+					"No leader.")
+			}})
 			_, err = n.Service.Do(t.Context(), call)
 			servicetest.Want(t, "without confirmation", err, kms.CodeCannotConfirm)
-			n.Break(servicetest.Faults{})
+			n.SetFaults(servicetest.Faults{})
 			before := n.Counts().Confirmations
 			_, err = n.Service.Do(t.Context(), call)
 			servicetest.Want(t, "with confirmation", err, row.code)
@@ -133,17 +136,17 @@ func TestFreshRefusalOfState(t *testing.T) {
 // Malformed input is rejected without contacting the leader.
 func TestMalformedIsRefusedAtOnce(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
-	for _, row := range []servicetest.Verdict{
+	w.SetFaults(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
+	for _, row := range []servicetest.ErrorCase{
 		{"", kms.OpEncrypt, &kms.EncryptRequest{KeyID: "x", Plaintext: []byte("p")}, kms.CodeInvalidKeyID, ""},
 		{"", kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: []byte("garbage")}, kms.CodeInvalidCiphertext, ""},
 		{"", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "SM2"}, kms.CodeUnsupported, ""},
 		{"", kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "x"}, kms.CodeInvalidAliasName, ""},
 	} {
-		records := w.Recorded()
+		records := w.RecordCount()
 		_, err := w.Do(w.Alice, row.Op, row.Request)
 		servicetest.Want(t, row.Op.Name, err, row.Code)
-		if w.Recorded() != records+1 {
+		if w.RecordCount() != records+1 {
 			t.Errorf("%s: not audited", row.Op.Name)
 		}
 	}
@@ -157,20 +160,20 @@ func TestControlReadsAreConfirmed(t *testing.T) {
 	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	servicetest.Want(t, "disable", err, "")
 	call := servicetest.Call(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
-	call.Stale = true
+	call.AllowStale = true
 	result, err := n.Service.Do(t.Context(), call)
 	servicetest.Want(t, "stale", err, "")
 	if !result.Answer.(*kms.KeyAnswer).Key.Enabled {
 		t.Error("the test's node is not behind")
 	}
 	stale := result.Index
-	call.Stale = false
+	call.AllowStale = false
 	result, err = n.Service.Do(t.Context(), call)
 	servicetest.Want(t, "confirmed", err, "")
 	if result.Answer.(*kms.KeyAnswer).Key.Enabled || result.Index <= stale {
 		t.Error("a confirmed read answered the old state")
 	}
-	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
+	n.SetFaults(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
 	_, err = n.Service.Do(t.Context(), call)
 	servicetest.Want(t, "unconfirmed", err, kms.CodeCannotConfirm)
 }
@@ -184,17 +187,17 @@ func TestLease(t *testing.T) {
 		if !op.Crypto {
 			continue
 		}
-		w.Break(servicetest.Faults{})
+		w.SetFaults(servicetest.Faults{})
 		request := servicetest.ValidRequests[op].Request(w.NewSubject(t, w.Alice, op, "alias/"+strconv.Itoa(i)))
 		for holds := range 2 { // the number of checks that pass before the lease is lost
 			var asked int
-			w.Break(servicetest.Faults{Lease: func() error {
+			w.SetFaults(servicetest.Faults{Lease: func() error {
 				if asked++; asked > holds {
 					return lost
 				}
 				return nil
 			}})
-			records := w.Recorded()
+			records := w.RecordCount()
 			answer, err := w.Do(w.Alice, op, request)
 			servicetest.Want(t, op.Name, err, kms.CodeNoLease)
 			if answer != nil {
@@ -209,7 +212,7 @@ func TestLease(t *testing.T) {
 			}
 		}
 	}
-	w.Break(servicetest.Faults{Lease: func() error { return lost }})
+	w.SetFaults(servicetest.Faults{Lease: func() error { return lost }})
 	_, err := w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
 	servicetest.Want(t, "control work without a lease", err, "")
 }
@@ -241,7 +244,7 @@ func TestAuditRefusal(t *testing.T) {
 		if op == kms.OpSeal {
 			continue
 		}
-		w.Break(blocked)
+		w.SetFaults(blocked)
 		// Try both a valid request and a request that would be rejected.
 		for _, who := range []servicetest.Credentials{w.Root, {}} {
 			answer, err := w.Do(who, op, servicetest.Requests(key, "alias/a", ciphertext)[op])
@@ -250,12 +253,12 @@ func TestAuditRefusal(t *testing.T) {
 				t.Errorf("%s: an answer beside the refusal", op.Name)
 			}
 		}
-		w.Break(servicetest.Faults{})
+		w.SetFaults(servicetest.Faults{})
 		_, err := w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
 		servicetest.Want(t, "once records are written again", err, "")
 	}
 	proposals := w.Counts().Proposals
-	w.Break(blocked)
+	w.SetFaults(blocked)
 	_, err := w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
 	servicetest.Want(t, "blocked", err, kms.CodeAuditBlocked)
 	_, err = w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
@@ -263,10 +266,10 @@ func TestAuditRefusal(t *testing.T) {
 	if w.Counts().Proposals != proposals {
 		t.Error("a change was proposed that could not be audited")
 	}
-	acts := w.Counts().Acts
+	acts := w.Counts().ClusterOps
 	_, err = w.Do(w.Root, kms.OpRemoveMember, &kms.RemoveMemberRequest{Name: "node-9"})
 	servicetest.Want(t, "an act of the cluster", err, kms.CodeAuditBlocked)
-	if w.Counts().Acts != acts {
+	if w.Counts().ClusterOps != acts {
 		t.Error("the cluster did what could not be audited")
 	}
 }
@@ -275,7 +278,7 @@ func TestAuditRefusal(t *testing.T) {
 // idempotency key succeeds.
 func TestAuditFailsAfterTheChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.Break(servicetest.Faults{Audit: func(line []byte) error {
+	w.SetFaults(servicetest.Faults{Audit: func(line []byte) error {
 		if strings.Contains(string(line), "CreateKey") {
 			return servicetest.ErrFault
 		}
@@ -288,7 +291,7 @@ func TestAuditFailsAfterTheChange(t *testing.T) {
 	if !strings.Contains(err.Error(), "change was made") {
 		t.Errorf("it does not say that the change was made: %v", err)
 	}
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	result, err := w.Service.Do(t.Context(), call)
 	servicetest.Want(t, "retry", err, "")
 	if result.Answer.(*kms.KeyAnswer).Key.Description != "once" {
@@ -344,7 +347,7 @@ func testWaitForMembers(t *testing.T) {
 		return w.Service.Do(t.Context(), call)
 	}
 	var index atomic.Uint64
-	w.Break(servicetest.Faults{AwaitAll: func(ctx context.Context, i uint64) ([]string, error) {
+	w.SetFaults(servicetest.Faults{AwaitAll: func(ctx context.Context, i uint64) ([]string, error) {
 		index.Store(i)
 		<-ctx.Done()
 		return []string{"node-2"}, nil
@@ -366,7 +369,7 @@ func testWaitForMembers(t *testing.T) {
 	}
 
 	var tries atomic.Int32
-	w.Break(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
+	w.SetFaults(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
 		if tries.Add(1) < 3 {
 			return nil, kms.Errorf(kms.CodeNoQuorum, "An election is running.")
 		}
@@ -377,7 +380,7 @@ func testWaitForMembers(t *testing.T) {
 	if result.Awaiting != nil || tries.Load() != 3 {
 		t.Errorf("across an election: %+v after %d tries", result, tries.Load())
 	}
-	w.Break(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
+	w.SetFaults(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
 		return nil, kms.Errorf(kms.CodeNoQuorum, "")
 	}})
 	result, err = disable(func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 10*time.Millisecond })
@@ -394,8 +397,8 @@ func TestSealedAndNotInitialized(t *testing.T) {
 		_, err := n.Do(c.Root, op, request)
 		servicetest.Want(t, op.Name, err, kms.CodeSealed)
 	}
-	if n.Recorded() != len(kms.Operations) {
-		t.Errorf("%d audit records", n.Recorded())
+	if n.RecordCount() != len(kms.Operations) {
+		t.Errorf("%d audit records", n.RecordCount())
 	}
 	n.Unseal()
 	_, err := n.Do(c.Root, kms.OpSeal, &kms.SealRequest{})
@@ -403,13 +406,13 @@ func TestSealedAndNotInitialized(t *testing.T) {
 	_, err = n.Do(c.Root, kms.OpGetCallerIdentity, &kms.Empty{})
 	servicetest.Want(t, "after", err, kms.CodeSealed)
 	n.Unseal()
-	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
+	n.SetFaults(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
 	_, err = n.Do(c.Root, kms.OpSeal, &kms.SealRequest{Cluster: true})
 	servicetest.Want(t, "seal without a quorum", err, "")
 
 	// Sealing does not wait for the audit trail either, but an unauthenticated attempt to seal does.
 	n.Unseal()
-	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
+	n.SetFaults(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	_, err = n.Do(servicetest.Credentials{}, kms.OpSeal, &kms.SealRequest{})
 	servicetest.Want(t, "a stranger's seal without an audit trail", err, kms.CodeAuditBlocked)
 	if n.Catalog.Sealed() {
@@ -470,7 +473,7 @@ func TestSealDropsLateAnswers(t *testing.T) {
 		key := w.CreateKey(w.Alice)
 		w.Encrypt(t, w.Alice, key, "p", nil)
 		var asked int
-		w.Break(servicetest.Faults{Lease: func() error {
+		w.SetFaults(servicetest.Faults{Lease: func() error {
 			if asked++; asked == 2 { // The ciphertext exists by the second check.
 				time.Sleep(10 * time.Second) // simulated time
 			}
@@ -504,7 +507,7 @@ func TestConflictIsBounded(t *testing.T) {
 		key := w.CreateKey(w.Alice)
 		// Change the key between each decision and its proposal.
 		proposals := 0
-		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+		w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 			w.TouchKey(t, key)
 			proposals++
 			time.Sleep(60 * time.Millisecond)
@@ -524,7 +527,7 @@ func TestConflictIsBounded(t *testing.T) {
 // and is audited. If the record cannot be written, that error is withheld.
 func TestNotUnderstoodIsRecorded(t *testing.T) {
 	n := newWorld(t, servicetest.Options{})
-	before := n.Recorded()
+	before := n.RecordCount()
 	refused := kms.Errorf(kms.CodeInvalidRequest, "The body is not JSON.")
 	c := &gate.Call{Operation: kms.OpEncrypt, RequestID: "r-1", Source: "192.0.2.7", Refused: refused}
 	_, err := n.Service.Do(t.Context(), c)
@@ -538,7 +541,7 @@ func TestNotUnderstoodIsRecorded(t *testing.T) {
 	if r := all[before]; r["eventName"] != "Encrypt" || r["errorCode"] != "invalid_request" || r["requestID"] != "r-1" || r["sourceIPAddress"] != "192.0.2.7" {
 		t.Errorf("the record: %v", r)
 	}
-	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
+	n.SetFaults(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	_, err = n.Service.Do(t.Context(), c)
 	if kms.CodeOf(err) != kms.CodeAuditBlocked {
 		t.Errorf("unrecorded it is answered with %v", err)
@@ -582,7 +585,7 @@ func TestLeaseCoversTheView(t *testing.T) {
 	n := w.LaggingNode(t)
 	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	servicetest.Want(t, "disable", err, "")
-	n.Break(servicetest.Faults{Lease: func() error { return n.CatchUp(context.Background()) }})
+	n.SetFaults(servicetest.Faults{Lease: func() error { return n.CatchUp(context.Background()) }})
 	_, err = n.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	servicetest.Want(t, "a request on a view older than the lease", err, kms.CodeKeyDisabled)
 }
@@ -606,9 +609,9 @@ func TestRepeatIsAuthorizedAnew(t *testing.T) {
 	servicetest.Want(t, "disable the account", err, "")
 
 	cutOff := kms.Errorf(kms.CodeCannotConfirm, "")
-	n.Break(servicetest.Faults{Confirm: func() error { return cutOff }, Memory: true})
+	n.SetFaults(servicetest.Faults{Confirm: func() error { return cutOff }, NoLeader: true})
 	servicetest.Want(t, "the repeat on a node that is cut off", do(n), kms.CodeCannotConfirm)
-	n.Break(servicetest.Faults{Memory: true})
+	n.SetFaults(servicetest.Faults{NoLeader: true})
 	servicetest.Want(t, "the repeat once confirmed", do(n), kms.CodeUnauthenticated)
 }
 
@@ -618,7 +621,7 @@ func TestSealedAfterTheChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
 		key := w.CreateKey(w.Alice)
-		w.Break(servicetest.Faults{Audit: func([]byte) error { w.Catalog.Seal(); return nil }})
+		w.SetFaults(servicetest.Faults{Audit: func([]byte) error { w.Catalog.Seal(); return nil }})
 		_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 		servicetest.Want(t, "a change whose node was sealed", err, kms.CodeOutcomeUnknown)
 	})

@@ -55,21 +55,22 @@ func TestForeignKeys(t *testing.T) {
 			identity kms.PolicyDocument
 			ok       bool
 		}{
-			{"neither", servicetest.Delegating(), servicetest.Permit("kms:None", "*"), false},
-			{"the key's account", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:*")),
+			{"neither", servicetest.DelegatingPolicy(), servicetest.Permit("kms:None", "*"), false},
+			{"the key's account", servicetest.DelegatingPolicy(servicetest.AllowTo(doraARN, "kms:*")),
 				servicetest.Permit("kms:None", "*"), false},
-			{"the key's account, everyone", servicetest.Delegating(servicetest.AllowTo("*", "kms:*")),
+			{"the key's account, everyone", servicetest.DelegatingPolicy(servicetest.AllowTo("*", "kms:*")),
 				servicetest.Permit("kms:None", "*"), false},
-			{"the caller's account", servicetest.Delegating(), servicetest.Permit("kms:* iam:*", "*"), false},
-			{"both, another action", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:None")),
+			{"the caller's account", servicetest.DelegatingPolicy(), servicetest.Permit("kms:* iam:*", "*"), false},
+			{"both, another action", servicetest.DelegatingPolicy(servicetest.AllowTo(doraARN, "kms:None")),
 				servicetest.Permit("kms:*", "*"), false},
-			{"both, another key", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:*")),
+			{"both, another key", servicetest.DelegatingPolicy(servicetest.AllowTo(doraARN, "kms:*")),
 				servicetest.Permit("kms:*", servicetest.KeyARN("00000000-0000-4000-8000-000000000001")), false},
-			{"both, and a Deny", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*"),
+			{"both, and a Deny", servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:*"),
 				servicetest.DenyTo(doraARN, "kms:*")), servicetest.Permit("kms:*", "*"), false},
-			{"both", servicetest.Delegating(servicetest.AllowTo(doraARN, actionsOf(op))),
+			{"both", servicetest.DelegatingPolicy(servicetest.AllowTo(doraARN, actionsOf(op))),
 				servicetest.Permit(actionsOf(op), "*"), true},
-			{"both, by the account", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, actionsOf(op))),
+			{"both, by the account", servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot,
+				actionsOf(op))),
 				servicetest.Permit(actionsOf(op), servicetest.KeyARN(s.ID)), true},
 		} {
 			w.PutKeyPolicy(t, s.ID, row.key)
@@ -105,7 +106,7 @@ func TestForeignKeys(t *testing.T) {
 			}
 		}
 		// The other account's root needs no identity policy.
-		w.PutKeyPolicy(t, s.ID, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, actionsOf(op))))
+		w.PutKeyPolicy(t, s.ID, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, actionsOf(op))))
 		_, err := w.Do(w.Bob, op, requestNaming(op, s, servicetest.KeyARN(s.ID)))
 		servicetest.Want(t, op.Name+" by the root", err, map[bool]kms.Code{false: kms.CodeAccessDenied}[op.Foreign])
 		if op.Foreign {
@@ -153,7 +154,7 @@ func TestForeignCiphertexts(t *testing.T) {
 					t.Errorf("%s: %v, of no key %v", what, pair[0], pair[1])
 				}
 			}
-			for _, r := range n.Records()[n.Recorded()-4:] {
+			for _, r := range n.Records()[n.RecordCount()-4:] {
 				if text := fmt.Sprint(r["resources"]); strings.Contains(text, key) {
 					t.Errorf("the record of a refusal names the key: %s", text)
 				}
@@ -162,14 +163,14 @@ func TestForeignCiphertexts(t *testing.T) {
 	}
 	alike(dora)
 	alike(w.Bob)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:Decrypt kms:ReEncryptFrom")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(doraARN, "kms:Decrypt kms:ReEncryptFrom")))
 	alike(w.Bob)
 	for _, n := range []*servicetest.Node{w.Node, second} {
 		decrypt, reencrypt := try(n, dora, blob)
 		servicetest.Want(t, "decrypt", decrypt, "")
 		servicetest.Want(t, "re-encrypt", reencrypt, "")
 	}
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:Decrypt")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(doraARN, "kms:Decrypt")))
 	decrypt, reencrypt := try(w.Node, dora, blob)
 	servicetest.Want(t, "decrypt", decrypt, "")
 	servicetest.Want(t, "re-encrypt without the right", reencrypt, kms.CodeAccessDenied)
@@ -237,7 +238,7 @@ func TestWhatForeignersAreTold(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	first, second := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	for _, key := range []string{first, second} {
-		w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
+		w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
 		w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	}
 	if k := w.DescribeAs(t, w.Bob, servicetest.KeyARN(first)); k.LastUse != nil || len(k.RecentCallers) != 0 ||
@@ -250,7 +251,7 @@ func TestWhatForeignersAreTold(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: first})
 	w.Must(t, w.Bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: w.CreateKey(w.Bob)})
 	other := w.Cluster.Node(servicetest.Options{})
-	w.Break(servicetest.BeforeFirstProposal(func() {
+	w.SetFaults(servicetest.BeforeFirstProposal(func() {
 		_, err := other.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a",
 			TargetKeyID: second})
 		servicetest.Want(t, "move", err, "")

@@ -116,7 +116,7 @@ func TestQuotaOfIdentities(t *testing.T) {
 		keys[i] = servicetest.Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
 	}
 	must(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
-		AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
+		AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))})
 	q := &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "one"}
 	c.Millis.Store(servicetest.Epoch)
 	c.Advance(24 * time.Hour)

@@ -35,7 +35,8 @@ func (w *world) lastRecord(t *testing.T) (r struct {
 func TestRecordedIdentities(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
-	role := w.NewRole(t, "r", servicetest.Trusting("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
+	role := w.NewRole(t, "r", servicetest.TrustPolicy("arn:aws:iam::"+servicetest.AliceID+":root"),
+		servicetest.AllowAll)
 	carl := w.NewCarl(t)
 	attributes := map[string]any{"mfaAuthenticated": "false"}
 	issuer := map[string]any{"type": "Role", "arn": role, "accountId": servicetest.AliceID, "userName": "r"}

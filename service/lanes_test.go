@@ -58,7 +58,7 @@ func TestFewWaitForOneKey(t *testing.T) {
 		hang, met := make(chan struct{}), false
 		let := sync.OnceFunc(func() { close(hang) })
 		defer let()
-		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+		w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 			if !met { // The first change hits a conflict, and so takes the lane.
 				met = true
 				w.TouchKey(t, key)

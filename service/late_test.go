@@ -11,8 +11,8 @@ import (
 
 // failAuditAfterChange makes the node's audit sink fail from the moment a change is applied.
 func failAuditAfterChange(n *servicetest.Node, lost error) {
-	n.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
-		n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
+	n.SetFaults(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
+		n.SetFaults(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 		return lost
 	}})
 }
@@ -33,7 +33,7 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 	for name, lost := range map[string]error{"made": nil, "outcome unknown": kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
-			from := w.Recorded()
+			from := w.RecordCount()
 			failAuditAfterChange(w.Node, lost)
 			call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
 			call.IdempotencyKey, call.RequestID = "k", "the-first"
@@ -41,10 +41,10 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 			servicetest.Want(t, "the change", err, kms.CodeAuditBlocked)
 			_, err = w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
 			servicetest.Want(t, "another, meanwhile", err, kms.CodeAuditBlocked)
-			if w.Recorded() != from {
+			if w.RecordCount() != from {
 				t.Fatal("records are written")
 			}
-			w.Break(servicetest.Faults{})
+			w.SetFaults(servicetest.Faults{})
 			for range 2 { // The delayed record is written before the second call's record.
 				_, err = w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
 				servicetest.Want(t, "once records are written again", err, "")
@@ -69,16 +69,16 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 func TestNothingDoneIsNotOnRecord(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	from := w.Recorded()
-	w.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
-	for _, row := range []servicetest.Verdict{
+	from := w.RecordCount()
+	w.SetFaults(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
+	for _, row := range []servicetest.ErrorCase{
 		{"", kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")}, kms.CodeAuditBlocked, ""},
 		{"", kms.OpDisableKey, &kms.KeyRequest{KeyID: key}, kms.CodeAuditBlocked, ""},
 	} {
 		_, err := w.Do(w.Alice, row.Op, row.Request)
 		servicetest.Want(t, row.Op.Name, err, row.Code)
 	}
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	servicetest.Want(t, "healthy", w.Log.Healthy(), "")
 	if all := w.Records()[from:]; len(all) != 0 {
 		t.Errorf("the trail has %v", all)
@@ -90,7 +90,7 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 	for name, lost := range map[string]error{"done": nil, "outcome unknown": kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")} {
 		t.Run(name, func(t *testing.T) {
 			p := servicetest.NewPair(t)
-			c := p.NewChores(t)
+			c := p.NewScheduledTasks(t)
 			p.Advance(100 * servicetest.Day)
 			uncertain := 0
 			for range c.Events() {
@@ -101,7 +101,7 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 				if lost != nil {
 					uncertain++
 				}
-				p.Break(servicetest.Faults{})
+				p.SetFaults(servicetest.Faults{})
 				servicetest.Want(t, "once records are written again", p.Log.Healthy(), "")
 				servicetest.Want(t, "catching up", p.CatchUp(t.Context()), "")
 			}
@@ -114,11 +114,11 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 // A managed key that a call created gets its audit record even if no record could be written at the time.
 func TestAManagedKeyIsOnRecordAfterAll(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	from := w.Recorded()
+	from := w.RecordCount()
 	failAuditAfterChange(w.Node, nil)
 	_, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.ManagedAlias, Plaintext: []byte("p")})
 	servicetest.Want(t, "its first use", err, kms.CodeAuditBlocked)
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	servicetest.Want(t, "healthy", w.Log.Healthy(), "")
 	if all := w.Records()[from:]; len(all) != 1 || all[0]["eventName"] != "CreateKey" ||
 		!strings.Contains(string(w.Lines()), w.DescribeAs(t, w.Alice, servicetest.ManagedAlias).KeyID) {

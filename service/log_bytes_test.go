@@ -14,7 +14,7 @@ func TestBytesInTheLog(t *testing.T) {
 	c.TakeLevel()
 	n := c.Node(servicetest.Options{})
 	var txns []fsm.Txn
-	n.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) { txns = append(txns, *txn) }})
+	n.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) { txns = append(txns, *txn) }})
 	var key string
 	for range 4 {
 		key = n.CreateKey(c.Root)

@@ -261,7 +261,7 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 			if why := excuse(of.Name(), member.Name); why != "" {
 				used[of.Name()+"."+member.Name], used["*."+member.Name] = true, true
 				for _, word := range words(q.Elem().Field(i)) {
-					if servicetest.Shows(text, word) {
+					if servicetest.ContainsSecret(text, word) {
 						t.Errorf("%s: the record shows %s.%s, which is excused as %s", op.Name, of.Name(), member.Name, why)
 					}
 				}

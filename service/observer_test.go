@@ -120,7 +120,7 @@ func TestObserverOfKeysToBeDeleted(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	// The call is now refused for another reason.
-	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
+	n.SetFaults(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	do(kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
 	if got := o.take(); !slices.Equal(got, []string{`Encrypt test "audit_blocked"`}) {
 		t.Errorf("%q", got)
@@ -144,12 +144,12 @@ func TestObserverOfScheduledWork(t *testing.T) {
 		t.Errorf("before its time: %q", got)
 	}
 	c.Advance(8 * 24 * time.Hour)
-	n.Break(servicetest.Faults{Memory: true})
+	n.SetFaults(servicetest.Faults{NoLeader: true})
 	run()
 	if got := o.take(); !slices.Equal(got, []string{`DeleteKey "no_quorum"`}) {
 		t.Errorf("without a leader: %q", got)
 	}
-	n.Break(servicetest.Faults{})
+	n.SetFaults(servicetest.Faults{})
 	run()
 	run()
 	if got := o.take(); !slices.Equal(got, []string{`DeleteKey ""`}) {
@@ -165,7 +165,7 @@ func TestPanic(t *testing.T) {
 	n := c.Node(servicetest.Options{Observer: o, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	key := n.CreateKey(c.Root)
 	o.take()
-	n.Break(servicetest.Faults{Confirm: func() error { panic("in the middle") }})
+	n.SetFaults(servicetest.Faults{Confirm: func() error { panic("in the middle") }})
 	call := servicetest.Call(c.Root, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
 	func() {
 		defer func() {

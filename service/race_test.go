@@ -53,7 +53,7 @@ func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
 			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
 			servicetest.Want(t, "alias", err, "")
 			var once sync.Once
-			w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+			w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 				once.Do(func() {
 					if row.ref == nil {
 						w.SwapKeyPolicy(t, key)
@@ -80,7 +80,7 @@ func TestAliasMovesUnderAChange(t *testing.T) {
 	_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: first})
 	servicetest.Want(t, "alias", err, "")
 	var once sync.Once
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		once.Do(func() {
 			w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Alias(servicetest.AliceScope, "alias/a") },
 				func(body any) { body.(*kms.Alias).KeyID = second })
@@ -107,7 +107,7 @@ func TestTwoWriters(t *testing.T) {
 			return err
 		}
 		var once sync.Once
-		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+		w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 			once.Do(func() {
 				if err := create(first); err != nil {
 					t.Error(err)
@@ -125,7 +125,7 @@ func TestLimitUnderRace(t *testing.T) {
 	other := w.Cluster.Node(servicetest.Options{MaxKeys: 2})
 	servicetest.Want(t, "catch up", other.CatchUp(t.Context()), "")
 	var once sync.Once
-	other.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { w.CreateKey(w.Alice) }) }})
+	other.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { w.CreateKey(w.Alice) }) }})
 	_, err := other.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
 	servicetest.Want(t, "the third key", err, kms.CodeLimitExceeded)
 }
@@ -335,12 +335,12 @@ func TestRetryAfterUnknownOutcome(t *testing.T) {
 	call := servicetest.Call(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a",
 		TargetKeyID: key})
 	call.IdempotencyKey = "id"
-	w.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
+	w.SetFaults(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 		return kms.Errorf(kms.CodeOutcomeUnknown, "The leader did not answer.")
 	}})
 	_, err := w.Service.Do(t.Context(), call)
 	servicetest.Want(t, "first", err, kms.CodeOutcomeUnknown)
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	n := w.LaggingNode(t)
 	_, err = w.Do(w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
 	servicetest.Want(t, "delete", err, "")

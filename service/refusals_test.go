@@ -45,7 +45,7 @@ func TestRefusedIdentitiesAreLogged(t *testing.T) {
 	basic := func(id, secret string) *gate.Call {
 		return servicetest.Call(servicetest.Credentials{AccessKeyID: id, Secret: secret}, kms.OpGetCallerIdentity, &kms.Empty{})
 	}
-	w.NewRole(t, "worker", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	w.NewRole(t, "worker", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	session := w.Assume(t, w.Alice,
 		&kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/worker")})
 	over := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/worker"),

@@ -16,7 +16,7 @@ func TestReadThatIsConfirmedWhileTheNodeIsSealed(t *testing.T) {
 	key := w.CreateKey(w.Alice)
 	n := w.LaggingNode(t)
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	n.Break(servicetest.Faults{Confirm: func() error {
+	n.SetFaults(servicetest.Faults{Confirm: func() error {
 		go n.Catalog.Seal()
 		_ = n.Catalog.WaitOpened(context.Background(), math.MaxUint64) // Wait until sealing has begun.
 		return nil

@@ -43,7 +43,7 @@ func (s *Service) Held(limit int) int {
 	if view == nil {
 		return 0
 	}
-	return len(keys.Held(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
+	return len(keys.HeldDeletions(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
 }
 
 // Reseal re-encrypts records that are still encrypted under keys that a rekey replaced. The leader calls it

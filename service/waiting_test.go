@@ -23,7 +23,7 @@ func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 				w := newWorld(t, servicetest.TwoRegions)
 				s := w.NewSubject(t, w.Root, op, "alias/a")
 				waits := 0
-				w.Break(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
+				w.SetFaults(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
 					waits++
 					return []string{"node-2"}, nil // This node hangs.
 				}})
@@ -55,7 +55,7 @@ func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 			s := w.NewSubject(t, w.Root, op, "alias/a")
 			read := func(leases int) error {
 				asked := 0
-				w.Break(servicetest.Faults{
+				w.SetFaults(servicetest.Faults{
 					Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") },
 					Lease: func() error {
 						if asked++; asked > leases {
@@ -65,7 +65,7 @@ func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 					},
 				})
 				call := servicetest.Call(w.Root, op, servicetest.ValidRequests[op].Request(s))
-				call.Stale = true
+				call.AllowStale = true
 				_, err := w.Service.Do(t.Context(), call)
 				return err
 			}

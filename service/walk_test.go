@@ -53,7 +53,7 @@ func TestEveryOperation(t *testing.T) {
 			w := newWorld(t, servicetest.TwoRegions)
 			s := w.NewSubject(t, w.Root, op, "alias/a")
 			request := servicetest.ValidRequests[op].Request(s)
-			before, counts := w.Recorded(), w.Counts()
+			before, counts := w.RecordCount(), w.Counts()
 			answer, err := w.Do(w.Root, op, request)
 			servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 			if got := fmt.Sprintf("%T", answer); err == nil && got != "*"+op.AnswerType().String() {
@@ -68,7 +68,7 @@ func TestEveryOperation(t *testing.T) {
 					continue // A refusal has no response.
 				}
 				for _, secret := range append(secretsOf(reflect.ValueOf(v)), w.Root.Secret) {
-					if servicetest.Shows(w.Lines(), secret) {
+					if servicetest.ContainsSecret(w.Lines(), secret) {
 						t.Errorf("the audit records show %q of %T", secret, v)
 					}
 				}
@@ -146,12 +146,12 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 		if op == kms.OpSeal {
 			continue
 		}
-		before := w.Recorded()
+		before := w.RecordCount()
 		for _, request := range []any{nil, &stranger{"x"}, reflect.Zero(reflect.PointerTo(op.RequestType())).Interface()} {
 			_, err := w.Do(w.Root, op, request)
 			servicetest.Want(t, op.Name, err, kms.CodeInvalidRequest)
 		}
-		if n := w.Recorded() - before; n != 3 {
+		if n := w.RecordCount() - before; n != 3 {
 			t.Errorf("%s: %d audit records", op.Name, n)
 		}
 		if op.Resource != kms.ResourceKey {
@@ -188,7 +188,7 @@ func TestEveryOperationNeedsIdentity(t *testing.T) {
 		{AccessKeyID: "AKIAAAAAAAAAAAAAAAAA", Secret: w.Alice.Secret},
 	} {
 		for op, request := range servicetest.Requests(key, "alias/a", ciphertext) {
-			records, confirmed := w.Recorded(), w.Counts().Confirmations
+			records, confirmed := w.RecordCount(), w.Counts().Confirmations
 			_, err := w.Do(who, op, request)
 			if op.Open { // The token in the request is not a valid identity either.
 				servicetest.Want(t, op.Name, err, kms.CodeInvalidIdentityToken)
@@ -196,7 +196,7 @@ func TestEveryOperationNeedsIdentity(t *testing.T) {
 			}
 			servicetest.Want(t, op.Name, err, kms.CodeUnauthenticated)
 			messages[err.Error()] = true
-			if w.Recorded() != records+1 {
+			if w.RecordCount() != records+1 {
 				t.Errorf("%s: the refusal is not audited", op.Name)
 			}
 			if w.Counts().Confirmations == confirmed {
@@ -240,7 +240,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				return w.Do(w.Bob, op, request)
 			}
 			answer, err := ask(name)
-			if slices.Contains(servicetest.Unserved, op) { // Every caller gets the same refusal.
+			if slices.Contains(servicetest.UnsupportedOps, op) { // Every caller gets the same refusal.
 				servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
 				continue
 			}

@@ -107,10 +107,10 @@ func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 		request := servicetest.ValidRequests[op].Request(s)
 		ask := func(f servicetest.Faults, code kms.Code) (length int, wiped bool) {
 			kept, wiped = nil, true
-			w.Break(f)
+			w.SetFaults(f)
 			left, err := w.Do(w.Alice, op, request)
 			servicetest.Want(t, op.Name, err, code)
-			w.Break(servicetest.Faults{})
+			w.SetFaults(servicetest.Faults{})
 			if kept == nil || err == nil && left != kept {
 				t.Fatalf("%s: the answer was not kept", op.Name)
 			}

@@ -112,7 +112,7 @@ func TestLoopsEndWithTheirCaller(t *testing.T) {
 			Resource: key},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		w.Break(servicetest.Faults{Confirm: func() error { cancel(); return nil }})
+		w.SetFaults(servicetest.Faults{Confirm: func() error { cancel(); return nil }})
 		_, err := w.Service.Do(ctx, servicetest.Call(w.Alice, op, request))
 		servicetest.Want(t, op.Name, err, kms.CodeUnavailable)
 	}

@@ -32,7 +32,7 @@ const (
 	nodeFile = "node.json"
 	raftDir  = "raft"
 
-	maxNodeFile = 4 << 10 // bytes
+	maxNodeFileSize = 4 << 10 // bytes
 )
 
 // ErrLocked is wrapped by Open when another process holds the data directory.
@@ -227,21 +227,21 @@ func loadNode(dir string) (nodeIdentity, error) {
 	return n, nil
 }
 
-// readSmall reads a file that should be at most maxNodeFile bytes long. It stops one byte past that limit.
+// readSmall reads a file that should be at most maxNodeFileSize bytes long. It stops one byte past that limit.
 func readSmall(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxNodeFile+1))
+	return io.ReadAll(io.LimitReader(f, maxNodeFileSize+1))
 }
 
 func parseNode(b []byte) (nodeIdentity, error) {
 	var n nodeIdentity
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.DisallowUnknownFields()
-	if len(b) > maxNodeFile {
+	if len(b) > maxNodeFileSize {
 		return nodeIdentity{}, errors.New("too large")
 	}
 	if err := dec.Decode(&n); err != nil {

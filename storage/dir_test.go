@@ -209,7 +209,7 @@ func TestFsck(t *testing.T) {
 			tamper(t, filepath.Join(path, raftDir), "logs", func(b *bbolt.Bucket) error { return b.Put([]byte("x"), nil) })
 		}},
 		{name: "a damaged snapshot", want: "SHA-256", damage: func(t *testing.T, path string) {
-			flip(t, snapshotFile(t, filepath.Join(path, raftDir)), -snapshotFooter-1)
+			flip(t, snapshotFile(t, filepath.Join(path, raftDir)), -snapshotFooterSize-1)
 		}},
 		{name: "no node file", want: nodeFile, damage: func(t *testing.T, path string) {
 			must(t, os.Remove(filepath.Join(path, nodeFile)))

@@ -46,12 +46,12 @@ func checkStart(tail span, s *SnapshotStore) error {
 	var from uint64 // index of the newest intact snapshot
 	var chosen string
 	var damaged error
-	s.checked.Store(nil)
+	s.verifiedID.Store(nil)
 	for _, meta := range metas {
 		_, r, err := s.Open(meta.ID)
 		if err == nil {
 			r.Close()
-			s.checked.Store(&meta.ID)
+			s.verifiedID.Store(&meta.ID)
 			from, chosen = meta.Index, meta.ID
 			break
 		}
@@ -103,7 +103,7 @@ type SnapshotReport struct {
 	Problem     string // "" if the snapshot is intact
 }
 
-func (r *Report) problem(err error) {
+func (r *Report) addProblem(err error) {
 	if err != nil {
 		r.Problems = append(r.Problems, err.Error())
 	}
@@ -123,7 +123,7 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 	if err == nil {
 		_, err = loadEpochs(dir, n)
 	}
-	r.problem(err)
+	r.addProblem(err)
 	r.NodeID, r.ClusterID = n.NodeID, n.ClusterID
 
 	path := filepath.Join(dir, raftDir, logFile)
@@ -132,14 +132,14 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 		err = r.checkLog(path, found, o)
 	}
 	if err != nil {
-		r.problem(fmt.Errorf("raft log: %w", err))
+		r.addProblem(fmt.Errorf("raft log: %w", err))
 	}
 	s := &SnapshotStore{dir: filepath.Join(dir, raftDir, snapshotsDir), retain: 1 << 30, logger: slog.New(slog.DiscardHandler)}
 	if err := r.checkSnapshots(s, o); err != nil {
 		return Report{}, err
 	}
 	if len(found) > 0 {
-		r.problem(checkStart(found[len(found)-1], s))
+		r.addProblem(checkStart(found[len(found)-1], s))
 	}
 	return r, nil
 }
@@ -170,7 +170,7 @@ func (r *Report) checkLog(path string, found []span, o FsckOptions) error {
 func (r *Report) checkEntry(l *LogStore, index uint64, o FsckOptions) {
 	var log raft.Log
 	if err := l.read(index, &log); err != nil {
-		r.problem(err)
+		r.addProblem(err)
 		return
 	}
 	r.Entries++
@@ -181,7 +181,7 @@ func (r *Report) checkEntry(l *LogStore, index uint64, o FsckOptions) {
 	r.Commands++
 	if o.Command != nil {
 		if err := o.Command(index, log.Data); err != nil {
-			r.problem(fmt.Errorf("raft log entry %d: %w", index, err))
+			r.addProblem(fmt.Errorf("raft log entry %d: %w", index, err))
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (r *Report) checkSnapshots(s *SnapshotStore, o FsckOptions) error {
 		}
 		if err != nil {
 			report.Problem = err.Error()
-			r.problem(err)
+			r.addProblem(err)
 		}
 		r.Snapshots = append(r.Snapshots, report)
 	}

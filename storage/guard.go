@@ -31,26 +31,26 @@ func (l *LogStore) write(what string, f func() error) error {
 		return err
 	}
 	l.inflight = append(l.inflight, w)
-	if l.resting {
-		l.resting = false
+	if l.watchdogIdle {
+		l.watchdogIdle = false
 		l.timer.Reset(tick.Until(defaultTick))
 	}
 	l.mu.Unlock()
 
-	l.writing.Lock()
+	l.writeLock.Lock()
 	err := l.checkWritable() // The previous write may have failed in the meantime.
 	refused := err != nil
 	if !refused {
 		err = recoverBolt(f)
 		refused = errors.Is(err, ErrDiskLow)
 	}
-	l.writing.Unlock()
+	l.writeLock.Unlock()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.inflight = slices.DeleteFunc(l.inflight, func(other *pendingWrite) bool { return other == w })
 	if w.hung && !slices.ContainsFunc(l.inflight, func(other *pendingWrite) bool { return other.hung }) {
-		l.hung = nil
+		l.hungErr = nil
 		l.signal()
 	}
 	if err != nil && !refused {
@@ -65,7 +65,7 @@ func (l *LogStore) checkWritableLocked() error {
 	if l.closed {
 		return ErrClosed
 	}
-	return l.failed
+	return l.failedErr
 }
 
 func (l *LogStore) checkWritable() error {
@@ -76,8 +76,8 @@ func (l *LogStore) checkWritable() error {
 
 // markFailed records the store's first failure permanently. The caller holds mu.
 func (l *LogStore) markFailed(err error) {
-	if l.failed == nil && !l.closed {
-		l.failed = fmt.Errorf("%w: %w", ErrFailed, err)
+	if l.failedErr == nil && !l.closed {
+		l.failedErr = fmt.Errorf("%w: %w", ErrFailed, err)
 		l.signal()
 	}
 }
@@ -102,7 +102,7 @@ func (l *LogStore) noteReadError(err error) error {
 // cryptographic requests until its lease ends.
 //
 // After Arm, only Raft's goroutines may call GetLog, Set and SetUint64. Other goroutines use Peek.
-func (l *LogStore) Arm() { l.armed.Store(true) }
+func (l *LogStore) Arm() { l.blockOnError.Store(true) }
 
 // Release ends the goroutines that are blocked because of Arm, and any that would block later. Call it after
 // raft.Raft.Shutdown and before waiting for the shutdown's future. It may be called more than once.
@@ -116,7 +116,7 @@ func (l *LogStore) Release() {
 }
 
 func (l *LogStore) parkOnError(err error) error {
-	if err == nil || !l.armed.Load() {
+	if err == nil || !l.blockOnError.Load() {
 		return err
 	}
 	<-l.released
@@ -149,10 +149,10 @@ func (l *LogStore) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.failed != nil:
-		return l.failed
-	case l.hung != nil:
-		return l.hung
+	case l.failedErr != nil:
+		return l.failedErr
+	case l.hungErr != nil:
+		return l.hungErr
 	default:
 		return l.lowSpaceErr
 	}
@@ -226,7 +226,7 @@ func (l *LogStore) nextTick() <-chan time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	period := defaultTick
-	if l.resting = len(l.inflight) == 0; l.resting {
+	if l.watchdogIdle = len(l.inflight) == 0; l.watchdogIdle {
 		period *= probeTicks
 	}
 	l.timer.Reset(tick.Until(period))
@@ -239,24 +239,24 @@ func (l *LogStore) tick() {
 	for _, w := range l.inflight {
 		if w.ticks++; w.ticks > l.options.HangTicks && !w.hung {
 			w.hung = true
-			if l.hung == nil {
-				l.hung = fmt.Errorf("%w: %s", ErrDiskHung, w.what)
+			if l.hungErr == nil {
+				l.hungErr = fmt.Errorf("%w: %s", ErrDiskHung, w.what)
 				l.signal()
 			}
 		}
 	}
-	if l.resting { // This tick also accounts for the ticks that were skipped.
+	if l.watchdogIdle { // This tick also accounts for the ticks that were skipped.
 		l.ticks += probeTicks - 1 - l.ticks%probeTicks
 	}
 	if l.ticks++; l.ticks%probeTicks == 0 && !l.probing {
 		l.probing = true
-		go l.probe(l.ticks%shrinkTicks == 0) // statfs may hang too, and must not block the watchdog.
+		go l.probeSpace(l.ticks%shrinkTicks == 0) // statfs may hang too, and must not block the watchdog.
 	}
 }
 
-// probe measures the free disk space and the unused bytes in the bolt file. hour is true once an hour, and then probe
-// also shrinks the file if much of it has stayed unused.
-func (l *LogStore) probe(hour bool) {
+// probeSpace measures the free disk space and the unused bytes in the bolt file. hour is true once an hour, and then
+// probe also shrinks the file if much of it has stayed unused.
+func (l *LogStore) probeSpace(hour bool) {
 	free, err := l.options.Free(l.path)
 	idle := l.Stats().FreeAlloc
 	l.mu.Lock()

@@ -60,9 +60,9 @@ type LogOptions struct {
 	OnAppend func(took time.Duration, entries int)
 	Logger   *slog.Logger // nil discards the log
 
-	noSync      bool              // skips fsync, for tests that restart many stores
-	shrinkAbove int64             // file size above which the file may be shrunk; default defaultShrinkAbove
-	step        func(what string) // test hook, called before each step of shrinking that writes to disk
+	noSync       bool              // skips fsync, for tests that restart many stores
+	shrinkAbove  int64             // file size above which the file may be shrunk; default defaultShrinkAbove
+	onShrinkStep func(what string) // test hook, called before each step of shrinking that writes to disk
 }
 
 // These are the errors of the log store. Each is returned wrapped with details.
@@ -94,28 +94,28 @@ type LogStore struct {
 	path    string     // path of the bolt file
 	options LogOptions // with defaults filled in
 
-	// swapping is read-locked during each read of the store. shrink locks it while replacing the bolt file. Writes do
+	// swapMu is read-locked during each read of the store. shrink locks it while replacing the bolt file. Writes do
 	// not need it, because shrink also holds the writing lock.
-	swapping sync.RWMutex
-	store    Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapping
-	bolt     *raftboltdb.BoltStore // replaced under swapping
+	swapMu sync.RWMutex
+	store  Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapping
+	bolt   *raftboltdb.BoltStore // replaced under swapping
 
-	armed    atomic.Bool
-	released chan struct{} // closed by Release
-	wake     chan struct{} // has capacity 1; signals that Trouble may have changed
-	done     chan struct{} // closed by Close
+	blockOnError atomic.Bool
+	released     chan struct{} // closed by Release
+	wake         chan struct{} // has capacity 1; signals that Trouble may have changed
+	done         chan struct{} // closed by Close
 
-	writing chanLock // held by the write in progress; acquired before mu
+	writeLock chanLock // held by the write in progress; acquired before mu
 
-	mu          sync.Mutex
-	inflight    []*pendingWrite // guarded by mu; writes that are running or waiting for the writing lock
-	failed      error           // guarded by mu; the first failure or corruption, never cleared
-	lowSpaceErr error           // guarded by mu; set while commands are refused for lack of space
-	hung        error           // guarded by mu; set while a write hangs
-	probing     bool            // guarded by mu; a check of the free space is running
-	ticks       int             // guarded by mu
-	timer       *time.Timer     // the watchdog's timer; reset under mu
-	resting     bool            // guarded by mu; the watchdog is skipping ticks because nothing is being written
+	mu           sync.Mutex
+	inflight     []*pendingWrite // guarded by mu; writes that are running or waiting for the writing lock
+	failedErr    error           // guarded by mu; the first failure or corruption, never cleared
+	lowSpaceErr  error           // guarded by mu; set while commands are refused for lack of space
+	hungErr      error           // guarded by mu; set while a write hangs
+	probing      bool            // guarded by mu; a check of the free space is running
+	ticks        int             // guarded by mu
+	timer        *time.Timer     // the watchdog's timer; reset under mu
+	watchdogIdle bool            // guarded by mu; the watchdog is skipping ticks because nothing is being written
 	// tail is the contiguous range of indexes that ends at the log's last entry. It is guarded by mu.
 	tail          span
 	truncated     bool   // guarded by mu; the end of the log was truncated and is about to be rewritten
@@ -153,7 +153,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 	}
 	l := &LogStore{
 		store: store, bolt: bolt, path: path, options: o, minFreeBytes: math.MaxInt, timer: time.NewTimer(defaultTick),
-		writing: make(chanLock, 1), released: make(chan struct{}), wake: make(chan struct{}, 1),
+		writeLock: make(chanLock, 1), released: make(chan struct{}), wake: make(chan struct{}, 1),
 		done: make(chan struct{}),
 	}
 	if n := len(found); n > 0 {
@@ -237,15 +237,15 @@ type LogStats = bbolt.Stats
 
 // Stats returns bolt's statistics for the log's file. It reads only from memory.
 func (l *LogStore) Stats() LogStats {
-	l.swapping.RLock()
-	defer l.swapping.RUnlock()
+	l.swapMu.RLock()
+	defer l.swapMu.RUnlock()
 	return l.bolt.Stats()
 }
 
 // withStore runs f, which reads from the store. It converts bbolt's panics on a damaged file into errors.
 func (l *LogStore) withStore(f func(Store) error) error {
-	l.swapping.RLock()
-	defer l.swapping.RUnlock()
+	l.swapMu.RLock()
+	defer l.swapMu.RUnlock()
 	return recoverBolt(func() error { return f(l.store) })
 }
 
@@ -300,19 +300,19 @@ func (l *LogStore) Peek(index uint64, log *raft.Log) error {
 // confirmMissing is called when an entry was not found. It returns a *CorruptError if the log should contain the entry.
 // A concurrent write can make an entry seem lost, so it repeats the read while holding the write lock.
 func (l *LogStore) confirmMissing(index uint64, log *raft.Log, notFound error) error {
-	if !l.expects(index) {
+	if !l.shouldContain(index) {
 		return notFound
 	}
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeLock.Lock()
+	defer l.writeLock.Unlock()
 	err := l.read(index, log)
-	if errors.Is(err, raft.ErrLogNotFound) && l.expects(index) {
+	if errors.Is(err, raft.ErrLogNotFound) && l.shouldContain(index) {
 		return &CorruptError{Index: index, Detail: "it is missing"}
 	}
 	return err
 }
 
-func (l *LogStore) expects(index uint64) bool {
+func (l *LogStore) shouldContain(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tail.contains(index)

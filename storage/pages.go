@@ -37,7 +37,7 @@ const (
 	minPageSize = 1 << 10
 	maxPageSize = 16 << 20
 	maxDepth    = 64      // maximum depth of a tree, given that every branch has at least two children
-	maxKey      = 1 << 15 // bytes
+	maxKeySize  = 1 << 15 // bytes
 )
 
 var nativeEndian = binary.NativeEndian // immutable
@@ -118,8 +118,8 @@ func corruptf(format string, args ...any) error {
 type boltFile struct {
 	io.ReaderAt
 	boltMeta
-	used  []bool // indexed by page id
-	spare []byte // buffer of the last leaf that was read, reused for the next page
+	used     []bool // indexed by page id
+	spareBuf []byte // buffer of the last leaf that was read, reused for the next page
 }
 
 // page is one page with its overflow pages, or the inline leaf in a bucket's value.
@@ -148,8 +148,8 @@ func openBolt(r io.ReaderAt, size int64) (*boltFile, error) {
 
 // page reads the page with the given id and marks it as used. It is an error if the page is already in use.
 func (f *boltFile) page(id uint64) (*page, error) {
-	p := &page{name: fmt.Sprintf("page %d", id), head: f.spare, rest: f}
-	if f.spare = nil; p.head == nil {
+	p := &page{name: fmt.Sprintf("page %d", id), head: f.spareBuf, rest: f}
+	if f.spareBuf = nil; p.head == nil {
 		p.head = make([]byte, f.pageSize)
 	}
 	if id >= f.pages {
@@ -228,7 +228,7 @@ func (p *page) forEachElement(low, high []byte, do func(element) error) error {
 		} else {
 			e.flags, pos, length, e.n = pos, length, nativeEndian.Uint32(b[8:]), int64(nativeEndian.Uint32(b[12:]))
 		}
-		if at+int64(pos) != end || length == 0 || length > maxKey {
+		if at+int64(pos) != end || length == 0 || length > maxKeySize {
 			return corruptf("%s: element %d is not where it was written", p.name, i)
 		}
 		if e.key, err = p.bytes(end, int64(length)); err != nil {
@@ -261,7 +261,7 @@ func (f *boltFile) walkTree(id uint64, low, high []byte, depth int, do func(elem
 	case p.count == 0 || depth > maxDepth || p.flags != branchPage && p.flags != leafPage:
 		return corruptf("%s: it is no page of a tree", p.name)
 	case p.flags == leafPage:
-		defer func() { f.spare = p.head }()
+		defer func() { f.spareBuf = p.head }()
 		return p.forEachElement(low, high, do)
 	}
 	var children []element

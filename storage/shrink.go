@@ -51,7 +51,7 @@ func removeCopies(path string) error {
 // maybeShrink starts shrinking the file in the background if the idle bytes are more than half of it. The caller holds
 // mu.
 func (l *LogStore) maybeShrink(idle int) {
-	if l.shrinking || l.closed || l.failed != nil || l.lowSpaceErr != nil {
+	if l.shrinking || l.closed || l.failedErr != nil || l.lowSpaceErr != nil {
 		return
 	}
 	l.shrinking = true
@@ -123,8 +123,8 @@ func (l *LogStore) shrink() error {
 			if err := platform.SyncDir(filepath.Dir(l.path)); err != nil {
 				return err
 			}
-			l.swapping.Lock()
-			defer l.swapping.Unlock()
+			l.swapMu.Lock()
+			defer l.swapMu.Unlock()
 			l.store, l.bolt = c.to, c.bolt
 			return nil
 		})
@@ -148,8 +148,8 @@ func (l *LogStore) shrink() error {
 
 // step calls the test hook, if any, with the name of the next step.
 func (l *LogStore) step(what string) {
-	if l.options.step != nil {
-		l.options.step(what)
+	if l.options.onShrinkStep != nil {
+		l.options.onShrinkStep(what)
 	}
 }
 

@@ -119,12 +119,12 @@ func TestShrinkingDies(t *testing.T) {
 	var g *grown
 	busy := false
 	g = grow(t, func(o *LogOptions) {
-		o.step = func(what string) {
+		o.onShrinkStep = func(what string) {
 			if g == nil || busy {
 				return
 			}
 			g.steps = append(g.steps, what)
-			if len(g.writing) == 0 { // Raft is free to write.
+			if len(g.writeLock) == 0 { // Raft is free to write.
 				busy = true
 				first, _ := g.model.FirstIndex()
 				switch len(g.steps) {

@@ -40,22 +40,22 @@ const (
 	snapshotsDir       = "snapshots"
 	snapshotSuffix     = ".snap"
 	maxSnapshotMeta    = 1 << 20
-	snapshotFooter     = 8 + sha256.Size
+	snapshotFooterSize = 8 + sha256.Size
 	spaceCheckInterval = 4 << 20 // bytes written between two checks of the free space
 )
 
 // SnapshotStore keeps Raft snapshots as files. It implements raft.SnapshotStore.
 type SnapshotStore struct {
-	dir      string
-	retain   int
-	logger   *slog.Logger
-	lowWater uint64
-	free     func(path string) (uint64, error)
+	dir       string
+	retain    int
+	logger    *slog.Logger
+	lowWater  uint64
+	freeSpace func(path string) (uint64, error)
 
-	// checked is the id of the snapshot that CheckStart has verified. Raft opens that snapshot at startup, and Open
+	// verifiedID is the id of the snapshot that CheckStart has verified. Raft opens that snapshot at startup, and Open
 	// then skips a second verification. The next Open clears the id.
-	checked atomic.Pointer[string]
-	damaged sync.Map // ids of snapshots found to be damaged, which List omits
+	verifiedID atomic.Pointer[string]
+	damaged    sync.Map // ids of snapshots found to be damaged, which List omits
 }
 
 // OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir). The store keeps the newest retain snapshots.
@@ -67,7 +67,8 @@ func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore,
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	s := &SnapshotStore{dir: filepath.Join(dir, snapshotsDir), retain: retain, logger: logger, lowWater: defaultLowWater, free: freeSpace}
+	s := &SnapshotStore{dir: filepath.Join(dir, snapshotsDir), retain: retain, logger: logger,
+		lowWater: defaultLowWater, freeSpace: freeSpace}
 	if err := makePrivate(s.dir); err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore,
 // LeaveRoomFor makes s stop writing a snapshot before the free disk space falls below the amount that l requires
 // (LogOptions.LowWater). It must be called before s is used.
 func (s *SnapshotStore) LeaveRoomFor(l *LogStore) {
-	s.lowWater, s.free = l.options.LowWater, l.options.Free
+	s.lowWater, s.freeSpace = l.options.LowWater, l.options.Free
 }
 
 // Create implements raft.SnapshotStore. The sink fails with ErrDiskLow instead of using disk space that the log needs.
@@ -186,7 +187,7 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		return nil, nil, err
 	}
 	state := io.LimitReader(f, meta.Size)
-	if checked := s.checked.Swap(nil); checked == nil || *checked != id {
+	if checked := s.verifiedID.Swap(nil); checked == nil || *checked != id {
 		state, err = verifySnapshot(f, meta.Size)
 	}
 	if err != nil {
@@ -274,14 +275,14 @@ func (s *SnapshotStore) reap(written string) error {
 
 // snapshotSink writes one snapshot. It is used by one goroutine.
 type snapshotSink struct {
-	store   *SnapshotStore
-	id      string
-	file    *os.File
-	sum     hash.Hash
-	out     *bufio.Writer // writes to file and sum
-	size    uint64        // bytes of state written
-	checked uint64        // value of size at the last check of the free space
-	closed  bool
+	store           *SnapshotStore
+	id              string
+	file            *os.File
+	sum             hash.Hash
+	out             *bufio.Writer // writes to file and sum
+	size            uint64        // bytes of state written
+	sizeAtLastCheck uint64        // value of size at the last check of the free space
+	closed          bool
 }
 
 // ID implements raft.SnapshotSink.
@@ -289,12 +290,12 @@ func (k *snapshotSink) ID() string { return k.id }
 
 // Write implements io.Writer.
 func (k *snapshotSink) Write(b []byte) (int, error) {
-	if k.checked == 0 || k.size-k.checked >= spaceCheckInterval {
-		free, err := k.store.free(k.file.Name())
+	if k.sizeAtLastCheck == 0 || k.size-k.sizeAtLastCheck >= spaceCheckInterval {
+		free, err := k.store.freeSpace(k.file.Name())
 		if err == nil && free < k.store.lowWater+spaceCheckInterval {
 			return 0, fmt.Errorf("%w for a snapshot: %d bytes", ErrDiskLow, free)
 		}
-		k.checked = max(k.size, 1)
+		k.sizeAtLastCheck = max(k.size, 1)
 	}
 	n, err := k.out.Write(b)
 	k.size += uint64(n)
@@ -389,7 +390,7 @@ func readSnapshotHead(r io.Reader, fileSize int64) (*raft.SnapshotMeta, error) {
 	if err := json.Unmarshal(body[:n], meta); err != nil || meta.Version != 1 {
 		return nil, errDamagedSnapshot("its metadata")
 	}
-	if meta.Size = fileSize - int64(len(start)+len(body)+snapshotFooter); meta.Size < 0 {
+	if meta.Size = fileSize - int64(len(start)+len(body)+snapshotFooterSize); meta.Size < 0 {
 		return nil, errDamagedSnapshot("it is cut short")
 	}
 	return meta, nil
@@ -408,7 +409,7 @@ func verifySnapshot(r io.ReaderAt, stateSize int64) (io.Reader, error) {
 	if _, err := io.Copy(sum, io.NewSectionReader(r, 0, start+stateSize+8)); err != nil {
 		return nil, err
 	}
-	footer := make([]byte, snapshotFooter)
+	footer := make([]byte, snapshotFooterSize)
 	if _, err := r.ReadAt(footer, start+stateSize); err != nil && err != io.EOF {
 		return nil, err
 	}

@@ -179,7 +179,7 @@ func TestSnapshotOpenRefuses(t *testing.T) {
 func TestSnapshotLeavesTheLogItsSpace(t *testing.T) {
 	s := openSnapshots(t, t.TempDir())
 	free := uint64(1 << 30)
-	s.free = func(string) (uint64, error) { return free, nil }
+	s.freeSpace = func(string) (uint64, error) { return free, nil }
 	sink, err := s.Create(1, 1, 1, servers, 1, nil)
 	must(t, err)
 	chunk := make([]byte, spaceCheckInterval)
@@ -226,7 +226,7 @@ func TestCheckStart(t *testing.T) {
 				last = takeSnapshot(t, s, index, "state")
 			}
 			if c.damage {
-				flip(t, s.path(last), -snapshotFooter-1)
+				flip(t, s.path(last), -snapshotFooterSize-1)
 			}
 			if err := CheckStart(l, s); (err == nil) != c.ok {
 				t.Errorf("CheckStart: %v", err)
@@ -242,7 +242,7 @@ func TestTwinStandsInForADamagedSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		takeSnapshot(t, s, 10, "state")
 		time.Sleep(time.Second) // so that the next snapshot gets a different name
-		flip(t, s.path(takeSnapshot(t, s, 10, "state")), -snapshotFooter-1)
+		flip(t, s.path(takeSnapshot(t, s, 10, "state")), -snapshotFooterSize-1)
 	})
 	must(t, CheckStart(openLog(t, dir, LogOptions{}), s))
 }
@@ -262,7 +262,7 @@ func TestSnapshotIsVerifiedAgainAfterTheStart(t *testing.T) {
 	}
 	info, err := os.Stat(s.path(id))
 	must(t, err)
-	flip(t, s.path(id), int(info.Size())-snapshotFooter-1)
+	flip(t, s.path(id), int(info.Size())-snapshotFooterSize-1)
 	if _, _, err := s.Open(id); err == nil {
 		t.Error("a damaged snapshot was opened")
 	}

@@ -292,7 +292,7 @@ func TestFrameLimits(t *testing.T) {
 	small := n.config("small")
 	small.MaxFrame = 1000
 	big := n.config("big")
-	big.MaxFrame = maxMaxFrame
+	big.MaxFrame = maxFrameLimit
 	nodes := []*Transport{n.start(small), n.start(big)}
 	for _, node := range nodes {
 		node.Handle("echo", echo)
@@ -307,7 +307,7 @@ func TestFrameLimits(t *testing.T) {
 	if _, err := nodes[0].Call(ctx, "big", "echo", make([]byte, 1001)); !errors.Is(err, ErrTooLarge) || !NeverRan(err) {
 		t.Errorf("over this node's limit: %v", err)
 	}
-	for _, size := range []int{1001, 1001 + requestOverhead, 100_000, maxMaxFrame} {
+	for _, size := range []int{1001, 1001 + requestOverhead, 100_000, maxFrameLimit} {
 		_, err := nodes[1].Call(ctx, "small", "echo", make([]byte, size))
 		var remote *RemoteError
 		if !errors.As(err, &remote) || remote.Code != CodeTooLarge || !NeverRan(err) {
@@ -326,7 +326,7 @@ func TestFrameLimits(t *testing.T) {
 		t.Errorf("%d dials: a large frame must not cost the connection", dials)
 	}
 	over := n.config("over")
-	over.MaxFrame = maxMaxFrame + 1
+	over.MaxFrame = maxFrameLimit + 1
 	if _, err := New(over); err == nil {
 		t.Error("a limit over the limit")
 	}
@@ -399,10 +399,10 @@ func TestServedBytesAreBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var group sync.WaitGroup
-	for range servedFrames {
+	for range maxRunningFrames {
 		group.Go(func() { _, _ = a.Call(ctx, "b", "wait", make([]byte, 1000)) })
 	}
-	for range servedFrames {
+	for range maxRunningFrames {
 		<-w.started
 	}
 	call := func() error { _, err := a.Call(timeoutContext(t), "b", "echo", make([]byte, 1000)); return err }

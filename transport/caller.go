@@ -100,7 +100,7 @@ func (t *Transport) caller(name string) *caller {
 // request.
 func (c *caller) connection(ctx context.Context) (l *callLink, fresh bool, err error) {
 	c.mu.Lock()
-	if c.current != nil && c.current.failed() == nil {
+	if c.current != nil && c.current.failure() == nil {
 		defer c.mu.Unlock()
 		return c.current, false, nil
 	}
@@ -150,7 +150,7 @@ type call struct {
 	// The fields below are guarded by link.mu.
 	sent      bool // The frame may have reached the peer.
 	abandoned bool // The caller has stopped waiting.
-	end       int  // end offset of the frame in the chunk being written
+	frameEnd  int  // end offset of the frame in the chunk being written
 }
 
 func (c *call) finish(answer []byte, err error) {
@@ -177,7 +177,7 @@ func (l *callLink) run() {
 	defer l.mu.Unlock()
 	for id, c := range l.pending {
 		delete(l.pending, id)
-		c.finish(nil, &CallError{Sent: c.sent, Err: disconnected(l.err)})
+		c.finish(nil, &CallError{Sent: c.sent, Err: errDisconnectedBy(l.err)})
 	}
 }
 
@@ -191,7 +191,7 @@ func (l *callLink) roundTrip(ctx context.Context, method string, payload []byte)
 	}
 	c := &call{done: make(chan struct{})}
 	// The id is assigned when the frame is queued. Until then the header holds 0.
-	frame := appendRequest(make([]byte, 0, frameHeader+requestOverhead+len(payload)), 0, q)
+	frame := appendRequest(make([]byte, 0, frameHeaderSize+requestOverhead+len(payload)), 0, q)
 	var id uint64
 	err := l.send(ctx, outgoing{frame, c}, func() {
 		l.lastID++
@@ -201,7 +201,7 @@ func (l *callLink) roundTrip(ctx context.Context, method string, payload []byte)
 	})
 	if err != nil {
 		if ctx.Err() == nil {
-			err = disconnected(err)
+			err = errDisconnectedBy(err)
 		}
 		return nil, &CallError{Err: err}
 	}

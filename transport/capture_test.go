@@ -78,7 +78,7 @@ func TestWireShowsNothing(t *testing.T) {
 		node := n.start(cfg)
 		g, err := NewGossip(node, GossipConfig{
 			Name: name, Advertise: n.seed(name), Meta: []byte(canary),
-			Seeds: func() []string { return seeds }, quick: true,
+			Seeds: func() []string { return seeds }, shortIntervals: true,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -41,12 +41,12 @@ const (
 	framePong      = 7
 	frameTraced    = 8
 
-	frameHeader     = 13
+	frameHeaderSize = 13
 	traceSize       = 25
 	requestOverhead = traceSize + 5 + maxMethod
 	maxMethod       = 64
 	maxFaultMessage = 4096
-	maxFrameBody    = maxMaxFrame + requestOverhead
+	maxFrameBody    = maxFrameLimit + requestOverhead
 )
 
 var (
@@ -70,7 +70,7 @@ func appendHeader(b []byte, kind byte, id uint64, length int) []byte {
 // setID sets the call id of a frame.
 func setID(frame []byte, id uint64) { binary.BigEndian.PutUint64(frame[1:], id) }
 
-func parseHeader(b [frameHeader]byte) (header, error) {
+func parseHeader(b [frameHeaderSize]byte) (header, error) {
 	h := header{kind: b[0], id: binary.BigEndian.Uint64(b[1:]), length: binary.BigEndian.Uint32(b[9:])}
 	switch {
 	case h.kind < frameRequest || h.kind > frameTraced:
@@ -86,7 +86,7 @@ func parseHeader(b [frameHeader]byte) (header, error) {
 // readFrame reads the next frame. It discards a body that exceeds limit, and returns the header with errBodyTooLong.
 // After any other error the connection is unusable.
 func readFrame(r io.Reader, limit int) (header, []byte, error) {
-	var raw [frameHeader]byte
+	var raw [frameHeaderSize]byte
 	if _, err := io.ReadFull(r, raw[:]); err != nil {
 		return header{}, nil, err
 	}
@@ -174,5 +174,5 @@ func parseRequest(kind byte, body []byte) (request, error) {
 // appendError returns a complete fault or rejection frame.
 func appendError(kind byte, id uint64, code, message string) []byte {
 	body := appendFault(nil, code, message, maxFaultMessage)
-	return append(appendHeader(make([]byte, 0, frameHeader+len(body)), kind, id, len(body)), body...)
+	return append(appendHeader(make([]byte, 0, frameHeaderSize+len(body)), kind, id, len(body)), body...)
 }

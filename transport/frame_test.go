@@ -79,7 +79,7 @@ func TestFrameRefuses(t *testing.T) {
 }
 
 func TestTracedRequestRefuses(t *testing.T) {
-	right := appendRequest(nil, 1, request{method: "m", trace: someTrace})[frameHeader:]
+	right := appendRequest(nil, 1, request{method: "m", trace: someTrace})[frameHeaderSize:]
 	noTrace, noParent := bytes.Clone(right), bytes.Clone(right)
 	clear(noTrace[:16])
 	clear(noParent[16:24])

@@ -33,7 +33,7 @@ type GossipConfig struct {
 	Seeds  func() []string
 	Logger *slog.Logger // nil discards the log; memberlist's own lines keep their levels
 
-	quick bool // short intervals, for tests
+	shortIntervals bool // short intervals, for tests
 }
 
 // Member is a node that gossip believes to be up.
@@ -105,7 +105,7 @@ func (g *Gossip) listConfig(meta []byte) *memberlist.Config {
 	c.ProbeInterval = 2 * time.Second
 	c.ProbeTimeout = time.Second
 	c.GossipInterval = 500 * time.Millisecond
-	if g.cfg.quick {
+	if g.cfg.shortIntervals {
 		c.ProbeInterval, c.ProbeTimeout = 100*time.Millisecond, 50*time.Millisecond
 		c.GossipInterval, c.PushPullInterval = 20*time.Millisecond, 500*time.Millisecond
 		c.SuspicionMult, c.RetransmitMult = 1, 2
@@ -165,7 +165,7 @@ func (g *Gossip) addressOf(name string) string {
 // joinLoop periodically tries to join the seeds that are not up.
 func (g *Gossip) joinLoop() {
 	most := seedRetryMax
-	if g.cfg.quick {
+	if g.cfg.shortIntervals {
 		most = seedRetryMin / 5
 	}
 	wait := min(seedRetryMin, most)

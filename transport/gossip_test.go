@@ -26,11 +26,11 @@ func startGossip(t *testing.T, n *network, cfg Config, seeds ...string) (*Transp
 	}
 	t.Cleanup(func() { _ = node.Close() })
 	g, err := NewGossip(node, GossipConfig{
-		Name:      cfg.Name,
-		Advertise: node.Addr().String(),
-		Meta:      []byte("meta of " + cfg.Name),
-		Seeds:     func() []string { return seeds },
-		quick:     true,
+		Name:           cfg.Name,
+		Advertise:      node.Addr().String(),
+		Meta:           []byte("meta of " + cfg.Name),
+		Seeds:          func() []string { return seeds },
+		shortIntervals: true,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestGossipBesidesCut(t *testing.T) {
 		t.Error("a second gossip on one transport")
 	}
 	_ = a.Close()
-	again, err := NewGossip(nodeA, GossipConfig{Name: "a", Advertise: n.seed("a"), quick: true})
+	again, err := NewGossip(nodeA, GossipConfig{Name: "a", Advertise: n.seed("a"), shortIntervals: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +222,7 @@ func TestGossipPackets(t *testing.T) {
 	if _, err := g.WriteTo(nil, "1.2.3.4:5"); err == nil {
 		t.Error("a packet to nobody")
 	}
-	for range 10 * packetQueue { // Packets to an absent node are dropped, not queued.
+	for range 10 * sendQueueLen { // Packets to an absent node are dropped, not queued.
 		if _, err := g.WriteToAddress([]byte("x"), memberlist.Address{Name: "b"}); err != nil {
 			t.Fatal(err)
 		}

@@ -26,10 +26,10 @@ const (
 	placeholderPort = 1
 	placeholderAddr = "127.0.0.1:1"
 
-	gossipTimeout   = 3 * time.Second
-	packetQueue     = 64               // packets queued for one node; more are dropped
-	packetsReceived = 256              // packets queued for memberlist; more are dropped
-	packetIdle      = 30 * time.Second // idle time after which a node's sender goroutine exits
+	gossipTimeout     = 3 * time.Second
+	sendQueueLen      = 64               // packets queued for one node; more are dropped
+	receiveQueueLen   = 256              // packets queued for memberlist; more are dropped
+	senderIdleTimeout = 30 * time.Second // idle time after which a node's sender goroutine exits
 	// packetConnLife is how long a packet connection is used before it is replaced. A connection that stalled during a
 	// network failure therefore cannot delay packets for long.
 	packetConnLife = time.Minute
@@ -55,7 +55,7 @@ func newGossipNet(t *Transport, where func(string) string) *gossipNet {
 	n := &gossipNet{
 		owner:     t,
 		addressOf: where,
-		packets:   make(chan *memberlist.Packet, packetsReceived),
+		packets:   make(chan *memberlist.Packet, receiveQueueLen),
 		incoming:  make(chan net.Conn),
 		senders:   map[string]chan []byte{},
 	}
@@ -137,7 +137,7 @@ func (n *gossipNet) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	defer n.mu.Unlock()
 	queue := n.senders[addr.Name]
 	if queue == nil {
-		queue = make(chan []byte, packetQueue)
+		queue = make(chan []byte, sendQueueLen)
 		if n.ctx.Err() != nil || !n.owner.spawn(func() { n.sendPackets(addr.Name, queue) }) {
 			return time.Time{}, ErrClosed
 		}
@@ -151,7 +151,7 @@ func (n *gossipNet) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 }
 
 // sendPackets writes the packets in one node's queue, dialing a connection on demand. It returns once the queue has
-// been idle for packetIdle.
+// been idle for senderIdleTimeout.
 func (n *gossipNet) sendPackets(name string, queue chan []byte) {
 	var (
 		s   *stream
@@ -164,7 +164,7 @@ func (n *gossipNet) sendPackets(name string, queue chan []byte) {
 		}
 	}
 	defer hangUp()
-	idle := time.NewTimer(packetIdle)
+	idle := time.NewTimer(senderIdleTimeout)
 	defer idle.Stop()
 	for {
 		select {
@@ -175,7 +175,7 @@ func (n *gossipNet) sendPackets(name string, queue chan []byte) {
 				return
 			}
 		case packet := <-queue:
-			idle.Reset(packetIdle)
+			idle.Reset(senderIdleTimeout)
 			if time.Now().After(end) {
 				hangUp()
 			}

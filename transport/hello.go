@@ -34,11 +34,11 @@ const (
 	kindAccept  = 2
 	kindRefusal = 3
 
-	handshakeHeader = 3
-	maxHandshake    = 2048
-	maxHelloText    = 255
-	maxErrorCode    = 64
-	maxRefusal      = 512
+	handshakeHeaderSize = 3
+	maxHandshake        = 2048
+	maxHelloText        = 255
+	maxErrorCode        = 64
+	maxRefusal          = 512
 )
 
 var (
@@ -154,7 +154,7 @@ func writeHandshake(w io.Writer, kind byte, body []byte) error {
 }
 
 func readHandshake(r io.Reader) (kind byte, body []byte, err error) {
-	var header [handshakeHeader]byte
+	var header [handshakeHeaderSize]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
 		return 0, nil, err
 	}

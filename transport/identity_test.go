@@ -395,7 +395,7 @@ func TestCloseEndsHandshakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	wait.Until(t, "the handshake began", func() bool { return a.handshakes.Taken() == 1 })
+	wait.Until(t, "the handshake began", func() bool { return a.handshakes.Used() == 1 })
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -432,10 +432,10 @@ func TestThrottle(t *testing.T) {
 	if !q.allow("a") || q.allow("a") || !q.allow("b") {
 		t.Error("not one line a subject")
 	}
-	for i := range 10 * throttleSubjects {
+	for i := range 10 * maxThrottleSubjects {
 		q.allow(fmt.Sprint(i))
 	}
-	if len(q.last) > throttleSubjects {
+	if len(q.last) > maxThrottleSubjects {
 		t.Errorf("%d subjects are kept", len(q.last))
 	}
 }

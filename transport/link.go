@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	readBuffer     = 32 << 10
+	readBufferSize = 32 << 10
 	writeChunk     = 64 << 10         // Frames are combined into writes of up to this size.
 	writeTimeout   = 5 * time.Second  // timeout of one write
 	queueBytes     = 2 * maxFrameBody // maximum bytes of frames waiting to be written
 	maxMissedPings = 3                // unanswered pings after which the link fails
 )
 
-var errSilent = errors.New("the peer is silent")
+var errPeerSilent = errors.New("the peer is silent")
 
 // link is either end of a call connection. It has a writer that combines queued frames into one write, a reader, and
 // pings that detect a dead peer when TCP does not.
@@ -32,7 +32,7 @@ var errSilent = errors.New("the peer is silent")
 // queue, because only the writer knows which frames were not written completely.
 type link struct {
 	stream     *stream
-	limit      int // maximum size of a received body
+	maxBody    int // maximum size of a received body
 	queueSpace *semaphore.Weighted
 	bytesRead  atomic.Uint64 // total bytes received; shows that the peer is alive
 	wake       chan struct{} // capacity 1; signals that the queue is not empty
@@ -41,8 +41,8 @@ type link struct {
 	mu      sync.Mutex
 	queue   []outgoing // guarded by mu
 	cancels []uint64   // guarded by mu: calls to cancel at the peer
-	ping    bool       // guarded by mu: a ping must be sent
-	pong    bool       // guarded by mu: a pong must be sent
+	pingDue bool       // guarded by mu: a ping must be sent
+	pongDue bool       // guarded by mu: a pong must be sent
 	err     error      // guarded by mu: why the link failed
 }
 
@@ -55,7 +55,7 @@ type outgoing struct {
 func newLink(s *stream, maxFrame int) *link {
 	return &link{
 		stream:     s,
-		limit:      maxFrame + requestOverhead,
+		maxBody:    maxFrame + requestOverhead,
 		queueSpace: semaphore.NewWeighted(queueBytes),
 		wake:       make(chan struct{}, 1),
 		down:       make(chan struct{}),
@@ -76,7 +76,7 @@ func (l *link) fail(err error) {
 	}
 }
 
-func (l *link) failed() error {
+func (l *link) failure() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.err
@@ -114,16 +114,16 @@ func (l *link) signal() {
 func (l *link) sendPong() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.pong = true
+	l.pongDue = true
 	l.signal()
 }
 
 // read reads frames and calls use for each. If reading fails or use returns an error, read fails the link and returns.
 // An oversized frame is passed without a body and with tooLong set.
 func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
-	in := bufio.NewReaderSize(countingReader{l.stream, &l.bytesRead}, readBuffer)
+	in := bufio.NewReaderSize(countingReader{l.stream, &l.bytesRead}, readBufferSize)
 	for {
-		h, body, err := readFrame(in, l.limit)
+		h, body, err := readFrame(in, l.maxBody)
 		tooLong := errors.Is(err, errBodyTooLong)
 		if err == nil || tooLong {
 			switch h.kind {
@@ -163,11 +163,11 @@ func (l *link) write(keepAlive time.Duration) {
 				continue
 			}
 			if silent++; silent > maxMissedPings {
-				l.fail(errSilent)
+				l.fail(errPeerSilent)
 				continue
 			}
 			l.mu.Lock()
-			l.ping = true
+			l.pingDue = true
 			l.signal()
 			l.mu.Unlock()
 		case <-l.wake:
@@ -204,11 +204,11 @@ func (l *link) nextChunk(buf []byte) ([]byte, []outgoing) {
 	if l.err != nil {
 		return nil, nil
 	}
-	if l.pong {
-		buf, l.pong = appendHeader(buf, framePong, 0, 0), false
+	if l.pongDue {
+		buf, l.pongDue = appendHeader(buf, framePong, 0, 0), false
 	}
-	if l.ping {
-		buf, l.ping = appendHeader(buf, framePing, 0, 0), false
+	if l.pingDue {
+		buf, l.pingDue = appendHeader(buf, framePing, 0, 0), false
 	}
 	for _, id := range l.cancels {
 		buf = appendHeader(buf, frameCancel, id, 0)
@@ -226,7 +226,7 @@ func (l *link) nextChunk(buf []byte) ([]byte, []outgoing) {
 		buf = append(buf, out.frame...)
 		if out.call != nil {
 			out.call.sent = true
-			out.call.end = len(buf)
+			out.call.frameEnd = len(buf)
 		}
 		frames = append(frames, out)
 	}
@@ -243,7 +243,7 @@ func (l *link) finishChunk(frames []outgoing, n int, err error) {
 	defer l.mu.Unlock()
 	for _, out := range frames {
 		l.queueSpace.Release(int64(len(out.frame)))
-		if err != nil && out.call != nil && out.call.end > n {
+		if err != nil && out.call != nil && out.call.frameEnd > n {
 			out.call.sent = false
 		}
 	}
@@ -270,4 +270,4 @@ func (r countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func disconnected(cause error) error { return fmt.Errorf("%w: %w", ErrDisconnected, cause) }
+func errDisconnectedBy(cause error) error { return fmt.Errorf("%w: %w", ErrDisconnected, cause) }

@@ -215,7 +215,7 @@ func TestSilentPeerIsFoundOut(t *testing.T) {
 	<-w.started
 	path.shut()
 	err := <-result
-	if !errors.Is(err, errSilent) || !errors.Is(err, ErrDisconnected) || NeverRan(err) {
+	if !errors.Is(err, errPeerSilent) || !errors.Is(err, ErrDisconnected) || NeverRan(err) {
 		t.Errorf("%v", err)
 	}
 	<-w.ended

@@ -107,7 +107,7 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 		believed = err == nil
 		return err
 	}
-	s, err := t.greet(ctx, raw, addr, conf)
+	s, err := t.dialHandshake(ctx, raw, addr, conf)
 	var slow net.Error
 	var refused *RefusedError
 	switch {

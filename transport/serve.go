@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// servedFrames limits the total size of one connection's running requests, as a multiple of the frame limit.
-const servedFrames = 32
+// maxRunningFrames limits the total size of one connection's running requests, as a multiple of the frame limit.
+const maxRunningFrames = 32
 
 // Handler serves a call. Its context ends when the caller's deadline passes, the caller cancels, the connection fails
 // or the transport is closed, and the handler must then return. The handler owns payload. If its error has a method
@@ -44,9 +44,9 @@ type server struct {
 	owner *Transport
 	ctx   context.Context // cancelled when the link fails
 
-	running map[uint64]context.CancelFunc // guarded by mu
-	bytes   int                           // total size of the running requests; guarded by mu
-	tasks   sync.WaitGroup                // the handlers
+	running      map[uint64]context.CancelFunc // guarded by mu
+	runningBytes int                           // total size of the running requests; guarded by mu
+	tasks        sync.WaitGroup                // the handlers
 }
 
 // serveCalls runs a call connection until it fails and its handlers have returned.
@@ -108,7 +108,7 @@ func (s *server) start(id uint64, q request, size int) (context.Context, error) 
 	if s.running[id] != nil {
 		return nil, errFrame
 	}
-	if len(s.running) >= s.owner.cfg.MaxCalls || s.bytes+size > servedFrames*s.limit {
+	if len(s.running) >= s.owner.cfg.MaxCalls || s.runningBytes+size > maxRunningFrames*s.maxBody {
 		return nil, errBusy
 	}
 	var (
@@ -124,7 +124,7 @@ func (s *server) start(id uint64, q request, size int) (context.Context, error) 
 		ctx = trace.With(ctx, trace.Request{Trace: q.trace})
 	}
 	s.running[id] = cancel
-	s.bytes += size
+	s.runningBytes += size
 	return ctx, nil
 }
 
@@ -133,7 +133,7 @@ func (s *server) finish(id uint64, size int) {
 	defer s.mu.Unlock()
 	s.running[id]()
 	delete(s.running, id)
-	s.bytes -= size
+	s.runningBytes -= size
 }
 
 // respond runs the handler and queues its response.
@@ -145,7 +145,7 @@ func (s *server) respond(ctx context.Context, id uint64, size int, handler Handl
 	case err == nil && len(result) > s.owner.cfg.MaxFrame:
 		frame = appendError(frameFault, id, CodeAnswerLarge, "the answer is over the frame limit")
 	case err == nil:
-		frame = appendHeader(make([]byte, 0, frameHeader+len(result)), frameAnswer, id, len(result))
+		frame = appendHeader(make([]byte, 0, frameHeaderSize+len(result)), frameAnswer, id, len(result))
 		frame = append(frame, result...)
 	default:
 		frame = appendError(frameFault, id, faultCode(err), err.Error())

@@ -68,7 +68,7 @@ func (t *Transport) checkChannel(channel Channel) error {
 	return t.checkChannelLocked(channel)
 }
 
-func (t *Transport) local() Hello {
+func (t *Transport) localHello() Hello {
 	h := t.cfg.Local()
 	h.Protocol, h.Extensions = ProtocolVersion, extensionTraced
 	if t.cfg.noExtensions {
@@ -78,9 +78,9 @@ func (t *Transport) local() Hello {
 	return h
 }
 
-// errProbe is the error for a connection that was closed before TLS began. The TCP health checks of Kubernetes and of
-// load balancers make such connections.
-var errProbe = errors.New("the connection was closed before it said anything")
+// errClosedBeforeTLS is the error for a connection that was closed before TLS began. The TCP health checks of
+// Kubernetes and of load balancers make such connections.
+var errClosedBeforeTLS = errors.New("the connection was closed before it said anything")
 
 // hungUp reports whether err says that the other side closed or reset the connection.
 func hungUp(err error) bool {
@@ -99,7 +99,7 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 	conn := tls.Server(raw, shown.server)
 	if err := conn.HandshakeContext(t.ctx); err != nil {
 		if conn.ConnectionState().Version == 0 && hungUp(err) {
-			return nil, errProbe
+			return nil, errClosedBeforeTLS
 		}
 		return nil, err
 	}
@@ -118,13 +118,13 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 		_ = sendRefusal(conn, err)
 		return nil, fmt.Errorf("node %s: %w", certName, err)
 	}
-	if err := sendHello(conn, t.local()); err != nil {
+	if err := sendHello(conn, t.localHello()); err != nil {
 		return nil, fmt.Errorf("node %s: %w", certName, err)
 	}
 	if err := receiveAccept(conn); err != nil {
 		return nil, fmt.Errorf("node %s: %w", certName, err)
 	}
-	if err := t.finish(s, stop); err != nil {
+	if err := t.finishHandshake(s, stop); err != nil {
 		return nil, err
 	}
 	return s, t.closeIfRenewed(s, shown)
@@ -150,7 +150,7 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 		return nil, fmt.Errorf("%w: node %s at %s: %w", ErrUnreachable, name, addr, err)
 	}
 	shown := t.creds.Load()
-	s, err := t.greet(ctx, raw, addr, shown.client(name, channel))
+	s, err := t.dialHandshake(ctx, raw, addr, shown.client(name, channel))
 	if err == nil {
 		err = t.closeIfRenewed(s, shown)
 	}
@@ -166,8 +166,8 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 	return s, nil
 }
 
-// greet performs the dialing side of the handshake; see accept. On error, the caller must close raw.
-func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *tls.Config) (*stream, error) {
+// dialHandshake performs the dialing side of the handshake; see accept. On error, the caller must close raw.
+func (t *Transport) dialHandshake(ctx context.Context, raw net.Conn, addr string, conf *tls.Config) (*stream, error) {
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	defer stop()
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
@@ -182,7 +182,7 @@ func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *
 		return nil, err
 	}
 	s.peer.DialedAt = addr
-	if err := sendHello(conn, t.local()); err != nil {
+	if err := sendHello(conn, t.localHello()); err != nil {
 		return nil, err
 	}
 	if s.peer.Hello, err = receiveHello(conn); err != nil {
@@ -199,7 +199,7 @@ func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *
 	if err := writeHandshake(conn, kindAccept, nil); err != nil {
 		return nil, err
 	}
-	return s, t.finish(s, stop)
+	return s, t.finishHandshake(s, stop)
 }
 
 // newStream builds a stream for a connection that has completed TLS. It records the channel and the peer's key, and
@@ -219,9 +219,9 @@ func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *str
 	return s, certName, nil
 }
 
-// finish clears the handshake deadline and registers the stream. stop cancels the callback that closes the connection
-// when the handshake's context ends. If stop returns false, the connection is already being closed.
-func (t *Transport) finish(s *stream, stop func() bool) error {
+// finishHandshake clears the handshake deadline and registers the stream. stop cancels the callback that closes the
+// connection when the handshake's context ends. If stop returns false, the connection is already being closed.
+func (t *Transport) finishHandshake(s *stream, stop func() bool) error {
 	if !stop() {
 		return context.Canceled
 	}

@@ -30,7 +30,7 @@ const ProtocolVersion = 1
 
 const (
 	defaultMaxFrame  = 1 << 20
-	maxMaxFrame      = 16 << 20
+	maxFrameLimit    = 16 << 20
 	defaultMaxCalls  = 1024
 	defaultKeepAlive = time.Second
 
@@ -169,8 +169,8 @@ func (c *Config) complete() error {
 	switch {
 	case c.CA == nil || c.Local == nil || len(c.Cert.Certificate) == 0:
 		return errors.New("transport: CA, certificate and Local are required")
-	case c.MaxFrame < 0 || c.MaxFrame > maxMaxFrame:
-		return fmt.Errorf("transport: the frame limit must be at most %d bytes", maxMaxFrame)
+	case c.MaxFrame < 0 || c.MaxFrame > maxFrameLimit:
+		return fmt.Errorf("transport: the frame limit must be at most %d bytes", maxFrameLimit)
 	case c.MaxCalls < 0 || c.KeepAlive < 0:
 		return errors.New("transport: limits cannot be negative")
 	}
@@ -305,7 +305,7 @@ func (t *Transport) serve(raw net.Conn, handshakeDone func()) {
 	handshakeDone()
 	if err != nil {
 		_ = raw.Close()
-		if errors.Is(err, errProbe) {
+		if errors.Is(err, errClosedBeforeTLS) {
 			return
 		}
 		t.refused.Add(1)
@@ -352,8 +352,8 @@ type throttle struct {
 }
 
 const (
-	throttlePeriod   = 10 * time.Second
-	throttleSubjects = 256
+	throttlePeriod      = 10 * time.Second
+	maxThrottleSubjects = 256
 )
 
 func newThrottle() *throttle { return &throttle{last: map[string]time.Time{}} }
@@ -365,7 +365,7 @@ func (q *throttle) allow(subject string) bool {
 	if last, known := q.last[subject]; known && now.Sub(last) < throttlePeriod {
 		return false
 	}
-	if len(q.last) >= throttleSubjects {
+	if len(q.last) >= maxThrottleSubjects {
 		clear(q.last)
 	}
 	q.last[subject] = now

@@ -101,14 +101,14 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope,
 	result, err := e.service.Do(q.Context(), c)
 	if err != nil {
 		e.Failed(w, q, err)
-		err = e.hint(err, q.Host)
+		err = e.addHostHint(err, q.Host)
 	}
 	return result, err
 }
 
-// hint extends the message of a signature mismatch if host is not a name of this node. The likely cause is then that a
-// proxy replaced the Host header that the client signed. Other errors are returned unchanged.
-func (e *Edge) hint(err error, host string) error {
+// addHostHint extends the message of a signature mismatch if host is not a name of this node. The likely cause is then
+// that a proxy replaced the Host header that the client signed. Other errors are returned unchanged.
+func (e *Edge) addHostHint(err error, host string) error {
 	f, ok := Failure(err)
 	if !ok || f.Message != sigv4.MismatchMessage || e.isOwnHost == nil || e.isOwnHost(host) {
 		return err

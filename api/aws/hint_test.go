@@ -26,7 +26,7 @@ func TestProxiesThatChangeTheHost(t *testing.T) {
 		{refusal("Signature expired"), "lockstep", false},
 		{kms.Errorf(kms.CodeAccessDenied, "No."), "lockstep", false},
 	} {
-		err := e.hint(tt.err, tt.host)
+		err := e.addHostHint(tt.err, tt.host)
 		f, _ := Failure(err)
 		if hinted := f != nil && strings.Contains(f.Message, `for the host "lockstep"`); hinted != tt.hint || kms.CodeOf(err) != kms.CodeOf(tt.err) {
 			t.Errorf("%v for %s: hinted %v", tt.err, tt.host, hinted)

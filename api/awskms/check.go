@@ -22,12 +22,12 @@ func fieldsOf(t reflect.Type) []validate.Field {
 // validateInput checks the request struct v, which was decoded from body, against the rules in members.
 func validateInput(v reflect.Value, members []validate.Field, body []byte) error {
 	var found validate.Findings
-	found.Fields("", v, members, func(m *validate.Field) bool { return hasField(body, m.Sent) })
+	found.CheckFields("", v, members, func(m *validate.Field) bool { return hasField(body, m.WireName) })
 	if err := found.Err(); err != nil {
 		return err
 	}
 	for i := range members { // Reject aliases where AWS KMS accepts only key ids and key ARNs.
-		if m := &members[i]; m.Shape == noAlias {
+		if m := &members[i]; m.Shape == keyIDWithoutAlias {
 			if id := v.FieldByIndex(m.Index).String(); strings.HasPrefix(id[strings.LastIndexByte(id, ':')+1:], kms.AliasPrefix) {
 				return kms.Errorf(kms.CodeInvalidKeyID, "Invalid keyId '%s'", kms.Printable(id))
 			}
@@ -36,8 +36,8 @@ func validateInput(v reflect.Value, members []validate.Field, body []byte) error
 	return nil
 }
 
-// noAlias is the validation rule for fields that accept a key id or key ARN, but not an alias.
-var noAlias = validate.Named("KeyID")
+// keyIDWithoutAlias is the validation rule for fields that accept a key id or key ARN, but not an alias.
+var keyIDWithoutAlias = validate.Named("KeyID")
 
 // hasField reports whether the JSON object in body has a non-null field named member. It compares names without
 // unescaping them, so it does not find a name that is written with escape sequences.

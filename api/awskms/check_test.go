@@ -185,8 +185,8 @@ func TestKeyIdentifiers(t *testing.T) {
 	}
 	for _, a := range actions() {
 		for _, m := range a.fields {
-			member := m.Sent
-			if member == "TargetKeyId" || m.Shape != validate.Named("Key") && m.Shape != noAlias {
+			member := m.WireName
+			if member == "TargetKeyId" || m.Shape != validate.Named("Key") && m.Shape != keyIDWithoutAlias {
 				continue
 			}
 			for _, id := range []string{"alias/a", "arn:aws:kms:us-east-1:000000000000:alias/a"} {

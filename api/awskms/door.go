@@ -100,7 +100,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 	r := aws.Request{Operation: a.operation, Refused: err}
 	if err == nil {
-		r.Request, r.Malformed = a.request(read.Bytes)
+		r.Request, r.Malformed = a.decodeRequest(read.Bytes)
 	}
 	result, err := d.edge.Do(w, q, read.Bytes, &a.api.scope, r)
 	if err != nil {
@@ -123,8 +123,8 @@ func (d *Door) refuse(w http.ResponseWriter, q *http.Request, of *api, result *g
 	d.edge.Write(w, q, x.status, contentType, result, err, of.errorBody(x.name, message))
 }
 
-// request decodes and validates a body. On error, the returned request is nil.
-func (a *action) request(body []byte) (any, error) {
+// decodeRequest decodes and validates a body. On error, the returned request is nil.
+func (a *action) decodeRequest(body []byte) (any, error) {
 	in := reflect.New(a.input)
 	if err := door.Decode(body, in.Interface()); err != nil {
 		return nil, err

@@ -229,7 +229,7 @@ func TestErrors(t *testing.T) {
 		r := refused(t, w)
 		if code == kms.CodeUnauthenticated { // This test's error has no auth.Failure as its cause.
 			x = clientException("MissingAuthenticationTokenException")
-		} else if want := map[bool]string{false: "Why.", true: ""}[x.silent]; r.Message != want {
+		} else if want := map[bool]string{false: "Why.", true: ""}[x.omitMessage]; r.Message != want {
 			t.Errorf("%s: message %q", code, r.Message)
 		}
 		if w.Code != x.status || r.Type != x.name || !strings.HasSuffix(x.name, "Exception") {
@@ -265,11 +265,12 @@ func TestFailuresOfIdentity(t *testing.T) {
 	for kind := auth.FailureMissing; kind <= auth.FailureExpired; kind++ {
 		err := kms.Errorf(kms.CodeUnauthenticated, "To the REST door all are one.").WithCause(&auth.Failure{Kind: kind, Message: "As AWS says it."})
 		w := serve(&fake{err: err}, "ListKeys", "{}")
-		if r := refused(t, w); w.Code != http.StatusBadRequest || failures[kind] == "" || r.Type != failures[kind] || r.Message != "As AWS says it." {
+		if r := refused(t, w); w.Code != http.StatusBadRequest || authExceptionNames[kind] == "" ||
+			r.Type != authExceptionNames[kind] || r.Message != "As AWS says it." {
 			t.Errorf("%d: %d %+v", kind, w.Code, r)
 		}
 	}
-	if failures[auth.FailureExpired+1] != "" {
+	if authExceptionNames[auth.FailureExpired+1] != "" {
 		t.Error("there are more kinds of failures than this test knows")
 	}
 }
@@ -346,26 +347,27 @@ func TestTargets(t *testing.T) {
 }
 
 func TestEpoch(t *testing.T) {
-	for text, want := range map[string]epoch{"0": 0, "1": 1000, "1700000000.123": 1700000000123, "1.7E9": 1700000000000, "-1.5": -1500, "null": 0} {
-		var e epoch
+	for text, want := range map[string]unixMillis{"0": 0, "1": 1000, "1700000000.123": 1700000000123,
+		"1.7E9": 1700000000000, "-1.5": -1500, "null": 0} {
+		var e unixMillis
 		if err := e.UnmarshalJSON([]byte(text)); err != nil || e != want {
 			t.Errorf("%s: %d, %v", text, e, err)
 		}
 	}
 	for _, text := range []string{`"2020-01-01T00:00:00Z"`, "1e300", "NaN", "true", "{}"} {
-		if err := new(epoch).UnmarshalJSON([]byte(text)); err == nil {
+		if err := new(unixMillis).UnmarshalJSON([]byte(text)); err == nil {
 			t.Errorf("%s is taken for a time", text)
 		}
 	}
 	now := time.UnixMilli(1700000000123)
-	if got, _ := epochOf(now).MarshalJSON(); string(got) != "1700000000.123" {
+	if got, _ := toUnixMillis(now).MarshalJSON(); string(got) != "1700000000.123" {
 		t.Errorf("%s", got)
 	}
-	if got, _ := epochOf(time.Unix(946684800, 0)).MarshalJSON(); string(got) != "946684800" {
+	if got, _ := toUnixMillis(time.Unix(946684800, 0)).MarshalJSON(); string(got) != "946684800" {
 		t.Errorf("%s", got)
 	}
-	if epochOf(time.Time{}) != 0 || optionalEpoch(nil) != 0 || epoch(0).time() != nil ||
-		!optionalEpoch(&now).time().Equal(now) {
+	if toUnixMillis(time.Time{}) != 0 || optionalUnixMillis(nil) != 0 || unixMillis(0).time() != nil ||
+		!optionalUnixMillis(&now).time().Equal(now) {
 		t.Error("no time is not no time")
 	}
 }
@@ -378,7 +380,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add(uint8(0), []byte(`{"KeyId":"","KeyId":null}`))
 	f.Fuzz(func(t *testing.T, which uint8, body []byte) {
 		a := all[int(which)%len(all)]
-		q, err := a.request(slices.Clone(body))
+		q, err := a.decodeRequest(slices.Clone(body))
 		if (q == nil) == (err == nil) {
 			t.Fatalf("%v beside %v", q, err)
 		}

@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// epoch is a time in Unix milliseconds, where 0 means unset. In JSON it is a number of seconds with up to three
+// unixMillis is a time in Unix milliseconds, where 0 means unset. In JSON it is a number of seconds with up to three
 // decimals, as AWS JSON 1.1 requires.
-type epoch int64
+type unixMillis int64
 
-func epochOf(t time.Time) epoch {
+func toUnixMillis(t time.Time) unixMillis {
 	if t.IsZero() {
 		return 0
 	}
-	return epoch(t.UnixMilli())
+	return unixMillis(t.UnixMilli())
 }
 
-func optionalEpoch(t *time.Time) epoch {
+func optionalUnixMillis(t *time.Time) unixMillis {
 	if t == nil {
 		return 0
 	}
-	return epochOf(*t)
+	return toUnixMillis(*t)
 }
 
 // time converts e to a time, or returns nil if e is unset.
-func (e epoch) time() *time.Time {
+func (e unixMillis) time() *time.Time {
 	if e == 0 {
 		return nil
 	}
@@ -35,12 +35,12 @@ func (e epoch) time() *time.Time {
 }
 
 // MarshalJSON encodes e as a number of seconds.
-func (e epoch) MarshalJSON() ([]byte, error) {
+func (e unixMillis) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(e)/1000, 'f', -1, 64), nil
 }
 
 // UnmarshalJSON decodes a number of seconds. It rejects values beyond the year 9999.
-func (e *epoch) UnmarshalJSON(raw []byte) error {
+func (e *unixMillis) UnmarshalJSON(raw []byte) error {
 	if string(raw) == "null" {
 		return nil
 	}
@@ -48,6 +48,6 @@ func (e *epoch) UnmarshalJSON(raw []byte) error {
 	if err != nil || !(math.Abs(seconds) <= 253402300799) { // end of the year 9999
 		return errors.New("no number of seconds")
 	}
-	*e = epoch(math.Round(seconds * 1000))
+	*e = unixMillis(math.Round(seconds * 1000))
 	return nil
 }

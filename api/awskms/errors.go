@@ -11,9 +11,9 @@ import (
 // exception is an error as AWS KMS reports it. SDKs decide from the name and the status whether to retry. Like AWS KMS,
 // the door sends client errors with status 400, even where AWS's API definition lists another status.
 type exception struct {
-	name   string
-	status int
-	silent bool // whether AWS KMS sends the error without a message
+	name        string
+	status      int
+	omitMessage bool // whether AWS KMS sends the error without a message
 }
 
 func clientException(name string) exception {
@@ -83,8 +83,8 @@ var exceptions = map[kms.Code]exception{
 	kms.CodeAlreadyInitialized:     clientException("ConflictException"),
 }
 
-// failures maps each kind of authentication failure to its AWS exception name.
-var failures = map[auth.FailureKind]string{
+// authExceptionNames maps each kind of authentication failure to its AWS exception name.
+var authExceptionNames = map[auth.FailureKind]string{
 	auth.FailureMissing:      "MissingAuthenticationTokenException",
 	auth.FailureUnknown:      "UnrecognizedClientException",
 	auth.FailureMismatch:     "InvalidSignatureException",
@@ -97,7 +97,7 @@ var failures = map[auth.FailureKind]string{
 // exceptionOf returns the exception and message with which AWS KMS would report err.
 func exceptionOf(err error) (exception, string) {
 	if f, ok := aws.Failure(err); ok {
-		if name := failures[f.Kind]; name != "" {
+		if name := authExceptionNames[f.Kind]; name != "" {
 			return clientException(name), f.Message
 		}
 	}
@@ -106,10 +106,10 @@ func exceptionOf(err error) (exception, string) {
 	if !known {
 		x = exceptions[kms.CodeInternal]
 	}
-	if e == errReserved {
+	if e == errReservedAlias {
 		x.name = "NotAuthorizedException"
 	}
-	if x.silent || e.Unexplained {
+	if x.omitMessage || e.Unexplained {
 		return x, ""
 	}
 	return x, e.Message

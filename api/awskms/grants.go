@@ -60,7 +60,7 @@ type (
 		KeyID                    string               `json:"KeyId,omitempty"`
 		GrantID                  string               `json:"GrantId,omitempty"`
 		Name                     string               `json:"Name,omitempty"`
-		CreationDate             epoch                `json:"CreationDate,omitzero"`
+		CreationDate             unixMillis           `json:"CreationDate,omitzero"`
 		GranteePrincipal         string               `json:"GranteePrincipal,omitempty"`
 		GranteeServicePrincipal  string               `json:"GranteeServicePrincipal,omitempty"`
 		RetiringPrincipal        string               `json:"RetiringPrincipal,omitempty"`
@@ -108,17 +108,17 @@ type (
 	}
 
 	aliasEntry struct {
-		AliasName       string `json:"AliasName,omitempty"`
-		AliasARN        string `json:"AliasArn,omitempty"`
-		TargetKeyID     string `json:"TargetKeyId,omitempty"`
-		CreationDate    epoch  `json:"CreationDate,omitzero"`
-		LastUpdatedDate epoch  `json:"LastUpdatedDate,omitzero"`
+		AliasName       string     `json:"AliasName,omitempty"`
+		AliasARN        string     `json:"AliasArn,omitempty"`
+		TargetKeyID     string     `json:"TargetKeyId,omitempty"`
+		CreationDate    unixMillis `json:"CreationDate,omitzero"`
+		LastUpdatedDate unixMillis `json:"LastUpdatedDate,omitzero"`
 	}
 )
 
 func grantActions() []*action {
 	return []*action{
-		bind(kms.OpCreateGrant, createGrant,
+		bind(kms.OpCreateGrant, toCreateGrantRequest,
 			func(_ *kms.CreateGrantRequest, a *kms.CreateGrantAnswer) *createGrantOutput {
 				return &createGrantOutput{GrantToken: a.GrantToken, GrantID: a.GrantID}
 			}),
@@ -151,7 +151,7 @@ func grantActions() []*action {
 	}
 }
 
-func createGrant(in *createGrantInput) (*kms.CreateGrantRequest, error) {
+func toCreateGrantRequest(in *createGrantInput) (*kms.CreateGrantRequest, error) {
 	if in.GranteePrincipal == "" && in.GranteeServicePrincipal == "" {
 		return nil, errMissingField("granteePrincipal")
 	}
@@ -188,7 +188,7 @@ func toGrantsOutput(a *kms.ListGrantsAnswer) *grantsOutput {
 }
 
 func toGrantEntry(g kms.GrantEntry) grantEntry {
-	e := grantEntry{KeyID: g.KeyID, GrantID: g.GrantID, Name: g.Name, CreationDate: epochOf(g.CreationDate),
+	e := grantEntry{KeyID: g.KeyID, GrantID: g.GrantID, Name: g.Name, CreationDate: toUnixMillis(g.CreationDate),
 		GranteePrincipal:  g.GranteePrincipal,
 		RetiringPrincipal: g.RetiringPrincipal, IssuingAccount: g.IssuingAccount, Operations: g.Operations}
 	if c := g.Constraints; c != nil {
@@ -224,18 +224,18 @@ func aliasActions() []*action {
 	}
 }
 
-// errReserved is the error for an alias name that is reserved for managed keys. exceptionOf reports it as
+// errReservedAlias is the error for an alias name that is reserved for managed keys. exceptionOf reports it as
 // NotAuthorizedException. AWS KMS does the same, although its API definition does not list that exception.
-var errReserved = kms.Errorf(kms.CodeInvalidAliasName, "The alias is reserved for a managed key.").WithoutText()
+var errReservedAlias = kms.Errorf(kms.CodeInvalidAliasName, "The alias is reserved for a managed key.").WithoutText()
 
 func rejectReservedAlias(alias string) error {
 	if strings.HasPrefix(alias, kms.ManagedAliasPrefix) {
-		return errReserved
+		return errReservedAlias
 	}
 	return nil
 }
 
 func toAliasEntry(a kms.AliasEntry) aliasEntry {
 	return aliasEntry{AliasName: a.AliasName, AliasARN: a.AliasARN, TargetKeyID: a.TargetKeyID,
-		CreationDate: epochOf(a.CreationDate), LastUpdatedDate: epochOf(a.LastUpdatedDate)}
+		CreationDate: toUnixMillis(a.CreationDate), LastUpdatedDate: toUnixMillis(a.LastUpdatedDate)}
 }

@@ -8,16 +8,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-const defaultWindow = 30 // days
+const defaultPendingWindowDays = 30 // days
 
 func keyActions() []*action {
 	return []*action{
-		bind(kms.OpCreateKey, createKey, func(_ *kms.CreateKeyRequest, a *kms.KeyAnswer) *keyOutput { return describe(a) }),
+		bind(kms.OpCreateKey, toCreateKeyRequest, func(_ *kms.CreateKeyRequest, a *kms.KeyAnswer) *keyOutput {
+			return toKeyOutput(a)
+		}),
 		bind(kms.OpDescribeKey,
 			func(in *describeKeyInput) (*kms.DescribeKeyRequest, error) {
 				return &kms.DescribeKeyRequest{KeyID: in.KeyID, GrantTokens: in.GrantTokens}, nil
 			},
-			func(_ *kms.DescribeKeyRequest, a *kms.KeyAnswer) *keyOutput { return describe(a) }),
+			func(_ *kms.DescribeKeyRequest, a *kms.KeyAnswer) *keyOutput { return toKeyOutput(a) }),
 		bind(kms.OpListKeys,
 			func(in *listInput) (*kms.ListRequest, error) {
 				return &kms.ListRequest{Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
@@ -39,10 +41,10 @@ func keyActions() []*action {
 			}, emptyOutput[kms.UpdateKeyDescriptionRequest, kms.KeyAnswer]),
 		bind(kms.OpGetKeyLastUsage, toKeyRequest,
 			func(_ *kms.KeyRequest, a *kms.KeyLastUsageAnswer) *lastUsageOutput {
-				out := &lastUsageOutput{KeyID: a.KeyID, TrackingStartDate: epochOf(a.TrackingStartDate),
-					KeyCreationDate: epochOf(a.KeyCreationDate)}
+				out := &lastUsageOutput{KeyID: a.KeyID, TrackingStartDate: toUnixMillis(a.TrackingStartDate),
+					KeyCreationDate: toUnixMillis(a.KeyCreationDate)}
 				if u := a.LastUse; u != nil {
-					out.KeyLastUsage = &lastUsage{Operation: u.Operation, Timestamp: epochOf(u.At),
+					out.KeyLastUsage = &lastUsage{Operation: u.Operation, Timestamp: toUnixMillis(u.At),
 						CloudTrailEventID: u.EventID, KmsRequestID: u.RequestID}
 				}
 				return out
@@ -90,7 +92,7 @@ func keyActions() []*action {
 					Policy: kms.PolicyDocument(in.Policy), Tags: tags, BypassPolicyLockoutSafetyCheck: in.BypassPolicyLockoutSafetyCheck}, err
 			},
 			func(_ *kms.ReplicateKeyRequest, a *kms.ReplicateKeyAnswer) *replicateOutput {
-				m := metadata(&a.Key)
+				m := toKeyMetadata(&a.Key)
 				m.CurrentKeyMaterialID = "" // This id appears only in the description of a key, not in this response.
 				return &replicateOutput{ReplicaKeyMetadata: m, ReplicaPolicy: a.Policy, ReplicaTags: tagList(a.Tags)}
 			}),
@@ -112,7 +114,8 @@ func materialActions() []*action {
 		bind(kms.OpGetKeyRotationStatus, toKeyRequest,
 			func(_ *kms.KeyRequest, a *kms.KeyRotationStatusAnswer) *rotationOutput {
 				return &rotationOutput{KeyRotationEnabled: a.KeyRotationEnabled, KeyID: a.KeyID,
-					RotationPeriodInDays: a.RotationPeriodInDays, NextRotationDate: optionalEpoch(a.NextRotationDate)}
+					RotationPeriodInDays: a.RotationPeriodInDays,
+					NextRotationDate:     optionalUnixMillis(a.NextRotationDate)}
 			}),
 		bind(kms.OpRotateKeyOnDemand, toKeyRequest, toKeyIDOutput),
 		bind(kms.OpListKeyRotations,
@@ -131,7 +134,7 @@ func materialActions() []*action {
 			},
 			func(_ *kms.GetParametersForImportRequest, a *kms.GetParametersForImportAnswer) *importParametersOutput {
 				return &importParametersOutput{KeyID: a.KeyID, ImportToken: a.ImportToken, PublicKey: a.PublicKey,
-					ParametersValidTo: epochOf(a.ParametersValidTo)}
+					ParametersValidTo: toUnixMillis(a.ParametersValidTo)}
 			}),
 		bind(kms.OpImportKeyMaterial,
 			func(in *importInput) (*kms.ImportKeyMaterialRequest, error) {
@@ -152,7 +155,7 @@ func materialActions() []*action {
 	}
 }
 
-func createKey(in *createKeyInput) (*kms.CreateKeyRequest, error) {
+func toCreateKeyRequest(in *createKeyInput) (*kms.CreateKeyRequest, error) {
 	spec := in.KeySpec
 	switch {
 	case spec != "" && in.CustomerMasterKeySpec != "":
@@ -185,22 +188,23 @@ func toKeyIDOutput(_ *kms.KeyRequest, a *kms.KeyAnswer) *keyIDOutput {
 }
 
 func toScheduleOutput(q *kms.ScheduleKeyDeletionRequest, a *kms.KeyAnswer) *scheduleDeletionOutput {
-	out := &scheduleDeletionOutput{KeyID: a.Key.ARN, DeletionDate: optionalEpoch(a.Key.DeletionDate),
-		KeyState: a.Key.KeyState, PendingWindowInDays: defaultWindow}
+	out := &scheduleDeletionOutput{KeyID: a.Key.ARN, DeletionDate: optionalUnixMillis(a.Key.DeletionDate),
+		KeyState: a.Key.KeyState, PendingWindowInDays: defaultPendingWindowDays}
 	if q.PendingWindowInDays != nil {
 		out.PendingWindowInDays = *q.PendingWindowInDays
 	}
 	return out
 }
 
-func describe(a *kms.KeyAnswer) *keyOutput { return &keyOutput{KeyMetadata: metadata(&a.Key)} }
+func toKeyOutput(a *kms.KeyAnswer) *keyOutput { return &keyOutput{KeyMetadata: toKeyMetadata(&a.Key)} }
 
-func metadata(k *kms.KeyMetadata) keyMetadata {
+func toKeyMetadata(k *kms.KeyMetadata) keyMetadata {
 	m := keyMetadata{
-		AWSAccountID: k.AccountID, KeyID: k.KeyID, ARN: k.ARN, CreationDate: epochOf(k.CreatedAt), Enabled: k.Enabled,
+		AWSAccountID: k.AccountID, KeyID: k.KeyID, ARN: k.ARN, CreationDate: toUnixMillis(k.CreatedAt),
+		Enabled:     k.Enabled,
 		Description: k.Description,
-		KeyUsage:    k.KeyUsage, KeyState: k.KeyState, DeletionDate: optionalEpoch(k.DeletionDate),
-		ValidTo: optionalEpoch(k.ValidTo), Origin: k.Origin,
+		KeyUsage:    k.KeyUsage, KeyState: k.KeyState, DeletionDate: optionalUnixMillis(k.DeletionDate),
+		ValidTo: optionalUnixMillis(k.ValidTo), Origin: k.Origin,
 		ExpirationModel: k.ExpirationModel, KeyManager: k.KeyManager, CustomerMasterKeySpec: masterKeySpec(k.KeySpec), KeySpec: k.KeySpec,
 		EncryptionAlgorithms: k.EncryptionAlgorithms, SigningAlgorithms: k.SigningAlgorithms, KeyAgreementAlgorithms: k.KeyAgreementAlgorithms,
 		EncapsulationAlgorithms: k.EncapsulationAlgorithms, MacAlgorithms: k.MacAlgorithms, MultiRegion: k.MultiRegion,
@@ -224,8 +228,9 @@ func masterKeySpec(spec kms.KeySpec) kms.KeySpec {
 
 func toRotationEntry(r kms.RotationEntry) rotationEntry {
 	return rotationEntry{KeyID: r.KeyID, KeyMaterialID: r.KeyMaterialID, KeyMaterialDescription: r.KeyMaterialDescription, ImportState: r.ImportState,
-		KeyMaterialState: r.KeyMaterialState, ExpirationModel: r.ExpirationModel, ValidTo: optionalEpoch(r.ValidTo),
-		RotationDate: optionalEpoch(r.RotationDate), RotationType: r.RotationType}
+		KeyMaterialState: r.KeyMaterialState, ExpirationModel: r.ExpirationModel,
+		ValidTo:      optionalUnixMillis(r.ValidTo),
+		RotationDate: optionalUnixMillis(r.RotationDate), RotationType: r.RotationType}
 }
 
 // tagMap converts a validated list of tags to a map. It rejects a duplicate key, because one of the two values would be

@@ -104,12 +104,12 @@ func TestPageOfCompatibility(t *testing.T) {
 				return
 			}
 		}
-		for _, name := range tagging.errorNames {
+		for _, name := range taggingAPI.errorNames {
 			if !yield(name) {
 				return
 			}
 		}
-		for _, name := range failures {
+		for _, name := range authExceptionNames {
 			if !yield(name) {
 				return
 			}

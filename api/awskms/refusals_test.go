@@ -19,7 +19,7 @@ func filled(t reflect.Type, text string, number, members int) any {
 	case reflect.Pointer:
 		return filled(t.Elem(), text, number, members)
 	case reflect.Struct:
-		if t == reflect.TypeFor[epoch]() {
+		if t == reflect.TypeFor[unixMillis]() {
 			return 0
 		}
 		all := map[string]any{}
@@ -71,7 +71,7 @@ func TestRefusalsOfRequests(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := a.request(body); err != nil {
+			if _, err := a.decodeRequest(body); err != nil {
 				fmt.Fprintf(&text, "  %s: %s\n", of.words, lines.Replace(runs.ReplaceAllString(err.Error(), "aa...")))
 			}
 		}

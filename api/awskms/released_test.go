@@ -22,10 +22,10 @@ func TestReleased(t *testing.T) {
 	for code, x := range exceptions {
 		now = append(now, fmt.Sprintf("error %s: %s, %d", code, x.name, x.status))
 	}
-	for kind, name := range failures {
+	for kind, name := range authExceptionNames {
 		now = append(now, fmt.Sprintf("failed authentication %v: %s", kind, name))
 	}
-	released.Hold(t, "aws-kms", now)
+	released.CheckPromises(t, "aws-kms", now)
 }
 
 // describeInput describes the fields that an operation or structure accepts.
@@ -33,10 +33,10 @@ func describeInput(of string, shape reflect.Type, members []validate.Field) (all
 	var names, required []string
 	for i := range members {
 		m := &members[i]
-		at, t := of+"."+m.Sent, shape.FieldByIndex(m.Index).Type
-		names = append(names, m.Sent+"="+kindOf(t))
+		at, t := of+"."+m.WireName, shape.FieldByIndex(m.Index).Type
+		names = append(names, m.WireName+"="+kindOf(t))
 		if m.Required {
-			required = append(required, m.Sent)
+			required = append(required, m.WireName)
 		}
 		all = append(all, limits(at, m.Shape)...)
 		if strings.HasPrefix(kindOf(t), "[]") {
@@ -53,10 +53,10 @@ func limits(of string, c *validate.Shape) []string {
 	if c == nil {
 		c = &validate.Shape{}
 	}
-	if c.Words != nil {
-		return []string{released.Has(of, c.Words)}
+	if c.Enum != nil {
+		return []string{released.Has(of, c.Enum)}
 	}
-	return []string{released.Range(of, c.Least, c.Most)}
+	return []string{released.Range(of, c.Min, c.Max)}
 }
 
 // describeOutput describes the fields of a response.
@@ -85,7 +85,7 @@ func inner(t reflect.Type) reflect.Type {
 
 // kindOf returns the JSON kind of a type's values.
 func kindOf(t reflect.Type) string {
-	if t == reflect.TypeFor[epoch]() || t == reflect.TypeFor[*epoch]() {
+	if t == reflect.TypeFor[unixMillis]() || t == reflect.TypeFor[*unixMillis]() {
 		return "time"
 	}
 	switch t.Kind() {

@@ -111,7 +111,7 @@ type (
 		KeyID                  string              `json:"KeyId" is:"required,KeyID"`
 		ImportToken            []byte              `json:"ImportToken" is:"required,Blob"`
 		EncryptedKeyMaterial   []byte              `json:"EncryptedKeyMaterial" is:"required,Blob"`
-		ValidTo                epoch               `json:"ValidTo"`
+		ValidTo                unixMillis          `json:"ValidTo"`
 		ExpirationModel        kms.ExpirationModel `json:"ExpirationModel"`
 		ImportType             kms.ImportType      `json:"ImportType"`
 		KeyMaterialDescription string              `json:"KeyMaterialDescription" is:"MaterialNote"`
@@ -146,13 +146,13 @@ type (
 		AWSAccountID                string                       `json:"AWSAccountId,omitempty"`
 		KeyID                       string                       `json:"KeyId,omitempty"`
 		ARN                         string                       `json:"Arn,omitempty"`
-		CreationDate                epoch                        `json:"CreationDate,omitzero"`
+		CreationDate                unixMillis                   `json:"CreationDate,omitzero"`
 		Enabled                     bool                         `json:"Enabled"`
 		Description                 string                       `json:"Description"`
 		KeyUsage                    kms.KeyUsage                 `json:"KeyUsage,omitempty"`
 		KeyState                    kms.KeyState                 `json:"KeyState,omitempty"`
-		DeletionDate                epoch                        `json:"DeletionDate,omitzero"`
-		ValidTo                     epoch                        `json:"ValidTo,omitzero"`
+		DeletionDate                unixMillis                   `json:"DeletionDate,omitzero"`
+		ValidTo                     unixMillis                   `json:"ValidTo,omitzero"`
 		Origin                      kms.Origin                   `json:"Origin,omitempty"`
 		CustomKeyStoreID            string                       `json:"CustomKeyStoreId,omitempty"`
 		CloudHsmClusterID           string                       `json:"CloudHsmClusterId,omitempty"`
@@ -197,7 +197,7 @@ type (
 
 	scheduleDeletionOutput struct {
 		KeyID               string       `json:"KeyId,omitempty"`
-		DeletionDate        epoch        `json:"DeletionDate,omitzero"`
+		DeletionDate        unixMillis   `json:"DeletionDate,omitzero"`
 		KeyState            kms.KeyState `json:"KeyState,omitempty"`
 		PendingWindowInDays int          `json:"PendingWindowInDays,omitzero"`
 	}
@@ -216,15 +216,15 @@ type (
 	lastUsageOutput struct {
 		KeyID             string     `json:"KeyId,omitempty"`
 		KeyLastUsage      *lastUsage `json:"KeyLastUsage,omitempty"`
-		TrackingStartDate epoch      `json:"TrackingStartDate,omitzero"`
-		KeyCreationDate   epoch      `json:"KeyCreationDate,omitzero"`
+		TrackingStartDate unixMillis `json:"TrackingStartDate,omitzero"`
+		KeyCreationDate   unixMillis `json:"KeyCreationDate,omitzero"`
 	}
 
 	lastUsage struct {
-		Operation         string `json:"Operation,omitempty"`
-		Timestamp         epoch  `json:"Timestamp,omitzero"`
-		CloudTrailEventID string `json:"CloudTrailEventId,omitempty"`
-		KmsRequestID      string `json:"KmsRequestId,omitempty"`
+		Operation         string     `json:"Operation,omitempty"`
+		Timestamp         unixMillis `json:"Timestamp,omitzero"`
+		CloudTrailEventID string     `json:"CloudTrailEventId,omitempty"`
+		KmsRequestID      string     `json:"KmsRequestId,omitempty"`
 	}
 
 	policyOutput struct {
@@ -247,11 +247,11 @@ type (
 	// rotationOutput is the response of GetKeyRotationStatus. OnDemandRotationStartDate is never set: AWS sets it only
 	// while a rotation is in progress, and Lockstep's rotations finish at once.
 	rotationOutput struct {
-		KeyRotationEnabled        bool   `json:"KeyRotationEnabled"`
-		KeyID                     string `json:"KeyId,omitempty"`
-		RotationPeriodInDays      int    `json:"RotationPeriodInDays,omitzero"`
-		NextRotationDate          epoch  `json:"NextRotationDate,omitzero"`
-		OnDemandRotationStartDate epoch  `json:"OnDemandRotationStartDate,omitzero"`
+		KeyRotationEnabled        bool       `json:"KeyRotationEnabled"`
+		KeyID                     string     `json:"KeyId,omitempty"`
+		RotationPeriodInDays      int        `json:"RotationPeriodInDays,omitzero"`
+		NextRotationDate          unixMillis `json:"NextRotationDate,omitzero"`
+		OnDemandRotationStartDate unixMillis `json:"OnDemandRotationStartDate,omitzero"`
 	}
 
 	rotationsOutput struct {
@@ -267,16 +267,16 @@ type (
 		ImportState            string              `json:"ImportState,omitempty"`
 		KeyMaterialState       string              `json:"KeyMaterialState,omitempty"`
 		ExpirationModel        kms.ExpirationModel `json:"ExpirationModel,omitempty"`
-		ValidTo                epoch               `json:"ValidTo,omitzero"`
-		RotationDate           epoch               `json:"RotationDate,omitzero"`
+		ValidTo                unixMillis          `json:"ValidTo,omitzero"`
+		RotationDate           unixMillis          `json:"RotationDate,omitzero"`
 		RotationType           kms.RotationType    `json:"RotationType,omitempty"`
 	}
 
 	importParametersOutput struct {
-		KeyID             string `json:"KeyId,omitempty"`
-		ImportToken       []byte `json:"ImportToken,omitempty"`
-		PublicKey         []byte `json:"PublicKey,omitempty"`
-		ParametersValidTo epoch  `json:"ParametersValidTo,omitzero"`
+		KeyID             string     `json:"KeyId,omitempty"`
+		ImportToken       []byte     `json:"ImportToken,omitempty"`
+		PublicKey         []byte     `json:"PublicKey,omitempty"`
+		ParametersValidTo unixMillis `json:"ParametersValidTo,omitzero"`
 	}
 
 	materialOutput struct {

@@ -68,7 +68,7 @@ type (
 		TrustAnchorCertificate string                 `json:"TrustAnchorCertificate,omitempty"`
 		ConnectionState        kms.ConnectionState    `json:"ConnectionState,omitempty"`
 		ConnectionErrorCode    string                 `json:"ConnectionErrorCode,omitempty"`
-		CreationDate           epoch                  `json:"CreationDate,omitzero"`
+		CreationDate           unixMillis             `json:"CreationDate,omitzero"`
 		CustomKeyStoreType     kms.CustomKeyStoreType `json:"CustomKeyStoreType,omitempty"`
 		XksProxyConfiguration  *xksConfiguration      `json:"XksProxyConfiguration,omitempty"`
 	}
@@ -91,7 +91,8 @@ func storeActions() []*action {
 					CloudHsmClusterID: in.CloudHsmClusterID, TrustAnchorCertificate: in.TrustAnchorCertificate, KeyStorePassword: in.KeyStorePassword,
 					XksProxyUriEndpoint: in.XksProxyURIEndpoint, XksProxyUriPath: in.XksProxyURIPath,
 					XksProxyVpcEndpointServiceName: in.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: in.XksProxyVpcEndpointServiceOwner,
-					XksProxyAuthenticationCredential: in.XksProxyAuthenticationCredential.request(), XksProxyConnectivity: in.XksProxyConnectivity}, nil
+					XksProxyAuthenticationCredential: in.XksProxyAuthenticationCredential.toRequest(),
+					XksProxyConnectivity:             in.XksProxyConnectivity}, nil
 			},
 			func(_ *kms.CreateCustomKeyStoreRequest, a *kms.CreateCustomKeyStoreAnswer) *storeOutput {
 				return (*storeOutput)(a)
@@ -102,7 +103,8 @@ func storeActions() []*action {
 					CloudHsmClusterID: in.CloudHsmClusterID, KeyStorePassword: in.KeyStorePassword,
 					XksProxyUriEndpoint: in.XksProxyURIEndpoint, XksProxyUriPath: in.XksProxyURIPath,
 					XksProxyVpcEndpointServiceName: in.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: in.XksProxyVpcEndpointServiceOwner,
-					XksProxyAuthenticationCredential: in.XksProxyAuthenticationCredential.request(), XksProxyConnectivity: in.XksProxyConnectivity}, nil
+					XksProxyAuthenticationCredential: in.XksProxyAuthenticationCredential.toRequest(),
+					XksProxyConnectivity:             in.XksProxyConnectivity}, nil
 			}, emptyOutput[kms.UpdateCustomKeyStoreRequest, kms.Empty]),
 		bind(kms.OpDeleteCustomKeyStore, toStoreRequest, emptyOutput[kms.CustomKeyStoreRequest, kms.Empty]),
 		bind(kms.OpConnectCustomKeyStore, toStoreRequest, emptyOutput[kms.CustomKeyStoreRequest, kms.Empty]),
@@ -123,7 +125,7 @@ func toStoreRequest(in *storeInput) (*kms.CustomKeyStoreRequest, error) {
 	return &kms.CustomKeyStoreRequest{CustomKeyStoreID: in.CustomKeyStoreID}, nil
 }
 
-func (c *xksCredential) request() *kms.XksProxyAuthenticationCredential {
+func (c *xksCredential) toRequest() *kms.XksProxyAuthenticationCredential {
 	if c == nil {
 		return nil
 	}
@@ -133,7 +135,7 @@ func (c *xksCredential) request() *kms.XksProxyAuthenticationCredential {
 func toStoreEntry(s kms.CustomKeyStoreEntry) storeEntry {
 	e := storeEntry{CustomKeyStoreID: s.CustomKeyStoreID, CustomKeyStoreName: s.CustomKeyStoreName, CloudHsmClusterID: s.CloudHsmClusterID,
 		TrustAnchorCertificate: s.TrustAnchorCertificate, ConnectionState: s.ConnectionState, ConnectionErrorCode: s.ConnectionErrorCode,
-		CreationDate: epochOf(s.CreationDate), CustomKeyStoreType: s.CustomKeyStoreType}
+		CreationDate: toUnixMillis(s.CreationDate), CustomKeyStoreType: s.CustomKeyStoreType}
 	if c := s.XksProxyConfiguration; c != nil {
 		e.XksProxyConfiguration = &xksConfiguration{Connectivity: c.Connectivity, AccessKeyID: c.AccessKeyID, URIEndpoint: c.UriEndpoint, URIPath: c.UriPath,
 			VpcEndpointServiceName: c.VpcEndpointServiceName, VpcEndpointServiceOwner: c.VpcEndpointServiceOwner}

@@ -6,10 +6,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// tagging describes the AWS Resource Groups Tagging API. The door serves only its GetResources operation, which
+// taggingAPI describes the AWS Resource Groups Tagging API. The door serves only its GetResources operation, which
 // infrastructure tools call to find keys by their tags. See
 // https://docs.aws.amazon.com/resourcegroupstagging/latest/APIReference/API_GetResources.html.
-var tagging = api{
+var taggingAPI = api{
 	prefix:       "ResourceGroupsTaggingAPI_20170126.",
 	scope:        aws.Scope{Name: "awskms", Services: []string{"tagging"}},
 	messageField: "Message",
@@ -75,6 +75,6 @@ func taggingActions() []*action {
 				return resourceTags{m.ResourceARN, paging.Each(m.Tags, func(t kms.Tag) resourceTag { return resourceTag(t) })}
 			})}
 		})
-	a.api = &tagging
+	a.api = &taggingAPI
 	return []*action{a}
 }

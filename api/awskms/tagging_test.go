@@ -17,7 +17,8 @@ func TestErrorsOfTagging(t *testing.T) {
 			Type    string `json:"__type"`
 			Message *string
 		}
-		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil || (r.Message == nil) != exceptions[code].silent || strings.Contains(w.Body.String(), `"message":`) {
+		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil ||
+			(r.Message == nil) != exceptions[code].omitMessage || strings.Contains(w.Body.String(), `"message":`) {
 			t.Errorf("%s: %s %v", code, w.Body, err)
 		}
 		if status := exceptions[code].status; w.Code != status || (status >= 500) != (r.Type == "InternalServiceException") {

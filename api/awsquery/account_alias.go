@@ -15,14 +15,14 @@ type (
 
 func accountAliasOperations() []*operation {
 	return []*operation{
-		serveNoResult(iam, kms.OpCreateAccountAlias, func(s *accountAlias) *kms.AccountAliasRequest {
+		newOperationNoResult(iam, kms.OpCreateAccountAlias, func(s *accountAlias) *kms.AccountAliasRequest {
 			return (*kms.AccountAliasRequest)(s)
 		}),
-		serve(iam, kms.OpListAccountAliases, emptyRequest[unpaged],
+		newOperation(iam, kms.OpListAccountAliases, emptyRequest[unpaged],
 			func(_ *unpaged, a *kms.ListAccountAliasesAnswer) *accountAliases {
 				return &accountAliases{AccountAliases: a.AccountAliases}
 			}),
-		serveNoResult(iam, kms.OpDeleteAccountAlias, func(s *accountAlias) *kms.DeleteAccountAliasRequest {
+		newOperationNoResult(iam, kms.OpDeleteAccountAlias, func(s *accountAlias) *kms.DeleteAccountAliasRequest {
 			return &kms.DeleteAccountAliasRequest{AccountAlias: s.AccountAlias}
 		}),
 	}

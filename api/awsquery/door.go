@@ -57,7 +57,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 	f, err := parseForm(string(body.Bytes))
 	if err == nil && q.URL.RawQuery != "" {
-		err = malformed("The parameters belong into the body; the URL takes none.")
+		err = errMalformed("The parameters belong into the body; the URL takes none.")
 	}
 	a := apiOf(q.Header, f)
 	o, unknown := d.operation(a, f)
@@ -101,6 +101,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	b.WriteString("<ResponseMetadata>")
 	appendText(&b, "RequestId", door.RequestID(w))
 	b.WriteString("</ResponseMetadata></" + name + "Response>\n")
+	defer clear(b.Bytes()) // The response may contain a secret access key or a session token.
 	d.edge.Write(w, q, http.StatusOK, contentType, result, nil, b.Bytes())
 }
 

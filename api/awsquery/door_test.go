@@ -172,7 +172,7 @@ func TestSignedRegions(t *testing.T) {
 func requiredOf(shape reflect.Type) (names []string) {
 	for _, m := range fieldsOf(shape) {
 		if m.Required {
-			names = append(names, m.Sent)
+			names = append(names, m.WireName)
 		}
 	}
 	return names

@@ -16,8 +16,8 @@ import (
 
 // These limits on a form are high enough for every supported request. For example, 50 tags take 100 name-value pairs.
 const (
-	maxPairs = 512
-	maxName  = 128 // bytes of a parameter's name
+	maxFormParams     = 512
+	maxParamNameBytes = 128 // bytes of a parameter's name
 )
 
 // form maps the names of a request's parameters, such as "Tags.member.1.Key", to their values.
@@ -42,20 +42,21 @@ func parseForm(body string) (form, error) {
 		_, twice := f[name]
 		switch {
 		case err != nil || !utf8.ValidString(name) || !utf8.ValidString(value):
-			return f, malformed("The form is not percent-encoded UTF-8.")
-		case name == "" || len(name) > maxName:
-			return f, malformed("The form has a parameter whose name is empty or longer than %d bytes.", maxName)
+			return f, errMalformed("The form is not percent-encoded UTF-8.")
+		case name == "" || len(name) > maxParamNameBytes:
+			return f, errMalformed("The form has a parameter whose name is empty or longer than %d bytes.",
+				maxParamNameBytes)
 		case twice:
-			return f, malformed("The form has the parameter %s twice.", kms.Printable(name))
-		case len(f) == maxPairs:
-			return f, malformed("The form has more than %d parameters.", maxPairs)
+			return f, errMalformed("The form has the parameter %s twice.", kms.Printable(name))
+		case len(f) == maxFormParams:
+			return f, errMalformed("The form has more than %d parameters.", maxFormParams)
 		}
 		f[name] = value
 	}
 	return f, nil
 }
 
-func malformed(format string, args ...any) error {
+func errMalformed(format string, args ...any) error {
 	return kms.Errorf(kms.CodeInvalidRequest, format, args...)
 }
 
@@ -69,12 +70,12 @@ func fieldsOf(t reflect.Type) []validate.Field {
 // wording. Lists use AWS's encoding NAME.member.N, with N counting from 1 without gaps. A parameter that matches no
 // field is refused. AWS ignores such parameters, but that could silently drop a restriction that the caller relies on.
 func decode(f form, into any, members []validate.Field) error {
-	d := decoder{form: f, findings: validate.Findings{Bare: true}}
+	d := decoder{form: f, findings: validate.Findings{OmitValues: true}}
 	d.decodeFields("", "", reflect.ValueOf(into).Elem(), members)
 	if d.err != nil {
 		return d.err
 	}
-	if d.used < len(f) {
+	if d.numConsumed < len(f) {
 		for _, name := range sortedKeys(f) {
 			if !d.consumed[name] {
 				return kms.Errorf(kms.CodeValidation, "The parameter %s is not one that is served for this action.", kms.Printable(name))
@@ -87,11 +88,11 @@ func decode(f form, into any, members []validate.Field) error {
 func sortedKeys[M ~map[string]string](m M) []string { return slices.Sorted(maps.Keys(m)) }
 
 type decoder struct {
-	form     form
-	consumed map[string]bool
-	used     int // len(consumed)
-	findings validate.Findings
-	err      error // the first value that could not be parsed at all
+	form        form
+	consumed    map[string]bool
+	numConsumed int // len(consumed)
+	findings    validate.Findings
+	err         error // the first value that could not be parsed at all
 }
 
 // take returns a parameter and marks it as consumed.
@@ -102,7 +103,7 @@ func (d *decoder) take(name string) (string, bool) {
 			d.consumed = map[string]bool{}
 		}
 		d.consumed[name] = true
-		d.used++
+		d.numConsumed++
 	}
 	return value, ok
 }
@@ -114,12 +115,12 @@ func (d *decoder) decodeFields(prefix, at string, v reflect.Value, members []val
 		m := &members[i]
 		field, one := v.FieldByIndex(m.Index), false
 		if field.Kind() == reflect.Slice {
-			one = d.decodeList(prefix+m.Sent, at+m.Name, field, m)
+			one = d.decodeList(prefix+m.WireName, at+m.Name, field, m)
 		} else {
-			one = d.decodeScalar(prefix+m.Sent, at+m.Name, field, m.Shape)
+			one = d.decodeScalar(prefix+m.WireName, at+m.Name, field, m.Shape)
 		}
 		if !one && m.Required {
-			d.findings.Missing(at + m.Name)
+			d.findings.AddMissing(at + m.Name)
 		}
 		given = given || one
 	}
@@ -131,10 +132,10 @@ func (d *decoder) decodeList(name, at string, v reflect.Value, m *validate.Field
 	if value, ok := d.take(name); ok {
 		given = true
 		if value != "" && d.err == nil {
-			d.err = malformed("The parameter %s is a list.", kms.Printable(name))
+			d.err = errMalformed("The parameter %s is a list.", kms.Printable(name))
 		}
 	}
-	for n := 1; n <= maxPairs; n++ {
+	for n := 1; n <= maxFormParams; n++ {
 		one := reflect.New(v.Type().Elem()).Elem()
 		name, at := name+".member."+strconv.Itoa(n), at+"."+strconv.Itoa(n)+".member"
 		found := false
@@ -153,7 +154,7 @@ func (d *decoder) decodeList(name, at string, v reflect.Value, m *validate.Field
 		v.Set(reflect.Append(v, one))
 	}
 	if given {
-		d.findings.Length(at, v.Len(), m.Shape)
+		d.findings.CheckLength(at, v.Len(), m.Shape)
 	}
 	if c, ok := v.Interface().(interface{ check() error }); ok && d.err == nil {
 		d.err = c.check()
@@ -173,13 +174,13 @@ func (d *decoder) decodeScalar(name, at string, v reflect.Value, s *validate.Sha
 	}
 	bad := func(what string) {
 		if d.err == nil {
-			d.err = malformed("The parameter %s is not %s.", kms.Printable(name), what)
+			d.err = errMalformed("The parameter %s is not %s.", kms.Printable(name), what)
 		}
 	}
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(text)
-		d.findings.Text(at, text, s)
+		d.findings.CheckText(at, text, s)
 	case reflect.Int:
 		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
@@ -187,7 +188,7 @@ func (d *decoder) decodeScalar(name, at string, v reflect.Value, s *validate.Sha
 			break
 		}
 		v.SetInt(n)
-		d.findings.Number(at, int(n), s)
+		d.findings.CheckNumber(at, int(n), s)
 	case reflect.Bool:
 		switch text {
 		case "true":

@@ -11,7 +11,7 @@ import (
 
 func TestParseForm(t *testing.T) {
 	many := strings.Builder{}
-	for i := range maxPairs + 1 {
+	for i := range maxFormParams + 1 {
 		fmt.Fprintf(&many, "p%d=&", i)
 	}
 	tests := map[string]struct {
@@ -32,7 +32,7 @@ func TestParseForm(t *testing.T) {
 		"cut escape":     {"a=%4", form{}, kms.CodeInvalidRequest},
 		"no UTF-8":       {"a=%ff", form{}, kms.CodeInvalidRequest},
 		"no name":        {"=1", form{}, kms.CodeInvalidRequest},
-		"long name":      {strings.Repeat("n", maxName+1) + "=1", form{}, kms.CodeInvalidRequest},
+		"long name":      {strings.Repeat("n", maxParamNameBytes+1) + "=1", form{}, kms.CodeInvalidRequest},
 		"too many":       {many.String(), nil, kms.CodeInvalidRequest},
 	}
 	for name, tt := range tests {
@@ -143,7 +143,7 @@ func TestShapes(t *testing.T) {
 			if of.Kind() == reflect.Pointer {
 				of = of.Elem()
 			}
-			switch at := name + "." + m.Sent; {
+			switch at := name + "." + m.WireName; {
 			case of.Kind() == reflect.Slice && m.Members != nil:
 				hold(at, of.Elem())
 			case of.Kind() == reflect.Slice && of.Elem().Kind() == reflect.String, of.Kind() == reflect.String, of.Kind() == reflect.Int, of.Kind() == reflect.Bool:
@@ -167,7 +167,7 @@ func FuzzDecode(f *testing.F) {
 	all := operations()
 	f.Fuzz(func(t *testing.T, n int, body string) {
 		parsed, err := parseForm(body)
-		if len(parsed) > maxPairs || len(parsed) > strings.Count(body, "&")+1 {
+		if len(parsed) > maxFormParams || len(parsed) > strings.Count(body, "&")+1 {
 			t.Fatalf("%d parameters of %q", len(parsed), body)
 		}
 		if err != nil {
@@ -180,7 +180,7 @@ func FuzzDecode(f *testing.F) {
 		shape, err := o.decode(parsed)
 		switch kms.CodeOf(err) {
 		case "":
-			if n := len(o.requests(shape)); n < 1 || n > maxSimulated {
+			if n := len(o.requests(shape)); n < 1 || n > maxSimulatedPairs {
 				t.Fatalf("%d requests", n)
 			}
 		case kms.CodeInvalidRequest, kms.CodeValidation, kms.CodeInvalidTag:

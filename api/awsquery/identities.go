@@ -21,27 +21,27 @@ type (
 		pageEnd
 	}
 
-	listIdentityTags[N named] struct {
+	listIdentityTags[N identityNamer] struct {
 		Of N `is:"inline"`
 		unpaged
 	}
 
-	tagIdentity[N named] struct {
+	tagIdentity[N identityNamer] struct {
 		Of   N       `is:"inline"`
 		Tags tagList `is:"required,Tags"`
 	}
 
-	untagIdentity[N named] struct {
+	untagIdentity[N identityNamer] struct {
 		Of      N        `is:"inline"`
 		TagKeys []string `is:"required,IdentityTagKeys"`
 	}
 )
 
-func tagRequest[N named](s *tagIdentity[N]) *kms.TagIdentityRequest {
+func tagRequest[N identityNamer](s *tagIdentity[N]) *kms.TagIdentityRequest {
 	return &kms.TagIdentityRequest{Name: s.Of.name(), Tags: tagMap(s.Tags)}
 }
 
-func untagRequest[N named](s *untagIdentity[N]) *kms.UntagIdentityRequest {
+func untagRequest[N identityNamer](s *untagIdentity[N]) *kms.UntagIdentityRequest {
 	return &kms.UntagIdentityRequest{Name: s.Of.name(), TagKeys: s.TagKeys}
 }
 
@@ -51,18 +51,20 @@ func (s *listIdentityTags[N]) request() *kms.IdentityRequest {
 
 func userOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreateUser, func(s *createUser) *kms.CreateUserRequest {
+		newOperation(iam, kms.OpCreateUser, func(s *createUser) *kms.CreateUserRequest {
 			return &kms.CreateUserRequest{Name: s.UserName, Path: s.Path, PermissionsBoundary: s.PermissionsBoundary, Tags: tagMap(s.Tags)}
 		}, func(_ *createUser, a *kms.UserAnswer) *userResult { return &userResult{userOf(&a.User)} }),
-		serve(iam, kms.OpGetUser, identityOf[optionalUserParam],
+		newOperation(iam, kms.OpGetUser, identityRequest[optionalUserParam],
 			func(_ *optionalUserParam, a *kms.UserAnswer) *userResult { return &userResult{userOf(&a.User)} }),
-		serve(iam, kms.OpListUsers, (*listing).request, func(s *listing, a *kms.ListUsersAnswer) *listUsersResult {
-			return &listUsersResult{pageOf(a.Users, hasPathPrefix(s.PathPrefix), listedUser), pageEndOf(a.NextMarker)}
-		}),
-		serveNoResult(iam, kms.OpDeleteUser, identityOf[userParam]),
-		serveNoResult(iam, kms.OpTagUser, tagRequest[userParam]),
-		serveNoResult(iam, kms.OpUntagUser, untagRequest[userParam]),
-		serve(iam, kms.OpListUserTags, (*listIdentityTags[userParam]).request,
+		newOperation(iam, kms.OpListUsers, (*listing).request,
+			func(s *listing, a *kms.ListUsersAnswer) *listUsersResult {
+				return &listUsersResult{filterAndConvert(a.Users, hasPathPrefix(s.PathPrefix), listedUser),
+					pageEndOf(a.NextMarker)}
+			}),
+		newOperationNoResult(iam, kms.OpDeleteUser, identityRequest[userParam]),
+		newOperationNoResult(iam, kms.OpTagUser, tagRequest[userParam]),
+		newOperationNoResult(iam, kms.OpUntagUser, untagRequest[userParam]),
+		newOperation(iam, kms.OpListUserTags, (*listIdentityTags[userParam]).request,
 			func(_ *listIdentityTags[userParam], a *kms.UserAnswer) *listTagsResult {
 				return &listTagsResult{Tags: allTags(a.User.Tags)}
 			}),
@@ -132,22 +134,24 @@ func holderName(name string) string {
 
 func accessKeyOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreateAccessKey, identityOf[optionalUserParam],
+		newOperation(iam, kms.OpCreateAccessKey, identityRequest[optionalUserParam],
 			func(_ *optionalUserParam, a *kms.AccessKeyAnswer) *accessKeyResult {
 				key := accessKeyOf(&a.AccessKey)
 				key.SecretAccessKey = a.SecretAccessKey
 				return &accessKeyResult{key}
 			}),
-		serve(iam, kms.OpListAccessKeys, identityOf[listAccessKeys], func(_ *listAccessKeys, a *kms.ListAccessKeysAnswer) *listAccessKeysResult {
-			return &listAccessKeysResult{AccessKeyMetadata: pageOf(a.AccessKeys, keepAll, accessKeyOf)}
-		}),
-		serve[updateAccessKey, kms.UpdateAccessKeyRequest, kms.AccessKeyAnswer, struct{}](iam, kms.OpUpdateAccessKey, func(s *updateAccessKey) *kms.UpdateAccessKeyRequest {
-			return &kms.UpdateAccessKeyRequest{Name: s.name(), AccessKeyID: s.AccessKeyId, Status: s.Status}
-		}, nil),
-		serveNoResult(iam, kms.OpDeleteAccessKey, func(s *deleteAccessKey) *kms.DeleteAccessKeyRequest {
+		newOperation(iam, kms.OpListAccessKeys, identityRequest[listAccessKeys],
+			func(_ *listAccessKeys, a *kms.ListAccessKeysAnswer) *listAccessKeysResult {
+				return &listAccessKeysResult{AccessKeyMetadata: filterAndConvert(a.AccessKeys, keepAll, accessKeyOf)}
+			}),
+		newOperation[updateAccessKey, kms.UpdateAccessKeyRequest, kms.AccessKeyAnswer, struct{}](iam,
+			kms.OpUpdateAccessKey, func(s *updateAccessKey) *kms.UpdateAccessKeyRequest {
+				return &kms.UpdateAccessKeyRequest{Name: s.name(), AccessKeyID: s.AccessKeyId, Status: s.Status}
+			}, nil),
+		newOperationNoResult(iam, kms.OpDeleteAccessKey, func(s *deleteAccessKey) *kms.DeleteAccessKeyRequest {
 			return &kms.DeleteAccessKeyRequest{Name: s.name(), AccessKeyID: s.AccessKeyId}
 		}),
-		serve(iam, kms.OpGetAccessKeyLastUsed, func(s *accessKeyLastUsed) *kms.AccessKeyRequest {
+		newOperation(iam, kms.OpGetAccessKeyLastUsed, func(s *accessKeyLastUsed) *kms.AccessKeyRequest {
 			return &kms.AccessKeyRequest{AccessKeyID: s.AccessKeyId}
 		}, func(_ *accessKeyLastUsed, a *kms.AccessKeyLastUsedAnswer) *accessKeyLastUsedResult {
 			used := lastUsed{ServiceName: "N/A", Region: "N/A"}
@@ -200,23 +204,27 @@ func (s *groupMember) request() *kms.GroupMemberRequest {
 
 func groupOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreateGroup, func(s *createGroup) *kms.CreateGroupRequest {
+		newOperation(iam, kms.OpCreateGroup, func(s *createGroup) *kms.CreateGroupRequest {
 			return &kms.CreateGroupRequest{Name: s.GroupName, Path: s.Path}
 		}, func(_ *createGroup, a *kms.GroupAnswer) *groupResult { return &groupResult{groupOf(&a.Group)} }),
-		serve(iam, kms.OpGetGroup, func(s *getGroup) *kms.IdentityListRequest {
+		newOperation(iam, kms.OpGetGroup, func(s *getGroup) *kms.IdentityListRequest {
 			return &kms.IdentityListRequest{Name: s.GroupName, Limit: s.limit(), Marker: s.Marker}
 		}, func(_ *getGroup, a *kms.GetGroupAnswer) *getGroupResult {
-			return &getGroupResult{groupOf(&a.Group), pageOf(a.Users, keepAll, listedUser), pageEndOf(a.NextMarker)}
+			return &getGroupResult{groupOf(&a.Group), filterAndConvert(a.Users, keepAll, listedUser),
+				pageEndOf(a.NextMarker)}
 		}),
-		serve(iam, kms.OpListGroups, (*listing).request, func(s *listing, a *kms.ListGroupsAnswer) *listGroupsResult {
-			return &listGroupsResult{pageOf(a.Groups, hasPathPrefix(s.PathPrefix), groupOf), pageEndOf(a.NextMarker)}
-		}),
-		serveNoResult(iam, kms.OpDeleteGroup, identityOf[groupParam]),
-		serveNoResult(iam, kms.OpAddUserToGroup, (*groupMember).request),
-		serveNoResult(iam, kms.OpRemoveUserFromGroup, (*groupMember).request),
-		serve(iam, kms.OpListGroupsForUser, identityOf[listGroupsForUser], func(_ *listGroupsForUser, a *kms.ListGroupsAnswer) *listGroupsResult {
-			return &listGroupsResult{Groups: pageOf(a.Groups, keepAll, groupOf)}
-		}),
+		newOperation(iam, kms.OpListGroups, (*listing).request,
+			func(s *listing, a *kms.ListGroupsAnswer) *listGroupsResult {
+				return &listGroupsResult{filterAndConvert(a.Groups, hasPathPrefix(s.PathPrefix), groupOf),
+					pageEndOf(a.NextMarker)}
+			}),
+		newOperationNoResult(iam, kms.OpDeleteGroup, identityRequest[groupParam]),
+		newOperationNoResult(iam, kms.OpAddUserToGroup, (*groupMember).request),
+		newOperationNoResult(iam, kms.OpRemoveUserFromGroup, (*groupMember).request),
+		newOperation(iam, kms.OpListGroupsForUser, identityRequest[listGroupsForUser],
+			func(_ *listGroupsForUser, a *kms.ListGroupsAnswer) *listGroupsResult {
+				return &listGroupsResult{Groups: filterAndConvert(a.Groups, keepAll, groupOf)}
+			}),
 	}
 }
 
@@ -257,31 +265,34 @@ type (
 
 func roleOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreateRole, func(s *createRole) *kms.CreateRoleRequest {
+		newOperation(iam, kms.OpCreateRole, func(s *createRole) *kms.CreateRoleRequest {
 			return &kms.CreateRoleRequest{Name: s.RoleName, Path: s.Path, AssumeRolePolicyDocument: s.AssumeRolePolicyDocument, Description: s.Description,
 				MaxSessionDuration: s.MaxSessionDuration, PermissionsBoundary: s.PermissionsBoundary, Tags: tagMap(s.Tags)}
 		}, func(_ *createRole, a *kms.RoleAnswer) *roleResult { return &roleResult{roleOf(&a.Role)} }),
-		serve(iam, kms.OpGetRole, identityOf[roleParam], func(_ *roleParam, a *kms.RoleAnswer) *roleResult {
+		newOperation(iam, kms.OpGetRole, identityRequest[roleParam], func(_ *roleParam, a *kms.RoleAnswer) *roleResult {
 			return &roleResult{roleOf(&a.Role)}
 		}),
-		serve(iam, kms.OpListRoles, (*listing).request, func(s *listing, a *kms.ListRolesAnswer) *listRolesResult {
-			return &listRolesResult{pageOf(a.Roles, hasPathPrefix(s.PathPrefix), listedRole), pageEndOf(a.NextMarker)}
-		}),
-		serveNoResult(iam, kms.OpDeleteRole, identityOf[roleParam]),
-		serve(iam, kms.OpUpdateRole, func(s *updateRole) *kms.UpdateRoleRequest {
+		newOperation(iam, kms.OpListRoles, (*listing).request,
+			func(s *listing, a *kms.ListRolesAnswer) *listRolesResult {
+				return &listRolesResult{filterAndConvert(a.Roles, hasPathPrefix(s.PathPrefix), listedRole),
+					pageEndOf(a.NextMarker)}
+			}),
+		newOperationNoResult(iam, kms.OpDeleteRole, identityRequest[roleParam]),
+		newOperation(iam, kms.OpUpdateRole, func(s *updateRole) *kms.UpdateRoleRequest {
 			return &kms.UpdateRoleRequest{Name: s.RoleName, Description: s.Description, MaxSessionDuration: s.MaxSessionDuration}
 		}, func(*updateRole, *kms.RoleAnswer) *struct{} { return &struct{}{} }),
-		serve[updateAssumeRolePolicy, kms.UpdateAssumeRolePolicyRequest, kms.RoleAnswer, struct{}](iam, kms.OpUpdateAssumeRolePolicy,
+		newOperation[updateAssumeRolePolicy, kms.UpdateAssumeRolePolicyRequest, kms.RoleAnswer, struct{}](iam,
+			kms.OpUpdateAssumeRolePolicy,
 			func(s *updateAssumeRolePolicy) *kms.UpdateAssumeRolePolicyRequest {
 				return &kms.UpdateAssumeRolePolicyRequest{Name: s.RoleName, PolicyDocument: s.PolicyDocument}
 			}, nil),
-		serveNoResult(iam, kms.OpTagRole, tagRequest[roleParam]),
-		serveNoResult(iam, kms.OpUntagRole, untagRequest[roleParam]),
-		serve(iam, kms.OpListRoleTags, (*listIdentityTags[roleParam]).request,
+		newOperationNoResult(iam, kms.OpTagRole, tagRequest[roleParam]),
+		newOperationNoResult(iam, kms.OpUntagRole, untagRequest[roleParam]),
+		newOperation(iam, kms.OpListRoleTags, (*listIdentityTags[roleParam]).request,
 			func(_ *listIdentityTags[roleParam], a *kms.RoleAnswer) *listTagsResult {
 				return &listTagsResult{Tags: allTags(a.Role.Tags)}
 			}),
-		serve(iam, kms.OpUpdateRoleDescription, func(s *updateRoleDescription) *kms.UpdateRoleRequest {
+		newOperation(iam, kms.OpUpdateRoleDescription, func(s *updateRoleDescription) *kms.UpdateRoleRequest {
 			return &kms.UpdateRoleRequest{Name: s.RoleName, Description: s.Description}
 		}, func(_ *updateRoleDescription, a *kms.RoleAnswer) *roleResult { return &roleResult{roleOf(&a.Role)} }),
 	}

@@ -7,7 +7,7 @@ import "github.com/lockstep-kms/lockstep/kms"
 type (
 	emptyList []struct{}
 
-	selfListing struct {
+	userListing struct {
 		optionalUserParam
 		unpaged
 	}
@@ -66,17 +66,19 @@ func emptyRequest[Shape any](*Shape) *kms.Empty { return &kms.Empty{} }
 
 func absentResourceOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpListInstanceProfilesForRole, identityOf[roleListing],
+		newOperation(iam, kms.OpListInstanceProfilesForRole, identityRequest[roleListing],
 			emptyResult[noInstanceProfiles, roleListing]),
-		serve(iam, kms.OpListMFADevices, identityOf[selfListing], emptyResult[noMFADevices, selfListing]),
-		serve(iam, kms.OpListSigningCertificates, identityOf[selfListing], emptyResult[noCertificates, selfListing]),
-		serve(iam, kms.OpListSSHPublicKeys, identityOf[selfListing], emptyResult[noSSHPublicKeys, selfListing]),
-		serve(iam, kms.OpListServiceSpecificCredentials, identityOf[serviceCredentials],
+		newOperation(iam, kms.OpListMFADevices, identityRequest[userListing], emptyResult[noMFADevices, userListing]),
+		newOperation(iam, kms.OpListSigningCertificates, identityRequest[userListing],
+			emptyResult[noCertificates, userListing]),
+		newOperation(iam, kms.OpListSSHPublicKeys, identityRequest[userListing],
+			emptyResult[noSSHPublicKeys, userListing]),
+		newOperation(iam, kms.OpListServiceSpecificCredentials, identityRequest[serviceCredentials],
 			emptyResult[noServiceCredentials, serviceCredentials]),
-		serve(iam, kms.OpListVirtualMFADevices, emptyRequest[virtualDevices],
+		newOperation(iam, kms.OpListVirtualMFADevices, emptyRequest[virtualDevices],
 			emptyResult[noVirtualDevices, virtualDevices]),
 		// The service refuses the two operations on login profiles, because users have no passwords.
-		serveNoResult(iam, kms.OpGetLoginProfile, identityOf[optionalUserParam]),
-		serveNoResult(iam, kms.OpDeleteLoginProfile, identityOf[optionalUserParam]),
+		newOperationNoResult(iam, kms.OpGetLoginProfile, identityRequest[optionalUserParam]),
+		newOperationNoResult(iam, kms.OpDeleteLoginProfile, identityRequest[optionalUserParam]),
 	}
 }

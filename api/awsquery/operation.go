@@ -36,9 +36,10 @@ type operation struct {
 	result func(shape any, answers []any) any
 }
 
-// serve returns the AWS operation that is implemented by op. request converts AWS's parameters to the service's
+// newOperation returns the AWS operation that is implemented by op. request converts AWS's parameters to the service's
 // request, and result converts the service's response to AWS's result. result may be nil.
-func serve[Shape, Request, Answer, Result any](a *api, op *kms.Operation, request func(*Shape) *Request, result func(*Shape, *Answer) *Result) *operation {
+func newOperation[Shape, Request, Answer, Result any](a *api, op *kms.Operation, request func(*Shape) *Request,
+	result func(*Shape, *Answer) *Result) *operation {
 	members := fieldsOf(reflect.TypeFor[Shape]())
 	o := &operation{api: a, op: op,
 		decode:   func(f form) (any, error) { s := new(Shape); return s, decode(f, s, members) },
@@ -49,9 +50,9 @@ func serve[Shape, Request, Answer, Result any](a *api, op *kms.Operation, reques
 	return o
 }
 
-// serveNoResult is like serve, for an operation whose response has no Result element.
-func serveNoResult[Shape, Request any](a *api, op *kms.Operation, request func(*Shape) *Request) *operation {
-	return serve[Shape, Request, kms.Empty, struct{}](a, op, request, nil)
+// newOperationNoResult is like serve, for an operation whose response has no Result element.
+func newOperationNoResult[Shape, Request any](a *api, op *kms.Operation, request func(*Shape) *Request) *operation {
+	return newOperation[Shape, Request, kms.Empty, struct{}](a, op, request, nil)
 }
 
 // operations returns every operation of this door.
@@ -63,7 +64,7 @@ func operations() []*operation {
 		attachmentOperations[roleParam](&kms.RolePolicyOperations),
 		boundaryOperations[userParam](&kms.UserPolicyOperations),
 		boundaryOperations[roleParam](&kms.RolePolicyOperations), providerOperations(), accountAliasOperations(),
-		absentResourceOperations(), {simulation()}} {
+		absentResourceOperations(), {simulateOperation()}} {
 		all = append(all, some...)
 	}
 	return all

@@ -167,62 +167,67 @@ func (s *policyVersion) request() *kms.PolicyVersionRequest {
 
 func managedPolicyOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreatePolicy, func(s *createPolicy) *kms.CreatePolicyRequest {
+		newOperation(iam, kms.OpCreatePolicy, func(s *createPolicy) *kms.CreatePolicyRequest {
 			return &kms.CreatePolicyRequest{Name: s.PolicyName, Path: s.Path, PolicyDocument: s.PolicyDocument, Description: s.Description, Tags: tagMap(s.Tags)}
 		}, func(_ *createPolicy, a *kms.PolicyAnswer) *policyResult { return &policyResult{policyOf(&a.Policy)} }),
-		serve(iam, kms.OpGetPolicy, policyRequest[policyParam],
+		newOperation(iam, kms.OpGetPolicy, policyRequest[policyParam],
 			func(_ *policyParam, a *kms.PolicyAnswer) *policyResult { return &policyResult{policyOf(&a.Policy)} }),
-		serve(iam, kms.OpListPolicies, func(s *listPolicies) *kms.ListRequest { return s.request() }, func(s *listPolicies, a *kms.ListPoliciesAnswer) *listPoliciesResult {
-			return &listPoliciesResult{pageOf(a.Policies, s.matches, listedPolicy), pageEndOf(a.NextMarker)}
-		}),
-		serveNoResult(iam, kms.OpDeletePolicy, policyRequest[policyParam]),
-		serve(iam, kms.OpCreatePolicyVersion, func(s *createPolicyVersion) *kms.CreatePolicyVersionRequest {
+		newOperation(iam, kms.OpListPolicies, func(s *listPolicies) *kms.ListRequest { return s.request() },
+			func(s *listPolicies, a *kms.ListPoliciesAnswer) *listPoliciesResult {
+				return &listPoliciesResult{filterAndConvert(a.Policies, s.matches, listedPolicy),
+					pageEndOf(a.NextMarker)}
+			}),
+		newOperationNoResult(iam, kms.OpDeletePolicy, policyRequest[policyParam]),
+		newOperation(iam, kms.OpCreatePolicyVersion, func(s *createPolicyVersion) *kms.CreatePolicyVersionRequest {
 			return &kms.CreatePolicyVersionRequest{PolicyARN: s.PolicyArn, PolicyDocument: s.PolicyDocument, SetAsDefault: s.SetAsDefault}
 		}, func(_ *createPolicyVersion, a *kms.PolicyVersionAnswer) *versionResult {
 			a.PolicyVersion.Document = "" // AWS does not echo the document.
 			return &versionResult{versionOf(&a.PolicyVersion)}
 		}),
-		serve(iam, kms.OpGetPolicyVersion, func(s *policyVersion) *kms.GetPolicyVersionRequest {
+		newOperation(iam, kms.OpGetPolicyVersion, func(s *policyVersion) *kms.GetPolicyVersionRequest {
 			return &kms.GetPolicyVersionRequest{PolicyARN: s.PolicyArn, VersionID: s.VersionId}
 		}, versionResultOf[policyVersion]),
-		serve(iam, kms.OpListPolicyVersions, policyRequest[listPolicyVersions], func(_ *listPolicyVersions, a *kms.ListPolicyVersionsAnswer) *listPolicyVersionsResult {
-			versions := pageOf(a.Versions, keepAll, versionOf)
-			slices.Reverse(versions) // AWS lists the newest version first.
-			return &listPolicyVersionsResult{Versions: versions}
-		}),
-		serveNoResult(iam, kms.OpTagPolicy, func(s *tagPolicy) *kms.TagPolicyRequest {
+		newOperation(iam, kms.OpListPolicyVersions, policyRequest[listPolicyVersions],
+			func(_ *listPolicyVersions, a *kms.ListPolicyVersionsAnswer) *listPolicyVersionsResult {
+				versions := filterAndConvert(a.Versions, keepAll, versionOf)
+				slices.Reverse(versions) // AWS lists the newest version first.
+				return &listPolicyVersionsResult{Versions: versions}
+			}),
+		newOperationNoResult(iam, kms.OpTagPolicy, func(s *tagPolicy) *kms.TagPolicyRequest {
 			return &kms.TagPolicyRequest{PolicyARN: s.PolicyArn, Tags: tagMap(s.Tags)}
 		}),
-		serveNoResult(iam, kms.OpUntagPolicy, func(s *untagPolicy) *kms.UntagPolicyRequest {
+		newOperationNoResult(iam, kms.OpUntagPolicy, func(s *untagPolicy) *kms.UntagPolicyRequest {
 			return &kms.UntagPolicyRequest{PolicyARN: s.PolicyArn, TagKeys: s.TagKeys}
 		}),
-		serve(iam, kms.OpListPolicyTags, policyRequest[listPolicyTags], func(_ *listPolicyTags, a *kms.PolicyAnswer) *listTagsResult {
-			return &listTagsResult{Tags: allTags(a.Policy.Tags)}
-		}),
-		serve(iam, kms.OpListEntitiesForPolicy, policyRequest[listEntities], func(s *listEntities, a *kms.ListEntitiesForPolicyAnswer) *listEntitiesResult {
-			return &listEntitiesResult{
-				PolicyGroups: pageOf(a.Groups, s.filter("Group"), func(e *kms.PolicyEntity) policyGroup {
-					return policyGroup{e.Name, e.ID}
-				}),
-				PolicyUsers: pageOf(a.Users, s.filter("User"), func(e *kms.PolicyEntity) policyUser {
-					return policyUser{e.Name, e.ID}
-				}),
-				PolicyRoles: pageOf(a.Roles, s.filter("Role"), func(e *kms.PolicyEntity) policyRole {
-					return policyRole{e.Name, e.ID}
-				})}
-		}),
-		serveNoResult(iam, kms.OpSetDefaultPolicyVersion, (*policyVersion).request),
-		serveNoResult(iam, kms.OpDeletePolicyVersion, (*policyVersion).request),
+		newOperation(iam, kms.OpListPolicyTags, policyRequest[listPolicyTags],
+			func(_ *listPolicyTags, a *kms.PolicyAnswer) *listTagsResult {
+				return &listTagsResult{Tags: allTags(a.Policy.Tags)}
+			}),
+		newOperation(iam, kms.OpListEntitiesForPolicy, policyRequest[listEntities],
+			func(s *listEntities, a *kms.ListEntitiesForPolicyAnswer) *listEntitiesResult {
+				return &listEntitiesResult{
+					PolicyGroups: filterAndConvert(a.Groups, s.filter("Group"), func(e *kms.PolicyEntity) policyGroup {
+						return policyGroup{e.Name, e.ID}
+					}),
+					PolicyUsers: filterAndConvert(a.Users, s.filter("User"), func(e *kms.PolicyEntity) policyUser {
+						return policyUser{e.Name, e.ID}
+					}),
+					PolicyRoles: filterAndConvert(a.Roles, s.filter("Role"), func(e *kms.PolicyEntity) policyRole {
+						return policyRole{e.Name, e.ID}
+					})}
+			}),
+		newOperationNoResult(iam, kms.OpSetDefaultPolicyVersion, (*policyVersion).request),
+		newOperationNoResult(iam, kms.OpDeletePolicyVersion, (*policyVersion).request),
 	}
 }
 
 type (
-	attachment[N named] struct {
+	attachment[N identityNamer] struct {
 		Of        N      `is:"inline"`
 		PolicyArn string `is:"required,ARN"`
 	}
 
-	listAttached[N named] struct {
+	listAttached[N identityNamer] struct {
 		Of         N      `is:"inline"`
 		PathPrefix string `is:"PathPrefix"`
 		unpaged
@@ -238,23 +243,23 @@ type (
 		IsTruncated      bool
 	}
 
-	inlinePolicy[N named] struct {
+	inlinePolicy[N identityNamer] struct {
 		Of         N      `is:"inline"`
 		PolicyName string `is:"required,PolicyName"`
 	}
 
-	putPolicy[N named] struct {
+	putPolicy[N identityNamer] struct {
 		inlinePolicy[N]
 		PolicyDocument kms.PolicyDocument `is:"required,Policy"`
 	}
 
-	inlinePolicyResult[N named] struct {
+	inlinePolicyResult[N identityNamer] struct {
 		Of             N `is:"inline"`
 		PolicyName     string
 		PolicyDocument document
 	}
 
-	listInline[N named] struct {
+	listInline[N identityNamer] struct {
 		Of N `is:"inline"`
 		unpaged
 	}
@@ -264,7 +269,7 @@ type (
 		IsTruncated bool
 	}
 
-	putBoundary[N named] struct {
+	putBoundary[N identityNamer] struct {
 		Of                  N      `is:"inline"`
 		PermissionsBoundary string `is:"required,ARN"`
 	}
@@ -285,27 +290,31 @@ func pathOf(arn string) string {
 }
 
 // attachmentOperations returns the operations on the attached and inline policies of users, groups or roles.
-func attachmentOperations[N named](s *kms.PolicyOperations) []*operation {
+func attachmentOperations[N identityNamer](s *kms.PolicyOperations) []*operation {
 	return []*operation{
-		serveNoResult(iam, s.Attach, (*attachment[N]).request),
-		serveNoResult(iam, s.Detach, (*attachment[N]).request),
-		serve(iam, s.ListAttached, func(s *listAttached[N]) *kms.IdentityRequest { return &kms.IdentityRequest{Name: s.Of.name()} },
+		newOperationNoResult(iam, s.Attach, (*attachment[N]).request),
+		newOperationNoResult(iam, s.Detach, (*attachment[N]).request),
+		newOperation(iam, s.ListAttached, func(s *listAttached[N]) *kms.IdentityRequest {
+			return &kms.IdentityRequest{Name: s.Of.name()}
+		},
 			func(s *listAttached[N], a *kms.ListAttachedPoliciesAnswer) *listAttachedResult {
 				shown := func(e *kms.AttachedPolicy) bool { return strings.HasPrefix(pathOf(e.PolicyARN), s.PathPrefix) }
-				return &listAttachedResult{AttachedPolicies: pageOf(a.AttachedPolicies, shown, attachedOf)}
+				return &listAttachedResult{AttachedPolicies: filterAndConvert(a.AttachedPolicies, shown, attachedOf)}
 			}),
-		serveNoResult(iam, s.Put, func(s *putPolicy[N]) *kms.PutInlinePolicyRequest {
+		newOperationNoResult(iam, s.Put, func(s *putPolicy[N]) *kms.PutInlinePolicyRequest {
 			return &kms.PutInlinePolicyRequest{Name: s.Of.name(), PolicyName: s.PolicyName, PolicyDocument: s.PolicyDocument}
 		}),
-		serve(iam, s.Get, func(s *inlinePolicy[N]) *kms.GetInlinePolicyRequest {
+		newOperation(iam, s.Get, func(s *inlinePolicy[N]) *kms.GetInlinePolicyRequest {
 			return &kms.GetInlinePolicyRequest{Name: s.Of.name(), PolicyName: s.PolicyName}
 		}, func(s *inlinePolicy[N], a *kms.InlinePolicyAnswer) *inlinePolicyResult[N] {
 			return &inlinePolicyResult[N]{s.Of, a.PolicyName, documentOf(a.PolicyDocument)}
 		}),
-		serveNoResult(iam, s.Delete, func(s *inlinePolicy[N]) *kms.DeleteInlinePolicyRequest {
+		newOperationNoResult(iam, s.Delete, func(s *inlinePolicy[N]) *kms.DeleteInlinePolicyRequest {
 			return &kms.DeleteInlinePolicyRequest{Name: s.Of.name(), PolicyName: s.PolicyName}
 		}),
-		serve(iam, s.List, func(s *listInline[N]) *kms.IdentityRequest { return &kms.IdentityRequest{Name: s.Of.name()} },
+		newOperation(iam, s.List, func(s *listInline[N]) *kms.IdentityRequest {
+			return &kms.IdentityRequest{Name: s.Of.name()}
+		},
 			func(_ *listInline[N], a *kms.ListInlinePoliciesAnswer) *listInlineResult {
 				return &listInlineResult{PolicyNames: a.PolicyNames}
 			}),
@@ -313,11 +322,11 @@ func attachmentOperations[N named](s *kms.PolicyOperations) []*operation {
 }
 
 // boundaryOperations returns the operations on the permissions boundaries of users or roles.
-func boundaryOperations[N named](s *kms.PolicyOperations) []*operation {
+func boundaryOperations[N identityNamer](s *kms.PolicyOperations) []*operation {
 	return []*operation{
-		serveNoResult(iam, s.PutBoundary, func(s *putBoundary[N]) *kms.PutBoundaryRequest {
+		newOperationNoResult(iam, s.PutBoundary, func(s *putBoundary[N]) *kms.PutBoundaryRequest {
 			return &kms.PutBoundaryRequest{Name: s.Of.name(), PermissionsBoundary: s.PermissionsBoundary}
 		}),
-		serveNoResult(iam, s.DeleteBoundary, identityOf[N]),
+		newOperationNoResult(iam, s.DeleteBoundary, identityRequest[N]),
 	}
 }

@@ -74,34 +74,37 @@ func (s *clientID) request() *kms.ClientIDRequest {
 
 func providerOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreateOIDCProvider, func(s *createProvider) *kms.CreateOIDCProviderRequest {
+		newOperation(iam, kms.OpCreateOIDCProvider, func(s *createProvider) *kms.CreateOIDCProviderRequest {
 			return &kms.CreateOIDCProviderRequest{URL: s.Url, ClientIDList: s.ClientIDList, ThumbprintList: s.ThumbprintList, Tags: tagMap(s.Tags)}
 		}, func(_ *createProvider, a *kms.OIDCProviderAnswer) *createProviderResult {
 			return &createProviderResult{a.Provider.ARN, tagsOf(a.Provider.Tags)}
 		}),
-		serve(iam, kms.OpGetOIDCProvider, (*providerParam).request,
+		newOperation(iam, kms.OpGetOIDCProvider, (*providerParam).request,
 			func(_ *providerParam, a *kms.OIDCProviderAnswer) *providerResult {
 				return &providerResult{strings.TrimPrefix(a.Provider.URL, "https://"), a.Provider.ClientIDList, a.Provider.ThumbprintList, a.Provider.CreatedAt, tagsOf(a.Provider.Tags)}
 			}),
-		serve(iam, kms.OpListOIDCProviders, func(*struct{}) *kms.Empty { return &kms.Empty{} }, func(_ *struct{}, a *kms.ListOIDCProvidersAnswer) *listProvidersResult {
-			return &listProvidersResult{pageOf(a.Providers, keepAll, func(e *kms.OIDCProviderEntry) providerARN {
-				return providerARN{e.ARN}
-			})}
-		}),
-		serveNoResult(iam, kms.OpDeleteOIDCProvider, (*providerParam).request),
-		serveNoResult(iam, kms.OpAddClientIDToOIDCProvider, (*clientID).request),
-		serveNoResult(iam, kms.OpRemoveClientIDFromOIDCProvider, (*clientID).request),
-		serveNoResult(iam, kms.OpUpdateOIDCThumbprint, func(s *updateThumbprint) *kms.UpdateThumbprintRequest {
+		newOperation(iam, kms.OpListOIDCProviders, func(*struct{}) *kms.Empty { return &kms.Empty{} },
+			func(_ *struct{}, a *kms.ListOIDCProvidersAnswer) *listProvidersResult {
+				return &listProvidersResult{filterAndConvert(a.Providers, keepAll,
+					func(e *kms.OIDCProviderEntry) providerARN {
+						return providerARN{e.ARN}
+					})}
+			}),
+		newOperationNoResult(iam, kms.OpDeleteOIDCProvider, (*providerParam).request),
+		newOperationNoResult(iam, kms.OpAddClientIDToOIDCProvider, (*clientID).request),
+		newOperationNoResult(iam, kms.OpRemoveClientIDFromOIDCProvider, (*clientID).request),
+		newOperationNoResult(iam, kms.OpUpdateOIDCThumbprint, func(s *updateThumbprint) *kms.UpdateThumbprintRequest {
 			return &kms.UpdateThumbprintRequest{Provider: s.OpenIDConnectProviderArn, ThumbprintList: s.ThumbprintList}
 		}),
-		serveNoResult(iam, kms.OpTagOIDCProvider, func(s *tagProvider) *kms.TagProviderRequest {
+		newOperationNoResult(iam, kms.OpTagOIDCProvider, func(s *tagProvider) *kms.TagProviderRequest {
 			return &kms.TagProviderRequest{Provider: s.OpenIDConnectProviderArn, Tags: tagMap(s.Tags)}
 		}),
-		serveNoResult(iam, kms.OpUntagOIDCProvider, func(s *untagProvider) *kms.UntagProviderRequest {
+		newOperationNoResult(iam, kms.OpUntagOIDCProvider, func(s *untagProvider) *kms.UntagProviderRequest {
 			return &kms.UntagProviderRequest{Provider: s.OpenIDConnectProviderArn, TagKeys: s.TagKeys}
 		}),
-		serve(iam, kms.OpListOIDCProviderTags, (*listProviderTags).request, func(_ *listProviderTags, a *kms.OIDCProviderAnswer) *listTagsResult {
-			return &listTagsResult{Tags: allTags(a.Provider.Tags)}
-		}),
+		newOperation(iam, kms.OpListOIDCProviderTags, (*listProviderTags).request,
+			func(_ *listProviderTags, a *kms.OIDCProviderAnswer) *listTagsResult {
+				return &listTagsResult{Tags: allTags(a.Provider.Tags)}
+			}),
 	}
 }

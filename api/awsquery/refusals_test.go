@@ -19,7 +19,7 @@ func fill(f form, prefix string, t reflect.Type, members []validate.Field, text 
 		if of.Kind() == reflect.Pointer {
 			of = of.Elem()
 		}
-		name := prefix + m.Sent
+		name := prefix + m.WireName
 		switch of.Kind() {
 		case reflect.Slice:
 			for i := range many {

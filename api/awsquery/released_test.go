@@ -33,17 +33,17 @@ func TestReleased(t *testing.T) {
 	for kind, x := range authErrorCodes {
 		now = append(now, fmt.Sprintf("failed authentication %v: %s, %d", kind, x.code, x.status))
 	}
-	released.Hold(t, "aws-sts-iam", now)
+	released.CheckPromises(t, "aws-sts-iam", now)
 }
 
 // describeInput describes the parameters in a shape.
 func describeInput(of string, t reflect.Type) (all []string) {
 	var names, required []string
 	for _, m := range fieldsOf(t) {
-		at, kind := of+"."+m.Sent, t.FieldByIndex(m.Index).Type
-		names = append(names, m.Sent+"="+kindOf(kind))
+		at, kind := of+"."+m.WireName, t.FieldByIndex(m.Index).Type
+		names = append(names, m.WireName+"="+kindOf(kind))
 		if m.Required {
-			required = append(required, m.Sent)
+			required = append(required, m.WireName)
 		}
 		all = append(all, limits(at, m.Shape))
 		if kind.Kind() == reflect.Slice {
@@ -60,10 +60,10 @@ func limits(of string, s *validate.Shape) string {
 	switch {
 	case s == nil:
 		return released.Range(of, 0, 0)
-	case s.Words != nil:
-		return released.Has(of, s.Words)
+	case s.Enum != nil:
+		return released.Has(of, s.Enum)
 	}
-	return released.Range(of, s.Least, s.Most)
+	return released.Range(of, s.Min, s.Max)
 }
 
 // describeOutput describes the elements of a result.

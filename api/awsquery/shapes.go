@@ -68,8 +68,8 @@ type (
 	}
 )
 
-// named is implemented by request parameters that name a user, group or role.
-type named interface{ name() string }
+// identityNamer is implemented by request parameters that name a user, group or role.
+type identityNamer interface{ name() string }
 
 func (s userParam) name() string  { return s.UserName }
 func (s groupParam) name() string { return s.GroupName }
@@ -78,7 +78,9 @@ func (s roleParam) name() string  { return s.RoleName }
 // name returns the user name, or "" for the caller.
 func (s optionalUserParam) name() string { return valueOrZero(s.UserName) }
 
-func identityOf[N named](s *N) *kms.IdentityRequest { return &kms.IdentityRequest{Name: (*s).name()} }
+func identityRequest[N identityNamer](s *N) *kms.IdentityRequest {
+	return &kms.IdentityRequest{Name: (*s).name()}
+}
 
 func valueOrZero[T any](p *T) (v T) {
 	if p != nil {
@@ -93,9 +95,9 @@ func (l *listing) request() *kms.ListRequest {
 	return &kms.ListRequest{Limit: l.limit(), Marker: l.Marker}
 }
 
-// pageOf converts with shape each entry for which shown returns true. As at AWS, a filtered page may have fewer entries
-// than were requested.
-func pageOf[E, R any](entries []E, shown func(*E) bool, shape func(*E) R) []R {
+// filterAndConvert converts with shape each entry for which shown returns true. As at AWS, a filtered page may have
+// fewer entries than were requested.
+func filterAndConvert[E, R any](entries []E, shown func(*E) bool, shape func(*E) R) []R {
 	all := make([]R, 0, len(entries))
 	for i := range entries {
 		if shown(&entries[i]) {

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxSimulated is the maximum number of pairs of action and resource in one simulation.
-const maxSimulated = 100
+// maxSimulatedPairs is the maximum number of pairs of action and resource in one simulation.
+const maxSimulatedPairs = 100
 
 type (
 	contextEntry struct {
@@ -66,16 +66,17 @@ func (s *simulatePrincipalPolicy) resources() []string {
 	return s.ResourceArns
 }
 
-// simulation returns the SimulatePrincipalPolicy operation. The service evaluates one action on one resource per
+// simulateOperation returns the SimulatePrincipalPolicy operation. The service evaluates one action on one resource per
 // request, so the operation sends a request for each pair.
-func simulation() *operation {
+func simulateOperation() *operation {
 	members := fieldsOf(reflect.TypeFor[simulatePrincipalPolicy]())
 	return &operation{api: iam, op: kms.OpSimulatePrincipalPolicy,
 		decode: func(f form) (any, error) {
 			s := new(simulatePrincipalPolicy)
 			err := decode(f, s, members)
-			if err == nil && len(s.ActionNames)*len(s.resources()) > maxSimulated {
-				err = kms.Errorf(kms.CodeValidation, "A simulation asks about at most %d pairs of an action and a resource.", maxSimulated)
+			if err == nil && len(s.ActionNames)*len(s.resources()) > maxSimulatedPairs {
+				err = kms.Errorf(kms.CodeValidation,
+					"A simulation asks about at most %d pairs of an action and a resource.", maxSimulatedPairs)
 			}
 			return s, err
 		},

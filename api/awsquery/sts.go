@@ -74,25 +74,26 @@ type (
 
 func stsOperations() []*operation {
 	return []*operation{
-		serve(sts, kms.OpGetCallerIdentity, func(*struct{}) *kms.Empty { return &kms.Empty{} },
+		newOperation(sts, kms.OpGetCallerIdentity, func(*struct{}) *kms.Empty { return &kms.Empty{} },
 			func(_ *struct{}, a *kms.CallerIdentityAnswer) *callerIdentityResult {
 				return &callerIdentityResult{a.UserID, a.Account, a.ARN}
 			}),
-		serve(sts, kms.OpAssumeRole, func(s *assumeRole) *kms.AssumeRoleRequest {
+		newOperation(sts, kms.OpAssumeRole, func(s *assumeRole) *kms.AssumeRoleRequest {
 			return &kms.AssumeRoleRequest{RoleARN: s.RoleArn, RoleSessionName: s.RoleSessionName, DurationSeconds: s.DurationSeconds, Policy: s.Policy,
 				PolicyARNs: policyARNs(s.PolicyArns), Tags: tagMap(s.Tags), TransitiveTagKeys: s.TransitiveTagKeys, ExternalID: s.ExternalId}
 		}, func(_ *assumeRole, a *kms.SessionAnswer) *assumeRoleResult {
 			return &assumeRoleResult{credentialsOf(a), assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN},
 				packedPolicySize(a)}
 		}),
-		serve(sts, kms.OpAssumeRoleWithWebIdentity, func(s *assumeRoleWithWebIdentity) *kms.AssumeRoleWithWebIdentityRequest {
-			return &kms.AssumeRoleWithWebIdentityRequest{RoleARN: s.RoleArn, RoleSessionName: s.RoleSessionName, WebIdentityToken: s.WebIdentityToken,
-				DurationSeconds: s.DurationSeconds, Policy: s.Policy, PolicyARNs: policyARNs(s.PolicyArns)}
-		}, func(_ *assumeRoleWithWebIdentity, a *kms.SessionAnswer) *assumeRoleWithWebIdentityResult {
-			return &assumeRoleWithWebIdentityResult{credentialsOf(a), a.Subject,
-				assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN}, packedPolicySize(a), a.Provider, a.Audience}
-		}),
-		serve(sts, kms.OpGetSessionToken, func(s *getSessionToken) *kms.GetSessionTokenRequest {
+		newOperation(sts, kms.OpAssumeRoleWithWebIdentity,
+			func(s *assumeRoleWithWebIdentity) *kms.AssumeRoleWithWebIdentityRequest {
+				return &kms.AssumeRoleWithWebIdentityRequest{RoleARN: s.RoleArn, RoleSessionName: s.RoleSessionName, WebIdentityToken: s.WebIdentityToken,
+					DurationSeconds: s.DurationSeconds, Policy: s.Policy, PolicyARNs: policyARNs(s.PolicyArns)}
+			}, func(_ *assumeRoleWithWebIdentity, a *kms.SessionAnswer) *assumeRoleWithWebIdentityResult {
+				return &assumeRoleWithWebIdentityResult{credentialsOf(a), a.Subject,
+					assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN}, packedPolicySize(a), a.Provider, a.Audience}
+			}),
+		newOperation(sts, kms.OpGetSessionToken, func(s *getSessionToken) *kms.GetSessionTokenRequest {
 			return &kms.GetSessionTokenRequest{DurationSeconds: s.DurationSeconds}
 		}, func(_ *getSessionToken, a *kms.SessionTokenAnswer) *getSessionTokenResult {
 			return &getSessionTokenResult{credentials{a.AccessKeyID, a.SecretAccessKey, a.SessionToken, a.Expiration}}

@@ -37,26 +37,26 @@ const (
 
 // target says which nodes a call may go to and when it may be sent again.
 type target struct {
-	pinned bool // use only the first address
-	retry  retryPolicy
+	firstAddrOnly bool // use only the first address
+	retry         retryPolicy
 }
 
 func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest, *wire.CancelUnsealRequest:
-		return target{pinned: true, retry: retryIfUnsent}
+		return target{firstAddrOnly: true, retry: retryIfUnsent}
 	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
 		return target{retry: retryIfUnsent}
 	case *UnsealRequest:
-		return target{pinned: !r.Cluster, retry: retryIfUnsent}
+		return target{firstAddrOnly: !r.Cluster, retry: retryIfUnsent}
 	case *RootAccessKeyRequest: // A retry is safe, because a new root access key replaces the previous one.
 		return target{retry: retryAlways}
 	case *ceremony.AddAutoUnsealRequest: // Stay on one node, because each node adds its own auto-unseal provider.
-		return target{pinned: true, retry: retryAlways}
+		return target{firstAddrOnly: true, retry: retryAlways}
 	case *kms.SealRequest:
-		return target{pinned: !r.Cluster, retry: retryAlways}
+		return target{firstAddrOnly: !r.Cluster, retry: retryAlways}
 	default:
-		return target{pinned: rt.Operation == nil, retry: retryAlways}
+		return target{firstAddrOnly: rt.Operation == nil, retry: retryAlways}
 	}
 }
 
@@ -196,8 +196,8 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 // succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it pauses
 // for the time that the last error's Retry-After asks for.
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
-	order, attempts := c.order(), c.cfg.Attempts
-	if t.pinned {
+	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
+	if t.firstAddrOnly {
 		order, attempts = c.nodes[:1], min(attempts, 2)
 	}
 	var err error
@@ -210,10 +210,10 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 		o.meta.Attempts = i + 1
 		err = c.withTimeout(ctx, o, n, ask)
 		if err == nil || errors.As(err, new(*Error)) {
-			o.meta.Addr = n.base
+			o.meta.Addr = n.baseURL
 		}
 		if err == nil {
-			c.last.Store(int32(n.index))
+			c.lastNodeIndex.Store(int32(n.index))
 			return nil
 		}
 		if !mayRetry(err, t.retry) {
@@ -236,7 +236,7 @@ func (c *Client) combineErrors(failed []error) error {
 	var u Unanswered
 	for i, err := range failed {
 		if err != nil {
-			u.Nodes = append(u.Nodes, NodeError{Addr: c.nodes[i].base, Err: err})
+			u.Nodes = append(u.Nodes, NodeError{Addr: c.nodes[i].baseURL, Err: err})
 		}
 	}
 	if len(u.Nodes) == 1 {
@@ -255,9 +255,9 @@ func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask func(
 	return ask(ctx, n)
 }
 
-// order returns the nodes, starting with the node that last responded.
-func (c *Client) order() []*node {
-	last := int(c.last.Load())
+// nodesInTryOrder returns the nodes, starting with the node that last responded.
+func (c *Client) nodesInTryOrder() []*node {
+	last := int(c.lastNodeIndex.Load())
 	return append(slices.Clone(c.nodes[last:]), c.nodes[:last]...)
 }
 
@@ -322,7 +322,7 @@ func (c *Client) attempt(ctx context.Context, n *node, p *preparedRequest, o *op
 func (c *Client) exchange(ctx context.Context, n *node, p *preparedRequest, o *options,
 	take func(*http.Response, []byte) error) error {
 	return c.send(ctx, n, p, o, func(r *http.Response) error {
-		body, err := bodyOf(n, r)
+		body, err := readResponseBody(n, r)
 		if err != nil {
 			return err
 		}
@@ -337,7 +337,7 @@ func (c *Client) stream(ctx context.Context, n *node, p *preparedRequest, o *opt
 		if r.StatusCode == http.StatusOK {
 			return take(r)
 		}
-		body, err := bodyOf(n, r)
+		body, err := readResponseBody(n, r)
 		if err != nil {
 			return err
 		}
@@ -345,13 +345,13 @@ func (c *Client) stream(ctx context.Context, n *node, p *preparedRequest, o *opt
 	})
 }
 
-func bodyOf(n *node, r *http.Response) ([]byte, error) {
+func readResponseBody(n *node, r *http.Response) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxResponseBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("reading the answer of %s: %w", n.base, err)
+		return nil, fmt.Errorf("reading the answer of %s: %w", n.baseURL, err)
 	}
 	if len(body) > maxResponseBytes {
-		return nil, fmt.Errorf("the answer of %s is larger than %d bytes", n.base, maxResponseBytes)
+		return nil, fmt.Errorf("the answer of %s is larger than %d bytes", n.baseURL, maxResponseBytes)
 	}
 	return body, nil
 }
@@ -359,7 +359,7 @@ func bodyOf(n *node, r *http.Response) ([]byte, error) {
 // send sends p to one node.
 func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *options,
 	take func(*http.Response) error) error {
-	q, err := http.NewRequestWithContext(ctx, p.method, n.base+p.path, bytes.NewReader(p.body))
+	q, err := http.NewRequestWithContext(ctx, p.method, n.baseURL+p.path, bytes.NewReader(p.body))
 	if err != nil {
 		return fmt.Errorf("client: %w", err)
 	}
@@ -386,7 +386,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 	}
 	for _, target := range targets {
 		if err := json.Unmarshal(body, target); err != nil {
-			return fmt.Errorf("the answer of %s is not what this client understands", n.base)
+			return fmt.Errorf("the answer of %s is not what this client understands", n.baseURL)
 		}
 	}
 	o.meta.Awaiting = waiting.Awaiting
@@ -399,11 +399,11 @@ func responseError(n *node, r *http.Response, body []byte) error {
 	var in wire.ErrorBody
 	if err := json.Unmarshal(body, &in); err != nil || in.Error.Code == "" {
 		in.Error = wire.ErrorDetail{Code: kms.CodeUnavailable, Reason: "not_a_node",
-			Message: fmt.Sprintf("%s answered %s, which is not an answer of a Lockstep node.", n.base, r.Status)}
+			Message: fmt.Sprintf("%s answered %s, which is not an answer of a Lockstep node.", n.baseURL, r.Status)}
 		if r.StatusCode < 500 {
 			in.Error.Code = kms.CodeInvalidRequest
 		}
-		if r.StatusCode == http.StatusBadRequest && strings.HasPrefix(n.base, "http://") {
+		if r.StatusCode == http.StatusBadRequest && strings.HasPrefix(n.baseURL, "http://") {
 			in.Error.Message += " It may serve https://."
 		}
 	}
@@ -412,5 +412,5 @@ func responseError(n *node, r *http.Response, body []byte) error {
 	if s, err := strconv.Atoi(r.Header.Get("Retry-After")); err == nil && s > 0 {
 		e.RetryAfter = time.Duration(s) * time.Second
 	}
-	return &Error{Err: e, Status: r.StatusCode, RequestID: in.Error.RequestID, Addr: n.base}
+	return &Error{Err: e, Status: r.StatusCode, RequestID: in.Error.RequestID, Addr: n.baseURL}
 }

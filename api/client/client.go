@@ -65,16 +65,16 @@ type Config struct {
 
 // Client calls one cluster. It is safe for concurrent use.
 type Client struct {
-	cfg    Config
-	nodes  []*node
-	last   atomic.Int32            // index of the node that last responded
-	routes map[string][]wire.Route // by name
+	cfg           Config
+	nodes         []*node
+	lastNodeIndex atomic.Int32            // index of the node that last responded
+	routes        map[string][]wire.Route // by name
 }
 
 // node is one of the configured addresses.
 type node struct {
-	base  string
-	index int // index in Client.nodes
+	baseURL string
+	index   int // index in Client.nodes
 }
 
 // Error is an error response from a node. It unwraps to the *kms.Error.
@@ -150,7 +150,7 @@ func New(c Config) (*Client, error) {
 			return nil, fmt.Errorf("client: %q is not an http or https URL", addr)
 		}
 		cl.nodes = append(cl.nodes,
-			&node{index: i, base: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
+			&node{index: i, baseURL: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
 	}
 	if cl.cfg.Timeout <= 0 {
 		cl.cfg.Timeout = 15 * time.Second

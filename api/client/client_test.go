@@ -502,7 +502,8 @@ func TestOptionsAgainstTheDoor(t *testing.T) {
 	if meta.Index != "1.8" || meta.RequestID == "" || meta.Addr != server.URL || len(meta.Awaiting) != 1 || meta.Awaiting[0] != "node-2" {
 		t.Errorf("%+v", meta)
 	}
-	if _, err := c.DescribeKey(context.Background(), &kms.DescribeKeyRequest{KeyID: "k"}, client.Stale()); err != nil || !s.call.Stale {
+	if _, err := c.DescribeKey(context.Background(), &kms.DescribeKeyRequest{KeyID: "k"}, client.Stale()); err != nil ||
+		!s.call.AllowStale {
 		t.Errorf("%v %+v", err, s.call)
 	}
 	if _, err := c.DescribeKey(context.Background(), &kms.DescribeKeyRequest{KeyID: ".."}); kms.CodeOf(err) != kms.CodeValidation {

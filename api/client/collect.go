@@ -31,9 +31,10 @@ func collectCall[Answer any](ctx context.Context, c *Client, route string, reque
 	if err != nil {
 		return nil, err
 	}
-	err = c.tryNodes(ctx, target{pinned: pinned, retry: retryAlways}, o, func(ctx context.Context, n *node) error {
-		return c.attempt(ctx, n, send, o, answer)
-	})
+	err = c.tryNodes(ctx, target{firstAddrOnly: pinned, retry: retryAlways}, o,
+		func(ctx context.Context, n *node) error {
+			return c.attempt(ctx, n, send, o, answer)
+		})
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 
 // identityKind holds the operations for one kind of identity: users, roles or groups.
 type identityKind struct {
-	list, attached, attach, detach, inline, getInline, putInline, deleteInline *kms.Operation
+	list, listAttached, attach, detach, listInline, getInline, putInline, deleteInline *kms.Operation
 }
 
 var identityKinds = map[string]identityKind{
@@ -56,8 +56,8 @@ func createIdentity(v *visit) error {
 	return v.change(kms.OpCreateUser, &kms.CreateUserRequest{Name: name}, identityPage("user", name), "The user is created, and may do nothing until a policy allows it.")
 }
 
-// getIdentity returns the operation and the request that describe a user, role or group.
-func getIdentity(kind, name, marker string) (*kms.Operation, any) {
+// getIdentityRequest returns the operation and the request that describe a user, role or group.
+func getIdentityRequest(kind, name, marker string) (*kms.Operation, any) {
 	switch kind {
 	case "user":
 		return kms.OpGetUser, &kms.IdentityRequest{Name: name}
@@ -73,7 +73,7 @@ func showIdentity(v *visit) error {
 		return showNotFound(v)
 	}
 	who := &kms.IdentityRequest{Name: v.Field("name")}
-	op, request := getIdentity(v.Field("kind"), who.Name, v.Field("marker"))
+	op, request := getIdentityRequest(v.Field("kind"), who.Name, v.Field("marker"))
 	switch answer, err := v.loadPart("Described", op, request); a := answer.(type) {
 	case *kms.UserAnswer:
 		v.Data["Identity"] = a.User
@@ -86,8 +86,8 @@ func showIdentity(v *visit) error {
 	default:
 		return err
 	}
-	v.loadPart("Attached", kind.attached, who)
-	v.loadPart("Inline", kind.inline, who)
+	v.loadPart("Attached", kind.listAttached, who)
+	v.loadPart("Inline", kind.listInline, who)
 	v.loadPart("Policies", kms.OpListPolicies, &kms.ListRequest{})
 	return nil
 }

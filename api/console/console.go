@@ -23,9 +23,9 @@ type page struct {
 	template string // template name in pages/
 	section  string // navigation section; "" for pages that need no session
 	show     func(*visit) error
-	// act handles a POST of one of the page's forms. Unless act redirects, the page is shown afterwards, together with
-	// any error that act returned.
-	act func(*visit) error
+	// handlePost handles a POST of one of the page's forms. Unless act redirects, the page is shown afterwards,
+	// together with any error that act returned.
+	handlePost func(*visit) error
 }
 
 const (
@@ -40,8 +40,8 @@ var pages = []page{
 	{homePath + "{$}", "sign-in", "", showHome, nil},
 	{signInPath, "sign-in", "", showSignIn, signIn},
 	{signInPath + "/{account}", "onward", "", finishProviderSignIn, nil},
-	{startPath, "start", "", showStart, start},
-	{provePath, "prove", "", showProof, prove},
+	{startPath, "start", "", showStart, handleInitForm},
+	{provePath, "prove", "", showVerifyShares, verifySavedShare},
 	{unsealPath, "unseal", "", showUnseal, unseal},
 	{"/ui/cluster", "cluster", "Cluster", showCluster, nil},
 	{"/ui/keys", "keys", "Keys", showKeys, nil},
@@ -128,12 +128,12 @@ func (d *Door) serve(p page, w http.ResponseWriter, q *http.Request) {
 	if err := v.run(p); err != nil {
 		v.template, v.Problem = "problem", kms.AsError(err)
 		v.Data["Unwell"] = v.Problem.Code.Class() == kms.ClassUnavailable
-		if v.posted() {
+		if v.isPost() {
 			v.Data["Draft"] = v.Text("document")
 		}
 	}
-	if v.next != "" {
-		http.Redirect(w, q, v.next, http.StatusSeeOther)
+	if v.redirectURL != "" {
+		http.Redirect(w, q, v.redirectURL, http.StatusSeeOther)
 		return
 	}
 	v.render()
@@ -155,11 +155,11 @@ func (v *visit) run(p page) error {
 			return err
 		}
 	}
-	if v.posted() {
-		if err := p.act(v); err != nil {
+	if v.isPost() {
+		if err := p.handlePost(v); err != nil {
 			v.Problem = kms.AsError(err)
 		}
-		if v.next != "" || v.template != p.template {
+		if v.redirectURL != "" || v.template != p.template {
 			return nil
 		}
 	}
@@ -172,7 +172,7 @@ func (v *visit) parseRequest(p page) error {
 		return kms.Errorf(kms.CodeAccessDenied, "This request comes from another site, so nothing was done. Open the console and do it there.")
 	}
 	allowed := []string{http.MethodGet, http.MethodHead}
-	if p.act != nil {
+	if p.handlePost != nil {
 		allowed = append(allowed, http.MethodPost)
 	}
 	if !slices.Contains(allowed, v.q.Method) {
@@ -187,7 +187,7 @@ func (v *visit) parseRequest(p page) error {
 	fields := v.q.URL.RawQuery
 	// In a POST, keep only the query parameters that identify the page. Anyone can craft a link with a query, so the
 	// query must not control what a form does.
-	if v.posted() {
+	if v.isPost() {
 		query := v.q.URL.Query()
 		maps.DeleteFunc(query, func(name string, _ []string) bool { return !slices.Contains(pageIDParams, name) })
 		fields = string(body.Bytes) + "&" + query.Encode()

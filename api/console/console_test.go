@@ -224,7 +224,7 @@ func TestFormsChangeWhatTheySay(t *testing.T) {
 
 func TestFailuresAreLogged(t *testing.T) {
 	s := newSite(t).signIn()
-	s.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("disk full") }})
+	s.SetFaults(servicetest.Faults{Audit: func([]byte) error { return errors.New("disk full") }})
 	if w := s.send("/ui/keys", ""); w.Code != 503 || !strings.Contains(s.log.String(), "audit_blocked") || s.cookies[sessionCookie.name] == "" {
 		t.Errorf("%d, logged %q", w.Code, &s.log)
 	}
@@ -266,13 +266,13 @@ func TestAShareIsShownOnce(t *testing.T) {
 	if !has(s.send(startPath, form), "share-one") || has(s.send(startPath, form), "share-") {
 		t.Error("not once")
 	}
-	var c startProgress
+	var c initProgress
 	unpack(s.cookies[startCookie.name], &c)
 	c.Next = 0
 	if s.cookies[startCookie.name] = pack(c); has(s.send(startPath, form), "share-one") {
 		t.Error("what the browser still has opens a share that was shown")
 	}
-	if c.Shares = slices.Repeat(c.Shares[:1], maxShares); len(pack(c)) > maxCookie {
+	if c.Shares = slices.Repeat(c.Shares[:1], maxShares); len(pack(c)) > maxCookieBytes {
 		t.Error("the cookie has no room for the most shares")
 	}
 }
@@ -293,7 +293,7 @@ func TestTheWayBackBelongsToItsSignIn(t *testing.T) {
 	s.must(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r", AssumeRolePolicyDocument: kms.PolicyDocument(
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"` + arn + `"}}]}`)})
 	s.send(signInPath, "do=provider&role=r")
-	var l login
+	var l providerLogin
 	unpack(s.cookies[loginCookie.name], &l)
 	for _, wrong := range []string{"", "state", "account", "nonce", "aud"} {
 		with := map[string]string{"state": l.State, "account": s.account, "nonce": l.Nonce, "aud": "ui", wrong: "ci"}
@@ -328,9 +328,10 @@ func FuzzPages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, n uint8, form, kept string) {
 		i := int(n) % len(pages)
 		kept = base64.RawURLEncoding.EncodeToString([]byte(kept))
-		s.cookies = map[string]string{sessionCookie.name: session, noteCookie.name: kept, startCookie.name: kept, loginCookie.name: kept}
+		s.cookies = map[string]string{sessionCookie.name: session, flashCookie.name: kept, startCookie.name: kept,
+			loginCookie.name: kept}
 		address := addresses[i]
-		if pages[i].act == nil || pages[i].path == unsealPath {
+		if pages[i].handlePost == nil || pages[i].path == unsealPath {
 			query, _ := url.ParseQuery(form)
 			address, form = address+"&"+query.Encode(), ""
 		}

@@ -12,9 +12,9 @@ import (
 
 // cookie describes one of the console's cookies. Scripts and other hosts cannot read these cookies.
 type cookie struct {
-	name   string
-	maxAge time.Duration
-	site   http.SameSite
+	name     string
+	maxAge   time.Duration
+	sameSite http.SameSite
 }
 
 var (
@@ -22,16 +22,16 @@ var (
 	// loginCookie holds the state of a sign-in at an identity provider. It is SameSite=Lax, so that the browser sends
 	// it when the provider redirects back.
 	loginCookie = cookie{"__Host-lockstep-login", 10 * time.Minute, http.SameSiteLaxMode}
-	// startCookie holds the startProgress while a new cluster's key shares are handed out.
+	// startCookie holds the initProgress while a new cluster's key shares are handed out.
 	startCookie = cookie{"__Host-lockstep-start", 4 * time.Hour, http.SameSiteStrictMode}
 	// ticketCookie holds a one-time value that the initialization form must repeat. It keeps a form that is sent twice
 	// from creating key shares twice.
 	ticketCookie = cookie{"__Host-lockstep-ticket", 4 * time.Hour, http.SameSiteStrictMode}
-	noteCookie   = cookie{"__Host-lockstep-note", time.Minute, http.SameSiteStrictMode}
+	flashCookie  = cookie{"__Host-lockstep-note", time.Minute, http.SameSiteStrictMode}
 )
 
-// maxCookie is the longest value that browsers will store with these cookie names.
-const maxCookie = 4000
+// maxCookieBytes is the longest value that browsers will store with these cookie names.
+const maxCookieBytes = 4000
 
 // set sets the cookie, or removes it if value is "".
 func (c cookie) set(v *visit, value string) {
@@ -39,11 +39,12 @@ func (c cookie) set(v *visit, value string) {
 	if value == "" {
 		age = -1
 	}
-	http.SetCookie(v.w, &http.Cookie{Name: c.name, Value: value, Path: "/", MaxAge: age, Secure: true, HttpOnly: true, SameSite: c.site})
+	http.SetCookie(v.w, &http.Cookie{Name: c.name, Value: value, Path: "/", MaxAge: age, Secure: true, HttpOnly: true,
+		SameSite: c.sameSite})
 }
 
 func (c cookie) get(v *visit) string {
-	if sent, err := v.q.Cookie(c.name); err == nil && len(sent.Value) <= maxCookie {
+	if sent, err := v.q.Cookie(c.name); err == nil && len(sent.Value) <= maxCookieBytes {
 		return sent.Value
 	}
 	return ""
@@ -60,26 +61,28 @@ func unpack(text string, into any) bool {
 	return err == nil && json.Unmarshal(raw, into) == nil
 }
 
-// note is a message to show on the next page. It travels in a cookie, because anyone could forge a message in the URL.
-type note struct {
+// flashMessage is a message to show on the next page. It travels in a cookie, because anyone could forge a message in
+// the URL.
+type flashMessage struct {
 	Text string
 	Bad  bool
-	Same []equivalent // CLI commands and curl calls that would make the same change
+	Same []equivalentCommand // CLI commands and curl calls that would make the same change
 }
 
-func (v *visit) redirect(next string, n note) {
+func (v *visit) redirect(next string, n flashMessage) {
 	n.Text = fmt.Sprintf("%.450s", n.Text)
-	if len(pack(n)) > maxCookie { // The commands for a long policy do not fit. The policy editor shows them anyway.
+	// The commands for a long policy do not fit. The policy editor shows them anyway.
+	if len(pack(n)) > maxCookieBytes {
 		n.Same = nil
 	}
-	noteCookie.set(v, pack(n))
-	v.next = next
+	flashCookie.set(v, pack(n))
+	v.redirectURL = next
 }
 
 // redirectWithError redirects to next and shows err there. It is for forms that contain a secret: after a direct
 // response, the browser would keep the submitted form in its history.
 func (v *visit) redirectWithError(next string, err error) error {
 	v.door.Door.Failed(v.w, v.q, err)
-	v.redirect(next, note{Text: kms.AsError(err).Message, Bad: true})
+	v.redirect(next, flashMessage{Text: kms.AsError(err).Message, Bad: true})
 	return nil
 }

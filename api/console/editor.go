@@ -75,8 +75,8 @@ func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
 	return editedPolicy{}, showNotFound(v)
 }
 
-// stored returns the policy's current document.
-func (s editedPolicy) stored(v *visit) (string, error) {
+// loadDocument returns the policy's current document.
+func (s editedPolicy) loadDocument(v *visit) (string, error) {
 	switch answer, err := v.do(s.read, s.readRequest); a := answer.(type) {
 	case *kms.GetKeyPolicyAnswer:
 		return a.Policy, nil
@@ -96,10 +96,10 @@ func showEditor(v *visit) error {
 	if err != nil {
 		return err
 	}
-	if !v.posted() { // A link must not be able to fill in the document.
+	if !v.isPost() { // A link must not be able to fill in the document.
 		text := s.example
 		if text == "" {
-			if text, err = s.stored(v); err != nil {
+			if text, err = s.loadDocument(v); err != nil {
 				return err
 			}
 		}
@@ -113,8 +113,8 @@ func showEditor(v *visit) error {
 	v.Data["Warnings"] = policy.Lint(document, vocabulary.All())
 	v.showEquivalent(s.save, s.saveRequest)
 	// The page's script posts the form without "do" after each keystroke. Skip the policy simulation for those posts.
-	if !v.posted() || v.Field("do") != "" {
-		explain(v)
+	if !v.isPost() || v.Field("do") != "" {
+		simulatePolicy(v)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func savePolicy(v *visit) error {
 		return kms.Errorf(kms.CodeValidation, "Give it a name.")
 	}
 	if s.read != nil {
-		now, err := s.stored(v)
+		now, err := s.loadDocument(v)
 		if err != nil && kms.CodeOf(err).Class() != kms.ClassNotFound {
 			return err
 		}

@@ -38,8 +38,8 @@ func (v *visit) principal(typed string) string {
 	return v.arn(v.Who.Account, "user/", typed)
 }
 
-// explain runs the policy simulation for the form that asks whether a principal may perform an action.
-func explain(v *visit) {
+// simulatePolicy runs the policy simulation for the form that asks whether a principal may perform an action.
+func simulatePolicy(v *visit) {
 	if v.Field("who") == "" {
 		return
 	}
@@ -55,9 +55,9 @@ func explain(v *visit) {
 	v.loadPart("Verdict", kms.OpSimulatePrincipalPolicy, r)
 }
 
-// whoCan loads the page part that lists the principals that may perform an action on key. The action comes from the
+// loadWhoCan loads the page part that lists the principals that may perform an action on key. The action comes from the
 // form, and defaults to the action of the operation usual.
-func whoCan(v *visit, key string, usual *kms.Operation) {
+func loadWhoCan(v *visit, key string, usual *kms.Operation) {
 	v.Data["Action"] = v.action(usual)
 	v.loadPart("WhoCan", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: v.action(usual),
 		Marker: v.Field("marker")})
@@ -65,9 +65,9 @@ func whoCan(v *visit, key string, usual *kms.Operation) {
 
 func showCheck(v *visit) error {
 	v.Data["Kind"] = "check"
-	explain(v)
+	simulatePolicy(v)
 	if _, err := kms.ParseKeyRef(v.Field("with")); err == nil {
-		whoCan(v, v.Field("with"), kms.OpDecrypt)
+		loadWhoCan(v, v.Field("with"), kms.OpDecrypt)
 	}
 	if len(v.Same) == 0 {
 		v.showEquivalent(kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{PrincipalARN: v.principal("root"),

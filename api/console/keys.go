@@ -67,7 +67,7 @@ func createKey(v *visit) error {
 	}
 	a, err := call[kms.KeyAnswer](v, kms.OpCreateKey, r)
 	if err == nil {
-		v.redirect(keyPage(a.Key.ARN), note{Text: "The key is created."})
+		v.redirect(keyPage(a.Key.ARN), flashMessage{Text: "The key is created."})
 	}
 	return err
 }
@@ -117,7 +117,7 @@ func showKeyAccess(v *visit) error {
 	}
 	usual := map[kms.KeyUsage]*kms.Operation{kms.OpSign.Usage: kms.OpSign, kms.OpGenerateMac.Usage: kms.OpGenerateMac,
 		kms.OpDeriveSharedSecret.Usage: kms.OpDeriveSharedSecret, kms.OpDecapsulate.Usage: kms.OpDecapsulate}
-	whoCan(v, k.KeyID, cmp.Or(usual[k.KeyUsage], kms.OpDecrypt))
+	loadWhoCan(v, k.KeyID, cmp.Or(usual[k.KeyUsage], kms.OpDecrypt))
 	v.loadPart("Grants", kms.OpListGrants, &kms.ListGrantsRequest{KeyID: k.KeyID, Marker: v.Field("grants")})
 	v.loadPart("Policy", kms.OpGetKeyPolicy, &kms.KeyRequest{KeyID: k.KeyID})
 	return nil

@@ -33,8 +33,8 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 
 func (v *visit) render() {
 	// Show the note only on a page that a person navigates to, not on a page that a script fetches in the meantime.
-	if v.q.Header.Get("Sec-Fetch-Dest") != "empty" && unpack(noteCookie.get(v), &v.Note) {
-		noteCookie.set(v, "")
+	if v.q.Header.Get("Sec-Fetch-Dest") != "empty" && unpack(flashCookie.get(v), &v.Note) {
+		flashCookie.set(v, "")
 		v.Same = append(v.Note.Same, v.Same...)
 	}
 	code := http.StatusOK

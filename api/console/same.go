@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// equivalent is the CLI command and the curl call that do the same as an action on a page.
-type equivalent struct{ Name, Command, Call string }
+// equivalentCommand is the CLI command and the curl call that do the same as an action on a page.
+type equivalentCommand struct{ Name, Command, Call string }
 
 // commands holds the CLI command template of each operation that pages offer. A word in braces stands for the request
 // field of that name. If the field is empty, it is left out together with the flag before it. The form <{Field} sends
@@ -84,9 +84,9 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpUpdateAccessKey:         "access-key {Status} {Name} {AccessKeyID}",
 	}
 	for noun, kind := range identityKinds {
-		get, _ := getIdentity(noun, "", "")
+		get, _ := getIdentityRequest(noun, "", "")
 		all[get], all[kind.list] = noun+" get {Name}", noun+" list"
-		all[kind.attached], all[kind.inline] = noun+" policy attached {Name}", noun+" policy list {Name}"
+		all[kind.listAttached], all[kind.listInline] = noun+" policy attached {Name}", noun+" policy list {Name}"
 		all[kind.putInline] = noun + " policy put {Name} {PolicyName} <{PolicyDocument}"
 		all[kind.deleteInline] = noun + " policy delete {Name} {PolicyName}"
 		all[kind.attach], all[kind.detach] = noun+" policy attach {Name} {PolicyARN}", noun+" policy detach {Name} {PolicyARN}"
@@ -112,13 +112,14 @@ func (v *visit) showEquivalent(op *kms.Operation, request any) {
 		program, curl = "LOCKSTEP_REGION="+shellQuote(region)+" "+program,
 			curl+" -H "+shellQuote(wire.HeaderRegion+": "+region)
 	}
-	v.Same = append(v.Same, equivalent{op.Name, commandLine(program, commands[op], request),
+	v.Same = append(v.Same, equivalentCommand{op.Name, commandLine(program, commands[op], request),
 		curl + v.curlArgs(routes()[op], request)})
 }
 
 // showSystemEquivalent is like showEquivalent for a system route, which needs no identity.
 func (v *visit) showSystemEquivalent(name, command string, body any) {
-	v.Same = append(v.Same, equivalent{name, "lockstep " + command, "curl" + v.curlArgs(wire.SystemRoute(name), body)})
+	v.Same = append(v.Same, equivalentCommand{name, "lockstep " + command,
+		"curl" + v.curlArgs(wire.SystemRoute(name), body)})
 }
 
 var placeholder = regexp.MustCompile(` (--[a-z-]+[ =]|<|)\{(\w+)\}`)

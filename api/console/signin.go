@@ -19,16 +19,16 @@ import (
 func (v *visit) requireUnsealed() bool {
 	switch {
 	case !v.Health.Initialized:
-		v.next = startPath
+		v.redirectURL = startPath
 	case v.Health.Sealed:
-		v.next = unsealPath
+		v.redirectURL = unsealPath
 	}
-	return v.next == ""
+	return v.redirectURL == ""
 }
 
 // authenticate identifies the visitor. If nobody is signed in, it shows the sign-in page instead.
 func (v *visit) authenticate() (err error) {
-	if v.posted() && v.Health.Sealed {
+	if v.isPost() && v.Health.Sealed {
 		return kms.Errorf(kms.CodeSealed, "This node is sealed, so nothing was changed.")
 	}
 	if !v.requireUnsealed() {
@@ -52,10 +52,11 @@ func (v *visit) authenticate() (err error) {
 			return err
 		}
 		sessionCookie.set(v, "")
-		v.Note = note{Text: "Your session has ended. Sign in again.", Bad: true}
+		v.Note = flashMessage{Text: "Your session has ended. Sign in again.", Bad: true}
 	}
-	if v.posted() {
-		v.Problem, v.Note = kms.Errorf(kms.CodeAccessDenied, "Your session has ended, so nothing was changed. Sign in again."), note{}
+	if v.isPost() {
+		v.Problem, v.Note = kms.Errorf(kms.CodeAccessDenied,
+			"Your session has ended, so nothing was changed. Sign in again."), flashMessage{}
 		v.Data["Draft"] = v.Text("document")
 	}
 	v.template, v.form = "sign-in", url.Values{"next": {here}}
@@ -79,10 +80,10 @@ func showHome(v *visit) error {
 	if err := v.authenticate(); err != nil || v.Who == nil {
 		return err
 	}
-	v.next = "/ui/keys"
+	v.redirectURL = "/ui/keys"
 	if v.Operator() {
 		if _, err := v.do(kms.OpGetClusterStatus, &kms.Empty{}); kms.CodeOf(err) != kms.CodeAccessDenied {
-			v.next = "/ui/cluster"
+			v.redirectURL = "/ui/cluster"
 		}
 	}
 	return nil
@@ -103,7 +104,7 @@ func signIn(v *visit) (err error) {
 	switch v.Field("do") {
 	case "out":
 		sessionCookie.set(v, "")
-		v.redirect(signInPath, note{Text: "You are signed out."})
+		v.redirect(signInPath, flashMessage{Text: "You are signed out."})
 	case "provider":
 		err = beginProviderSignIn(v)
 	default:
@@ -125,7 +126,7 @@ func signInWithAccessKey(v *visit) error {
 	if err != nil {
 		return err
 	}
-	v.next = safeRedirectTarget(v.Field("next"))
+	v.redirectURL = safeRedirectTarget(v.Field("next"))
 	return v.setSessionCookie(token)
 }
 
@@ -156,7 +157,7 @@ func createSession(v *visit, role string) (kms.SensitiveString, error) {
 // setSessionCookie stores a session token in the browser. The token contains the whole session in encrypted form, so it
 // can be too large for a cookie.
 func (v *visit) setSessionCookie(token kms.SensitiveString) error {
-	if len(token) > maxCookie {
+	if len(token) > maxCookieBytes {
 		return kms.Errorf(kms.CodeLimitExceeded, "This session is too large for a browser's cookie. Have the identity provider send fewer session tags.")
 	}
 	sessionCookie.set(v, string(token))
@@ -171,8 +172,8 @@ func (v *visit) arn(account, kind, name string) string {
 	return "arn:" + v.door.Partition + ":iam::" + account + ":" + kind + strings.TrimPrefix(name, kind)
 }
 
-// login is the state of a sign-in that is in progress at an identity provider.
-type login struct {
+// providerLogin is the state of a sign-in that is in progress at an identity provider.
+type providerLogin struct {
 	Role, State, Nonce, RedirectURI, Next string
 	Verifier                              kms.SensitiveString
 }
@@ -190,7 +191,8 @@ func beginProviderSignIn(v *visit) error {
 	// Each account has its own redirect URI, which shows whose identity provider the browser returns from. This keeps
 	// an authorization code of one account's provider from being sent to another account's provider (the mix-up attack
 	// of RFC 9700, 4.4.2.2).
-	l := login{Role: role, State: rand.Text(), Nonce: rand.Text(), Verifier: kms.SensitiveString(rand.Text() + rand.Text()),
+	l := providerLogin{Role: role, State: rand.Text(), Nonce: rand.Text(),
+		Verifier:    kms.SensitiveString(rand.Text() + rand.Text()),
 		RedirectURI: v.origin() + signInPath + "/" + splitARN(role).account, Next: safeRedirectTarget(v.Field("next"))}
 	challenge := sha256.Sum256([]byte(l.Verifier))
 	query := to.Query()
@@ -203,7 +205,7 @@ func beginProviderSignIn(v *visit) error {
 }
 
 func finishProviderSignIn(v *visit) error {
-	var l login
+	var l providerLogin
 	if !unpack(loginCookie.get(v), &l) || subtle.ConstantTimeCompare([]byte(l.State), []byte(v.Field("state"))) != 1 || splitARN(l.Role).account != v.q.PathValue("account") {
 		return kms.Errorf(kms.CodeInvalidRequest, "This sign-in was not begun in this browser, or more than ten minutes ago. Sign in again.")
 	}

@@ -25,9 +25,9 @@ const (
 	handoutLabel = "lockstep console handout"
 )
 
-// startProgress tracks the initialization of a cluster from the console: which secrets have been shown, and which key
+// initProgress tracks the initialization of a cluster from the console: which secrets have been shown, and which key
 // shares their holders have entered again. It is stored in startCookie.
-type startProgress struct {
+type initProgress struct {
 	Next        int           // index of the next secret to show: the shares, then the secret access key
 	Key         kms.Sensitive // key that decrypts the next secret
 	Shares      []shareStatus
@@ -48,7 +48,7 @@ func nextKey(key []byte) []byte {
 
 func showStart(v *visit) error {
 	if v.Health.Initialized && (v.Field("again") == "" || !v.Health.Sealed) && v.Problem == nil {
-		v.next = homePath
+		v.redirectURL = homePath
 		return nil
 	}
 	ticket := rand.Text()
@@ -60,9 +60,9 @@ func showStart(v *visit) error {
 	return nil
 }
 
-func start(v *visit) error {
+func handleInitForm(v *visit) error {
 	if v.Field("handouts") != "" {
-		return handOut(v)
+		return showNextSecret(v)
 	}
 	if err := makeShares(v); err != nil {
 		return v.redirectWithError(v.q.URL.RequestURI(), err)
@@ -85,7 +85,7 @@ func makeShares(v *visit) error {
 		return err
 	}
 	ticketCookie.set(v, "")
-	c := startProgress{Key: make([]byte, aead.KeySize), Threshold: r.Threshold, AccessKeyID: a.AccessKeyID}
+	c := initProgress{Key: make([]byte, aead.KeySize), Threshold: r.Threshold, AccessKeyID: a.AccessKeyID}
 	rand.Read(c.Key)
 	for _, share := range a.Shares {
 		c.Shares = append(c.Shares, shareStatus{Digest: digest(string(share))})
@@ -102,17 +102,17 @@ func makeShares(v *visit) error {
 	return nil
 }
 
-// handOut shows the next key share, or the secret access key, if the form asks for exactly that secret. Otherwise it
-// shows the page that asks the next share holder to come to the screen.
-func handOut(v *visit) error {
-	var c startProgress
+// showNextSecret shows the next key share, or the secret access key, if the form asks for exactly that secret.
+// Otherwise it shows the page that asks the next share holder to come to the screen.
+func showNextSecret(v *visit) error {
+	var c initProgress
 	var handouts [][]byte
 	lost := kms.Errorf(kms.CodeInvalidRequest, "This browser can no longer open the shares that were made.")
 	if !unpack(startCookie.get(v), &c) || !unpack(v.Field("handouts"), &handouts) || c.Next < 0 {
 		return v.redirectWithError(startPath+"?again=1", lost)
 	}
 	if c.Next >= len(handouts) {
-		v.next = provePath
+		v.redirectURL = provePath
 		return nil
 	}
 	if v.Field("show") == strconv.Itoa(c.Next) {
@@ -129,25 +129,25 @@ func handOut(v *visit) error {
 	return nil
 }
 
-func showProof(v *visit) error {
-	var c startProgress
+func showVerifyShares(v *visit) error {
+	var c initProgress
 	if !unpack(startCookie.get(v), &c) || !v.Health.Sealed {
 		if startCookie.get(v) != "" { // A link from another site arrives without the cookie and must not delete it.
 			startCookie.set(v, "")
 		}
-		v.next = homePath
+		v.redirectURL = homePath
 	}
 	v.Data["Ceremony"] = c
 	v.showUnsealEquivalent()
 	return nil
 }
 
-// prove checks a key share that its holder enters again to show that it was saved correctly. The first shares are only
-// compared with their digests. Only the last shares, as many as the threshold, are also submitted to unseal the
-// cluster. The cluster therefore stays sealed until every share has been checked. Until then, it can be initialized
-// again if a share was lost.
-func prove(v *visit) error {
-	var c startProgress
+// verifySavedShare checks a key share that its holder enters again to show that it was saved correctly. The first
+// shares are only compared with their digests. Only the last shares, as many as the threshold, are also submitted to
+// unseal the cluster. The cluster therefore stays sealed until every share has been checked. Until then, it can be
+// initialized again if a share was lost.
+func verifySavedShare(v *visit) error {
+	var c initProgress
 	unpack(startCookie.get(v), &c) // Without the cookie, no share matches.
 	given, missing, i := digest(strings.ToLower(v.Field("share"))), 0, -1
 	for n, h := range c.Shares {
@@ -179,11 +179,11 @@ func prove(v *visit) error {
 	}
 	if missing == 1 {
 		startCookie.set(v, "")
-		v.redirect(homePath, note{Text: "Every holder has their share."})
+		v.redirect(homePath, flashMessage{Text: "Every holder has their share."})
 		return nil
 	}
 	c.Shares[i].Proven = true
 	startCookie.set(v, pack(c))
-	v.redirect(provePath, note{Text: fmt.Sprintf("Share %d is proven.", i+1)})
+	v.redirect(provePath, flashMessage{Text: fmt.Sprintf("Share %d is proven.", i+1)})
 	return nil
 }

@@ -47,7 +47,7 @@ func (r *record) isPageView() bool {
 // filter is a field of the audit trail's search form.
 type filter struct {
 	Name, Label, Example string
-	into                 *string
+	requestField         *string
 }
 
 const (
@@ -61,7 +61,7 @@ func showTrail(v *visit) error {
 		{"error", "Error", "access_denied", &r.ErrorCode}, {"source", "From", "", &r.SourceIPAddress}, {"account", "Account", "", &r.AccountID},
 		{"request", "Request", "", &r.RequestID}, {"until", "Until", "", &r.EndTime}}
 	for _, f := range filters {
-		*f.into = v.Field(f.Name)
+		*f.requestField = v.Field(f.Name)
 	}
 	if r.Principal == "root" || strings.HasPrefix(r.Principal, "user/") || strings.HasPrefix(r.Principal, "role/") {
 		r.Principal = v.principal(r.Principal)

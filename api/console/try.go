@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// trial is a pair of operations that can be tried with a key, such as Encrypt and Decrypt.
-type trial struct {
+// operationPair is a pair of operations that can be tried with a key, such as Encrypt and Decrypt.
+type operationPair struct {
 	Make, Check *kms.Operation
 	Made        string // label for the output of Make, such as "Ciphertext"
 	Algorithms  any
@@ -23,15 +23,17 @@ func showTry(v *visit) error {
 	if err != nil {
 		return err
 	}
-	var t trial
+	var t operationPair
 	var first string
 	switch {
 	case len(k.EncryptionAlgorithms) > 0:
-		t, first = trial{kms.OpEncrypt, kms.OpDecrypt, "Ciphertext", k.EncryptionAlgorithms}, string(k.EncryptionAlgorithms[0])
+		t, first = operationPair{kms.OpEncrypt, kms.OpDecrypt, "Ciphertext", k.EncryptionAlgorithms},
+			string(k.EncryptionAlgorithms[0])
 	case len(k.SigningAlgorithms) > 0:
-		t, first = trial{kms.OpSign, kms.OpVerify, "Signature", k.SigningAlgorithms}, string(k.SigningAlgorithms[0])
+		t, first = operationPair{kms.OpSign, kms.OpVerify, "Signature", k.SigningAlgorithms},
+			string(k.SigningAlgorithms[0])
 	case len(k.MacAlgorithms) > 0:
-		t, first = trial{kms.OpGenerateMac, kms.OpVerifyMac, "MAC", k.MacAlgorithms}, string(k.MacAlgorithms[0])
+		t, first = operationPair{kms.OpGenerateMac, kms.OpVerifyMac, "MAC", k.MacAlgorithms}, string(k.MacAlgorithms[0])
 	default:
 		return nil
 	}

@@ -39,10 +39,10 @@ func (v *visit) caller() sys.Caller {
 
 func showUnseal(v *visit) error {
 	if !v.Health.Initialized {
-		v.next = startPath
+		v.redirectURL = startPath
 	}
-	if v.inFirstStart() {
-		v.next = provePath
+	if v.isVerifyingShares() {
+		v.redirectURL = provePath
 	}
 	v.Data["Seal"] = v.door.Node.SealStatus()
 	v.showUnsealEquivalent()
@@ -59,23 +59,23 @@ func (v *visit) submitShare() (*sys.UnsealAnswer, error) {
 	})
 }
 
-// inFirstStart reports whether this browser has initialized the cluster and the holders have not all entered their key
-// shares again. A normal unseal at this point would skip that check for the remaining shares.
-func (v *visit) inFirstStart() bool {
+// isVerifyingShares reports whether this browser has initialized the cluster and the holders have not all entered their
+// key shares again. A normal unseal at this point would skip that check for the remaining shares.
+func (v *visit) isVerifyingShares() bool {
 	return v.Health.Initialized && v.Health.Sealed && startCookie.get(v) != ""
 }
 
 func unseal(v *visit) error {
-	if v.inFirstStart() {
-		return prove(v)
+	if v.isVerifyingShares() {
+		return verifySavedShare(v)
 	}
 	switch a, err := v.submitShare(); {
 	case err != nil:
 		return v.redirectWithError(unsealPath, err)
 	case v.Health.Sealed && !a.Sealed:
-		v.redirect(homePath, note{Text: "That was the last share: the cluster is unsealed."})
+		v.redirect(homePath, flashMessage{Text: "That was the last share: the cluster is unsealed."})
 	default:
-		v.redirect(unsealPath, note{Text: "The share is right, and goes to every sealed node."})
+		v.redirect(unsealPath, flashMessage{Text: "The share is right, and goes to every sealed node."})
 	}
 	return nil
 }

@@ -23,9 +23,9 @@ type visit struct {
 	Who     *kms.CallerIdentityAnswer // nil if nobody is signed in
 	Data    map[string]any            // the data that the page shows
 	Problem *kms.Error
-	Note    note         // message from the form that redirected here
-	Same    []equivalent // CLI commands and curl calls equivalent to the page's actions
-	Behind  bool         // The node could not confirm that its state is up to date.
+	Note    flashMessage        // message from the form that redirected here
+	Same    []equivalentCommand // CLI commands and curl calls equivalent to the page's actions
+	Behind  bool                // The node could not confirm that its state is up to date.
 
 	door          *Door
 	w             http.ResponseWriter
@@ -33,7 +33,7 @@ type visit struct {
 	form          url.Values
 	authorization string // Authorization header to pass to the gate
 	template      string
-	next          string // URL to redirect to instead of rendering the page
+	redirectURL   string // URL to redirect to instead of rendering the page
 }
 
 // Field returns a form field or query parameter without surrounding whitespace.
@@ -69,12 +69,12 @@ func (v *visit) With(name, value string) string {
 	return strings.TrimSuffix(v.q.URL.EscapedPath()+"?"+query.Encode(), "?")
 }
 
-func (v *visit) posted() bool { return v.q.Method == http.MethodPost }
+func (v *visit) isPost() bool { return v.q.Method == http.MethodPost }
 
 // origin returns the console's origin as the browser sees it, which may differ behind a proxy.
 func (v *visit) origin() string {
 	// The Origin header of a POST can be trusted, because parseRequest has rejected posts from other origins.
-	if origin := v.q.Header.Get("Origin"); v.posted() && strings.HasPrefix(origin, "http") {
+	if origin := v.q.Header.Get("Origin"); v.isPost() && strings.HasPrefix(origin, "http") {
 		return origin
 	}
 	if v.q.TLS == nil {
@@ -88,7 +88,7 @@ func (v *visit) origin() string {
 func (v *visit) do(op *kms.Operation, request any) (any, error) {
 	source := v.door.Door.Source(v.q)
 	c := &gate.Call{Operation: op, Request: request, RequestID: v.RequestID(), Source: source, UserAgent: v.q.UserAgent(),
-		Door: kms.ConsoleDoor, TLS: v.q.TLS != nil, Stale: !op.Mutates && (v.Who != nil || v.Behind),
+		Door: kms.ConsoleDoor, TLS: v.q.TLS != nil, AllowStale: !op.Mutates && (v.Who != nil || v.Behind),
 		Auth: auth.Request{Method: v.q.Method, Host: v.q.Host, Source: source, Header: http.Header{"Authorization": {v.authorization}}}}
 	if v.q.TLS != nil {
 		state := *v.q.TLS
@@ -152,7 +152,7 @@ func (v *visit) change(op *kms.Operation, request any, next, done string) error 
 		return err
 	}
 	v.showEquivalent(op, request)
-	v.redirect(next, note{Text: done, Same: v.Same})
+	v.redirect(next, flashMessage{Text: done, Same: v.Same})
 	return nil
 }
 

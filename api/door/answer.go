@@ -68,7 +68,7 @@ func (d *Door) Refuse(w http.ResponseWriter, q *http.Request, door string, err e
 }
 
 // Refused counts a request that was refused before it reached the service; see Config.
-func (d *Door) Refused(door string, code kms.Code) { d.refused(door, code) }
+func (d *Door) Refused(door string, code kms.Code) { d.onRefused(door, code) }
 
 // ErrorAt is like Error, but the response reports the given version of the replicated state instead of the node's
 // current version. Pass the epoch and index of the state that the service used for the request.
@@ -155,7 +155,7 @@ func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, 
 func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
 	if len(body) > maxSmallBody {
 		cut := func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }
-		defer d.unsent.Admit(connlimit.Source(d.Source(q)), len(body), cut)()
+		defer d.unsentBudget.Admit(connlimit.Source(d.Source(q)), len(body), cut)()
 	}
 	_, _ = w.Write(body) // A write error means that the client is gone, so it cannot be reported.
 }
@@ -200,7 +200,7 @@ func (d *Door) Stream(w http.ResponseWriter, q *http.Request, epoch, index uint6
 	h[wire.HeaderIndex] = []string{FormatIndex(epoch, index)}
 	out := &stream{w: w}
 	if err := content(out); err != nil {
-		if !out.begun {
+		if !out.wroteBody {
 			d.Error(w, q, err)
 			return
 		}
@@ -211,13 +211,13 @@ func (d *Door) Stream(w http.ResponseWriter, q *http.Request, epoch, index uint6
 
 // stream is a response writer that gives the client a minute to receive each write.
 type stream struct {
-	w     http.ResponseWriter
-	begun bool
+	w         http.ResponseWriter
+	wroteBody bool
 }
 
 // Write implements io.Writer.
 func (s *stream) Write(b []byte) (int, error) {
-	s.begun = true
+	s.wroteBody = true
 	Extend(s.w, 0)
 	return s.w.Write(b)
 }

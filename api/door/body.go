@@ -23,9 +23,9 @@ type buffers struct{ pool sync.Pool }
 
 // Body is a request body. Release wipes it, so no reference to Bytes may be used afterwards.
 type Body struct {
-	Bytes []byte
-	door  *Door
-	large Slot // nil for a small body
+	Bytes         []byte
+	door          *Door
+	largeBodySlot Slot // nil for a small body
 }
 
 // Release wipes the body and returns its buffer. A large body then stops counting against Config.LargeBodies.
@@ -36,9 +36,9 @@ func (b *Body) Release() {
 	full := b.Bytes[:cap(b.Bytes)]
 	clear(b.Bytes)
 	b.Bytes = nil
-	if b.large != nil {
-		b.large.Release()
-		b.large = nil
+	if b.largeBodySlot != nil {
+		b.largeBodySlot.Release()
+		b.largeBodySlot = nil
 	}
 	if len(full) == initialBufferSize {
 		b.door.buffers.pool.Put((*[initialBufferSize]byte)(full))
@@ -120,8 +120,8 @@ func (b *Body) fill(q *http.Request) error {
 // grow quadruples the buffer and wipes the old buffer.
 func (b *Body) grow(q *http.Request) error {
 	size := min(4*cap(b.Bytes), int(b.door.bodyLimit)+1)
-	if size > maxSmallBody && b.large == nil {
-		if b.large = b.door.Acquire(b.door.largeBodies, q); b.large == nil {
+	if size > maxSmallBody && b.largeBodySlot == nil {
+		if b.largeBodySlot = b.door.Acquire(b.door.largeBodies, q); b.largeBodySlot == nil {
 			return errLargeBusy
 		}
 	}

@@ -43,7 +43,7 @@ func decode(body []byte, v any, options ...json.Options) error {
 		}
 		return kms.Errorf(kms.CodeInvalidRequest, "The body must be a JSON object.")
 	}
-	if err := checkShape(body); err != nil {
+	if err := checkDepthAndCount(body); err != nil {
 		return err
 	}
 	if err := json.Unmarshal(body, v, options...); err != nil {
@@ -52,8 +52,8 @@ func decode(body []byte, v any, options ...json.Options) error {
 	return nil
 }
 
-// checkShape rejects a body that nests too deeply or has too many values. The body need not be valid JSON.
-func checkShape(body []byte) error {
+// checkDepthAndCount rejects a body that nests too deeply or has too many values. The body need not be valid JSON.
+func checkDepthAndCount(body []byte) error {
 	depth, values, quoted := 0, 1, false
 	for i := 0; i < len(body); i++ {
 		switch c := body[i]; {

@@ -25,13 +25,13 @@ import (
 // These limits apply to a whole server. A handler that legitimately takes longer, such as a write that waits for every
 // member, extends its own write deadline.
 const (
-	headerTimeout = 10 * time.Second // for reading the request line, the headers, and a body that no handler reads
-	idleTimeout   = 3 * time.Minute  // between two requests on a connection
-	writeTimeout  = time.Minute      // from the end of the headers to the end of the response
-	headerLimit   = 32 << 10         // bytes of the request line and headers
-	connLimit     = 8192             // open connections
-	sourceLimit   = 1024             // open connections from one address or IPv6 /64
-	unsentLimit   = 64 << 20         // total bytes of large responses that clients have not read yet
+	headerTimeout      = 10 * time.Second // for reading the request line, the headers, and a body that no handler reads
+	idleTimeout        = 3 * time.Minute  // between two requests on a connection
+	writeTimeout       = time.Minute      // from the end of the headers to the end of the response
+	headerLimit        = 32 << 10         // bytes of the request line and headers
+	connLimit          = 8192             // open connections
+	perSourceConnLimit = 1024             // open connections from one address or IPv6 /64
+	maxUnsentBytes     = 64 << 20         // total bytes of large responses that clients have not read yet
 )
 
 // Config holds the limits and callbacks of a Door. The zero value is usable.
@@ -61,12 +61,12 @@ type Door struct {
 
 	index           func() (epoch, index uint64)
 	source          func(peer string, forwarded []string) string
-	refused         func(door string, code kms.Code)
+	onRefused       func(door string, code kms.Code)
 	log             *slog.Logger
 	bodyLimit       int64
 	bodyTimeout     time.Duration
 	largeBodies     *Limiter          // limits requests with a large body
-	unsent          *connlimit.Budget // limits large responses that are being written
+	unsentBudget    *connlimit.Budget // limits large responses that are being written
 	buffers         buffers
 	jsonContentType []string // Content-Type header value; shared and never modified
 	noStore         []string // Cache-Control header value; shared and never modified
@@ -75,13 +75,14 @@ type Door struct {
 
 // New returns a Door.
 func New(c Config) *Door {
-	d := &Door{index: c.Index, source: c.Source, refused: c.Refused, log: c.Logger, bodyLimit: c.BodyLimit, bodyTimeout: c.BodyTimeout,
+	d := &Door{index: c.Index, source: c.Source, onRefused: c.Refused, log: c.Logger, bodyLimit: c.BodyLimit,
+		bodyTimeout:     c.BodyTimeout,
 		jsonContentType: []string{"application/json"}, noStore: []string{"no-store"}, newline: []byte("\n")}
 	if d.index == nil {
 		d.index = func() (uint64, uint64) { return 0, 0 }
 	}
-	if d.refused == nil {
-		d.refused = func(string, kms.Code) {}
+	if d.onRefused == nil {
+		d.onRefused = func(string, kms.Code) {}
 	}
 	if d.log == nil {
 		d.log = slog.New(slog.DiscardHandler)
@@ -95,7 +96,7 @@ func New(c Config) *Door {
 	if c.LargeBodies <= 0 {
 		c.LargeBodies = 32
 	}
-	d.largeBodies, d.unsent = NewLimiter(c.LargeBodies), connlimit.New(unsentLimit)
+	d.largeBodies, d.unsentBudget = NewLimiter(c.LargeBodies), connlimit.New(maxUnsentBytes)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 4096
 	}
@@ -251,7 +252,7 @@ func checkPath(q *http.Request) error {
 // Server returns an http.Server for h with a door's timeouts, size limits and connection limits. The caller configures
 // TLS and starts listening.
 func Server(h http.Handler, logger *slog.Logger) *http.Server {
-	return newServer(h, logger, connLimit, sourceLimit)
+	return newServer(h, logger, connLimit, perSourceConnLimit)
 }
 
 func newServer(h http.Handler, logger *slog.Logger, conns, each int) *http.Server {

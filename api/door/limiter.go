@@ -14,10 +14,10 @@ import (
 // Limiter limits the number of concurrent requests. Acquire a slot only after the body is read, so that slow clients
 // cannot starve others.
 type Limiter struct {
-	limit   int64
-	inUse   atomic.Int64
-	refused atomic.Uint64
-	reserve connCounter // counts the extra slots that Door.Acquire hands out once limit is reached
+	limit        int64
+	inUse        atomic.Int64
+	refusedCount atomic.Uint64
+	reserve      connCounter // counts the extra slots that Door.Acquire hands out once limit is reached
 }
 
 // NewLimiter returns a Limiter that allows limit concurrent requests.
@@ -47,27 +47,27 @@ func (d *Door) Acquire(g *Limiter, q *http.Request) Slot {
 		return g
 	}
 	p := reserveSlot{g, connlimit.Source(d.Source(q))}
-	if g.reserve.add(p.from) {
+	if g.reserve.add(p.source) {
 		return p
 	}
 	p.Release()
-	g.refused.Add(1)
+	g.refusedCount.Add(1)
 	return nil
 }
 
 type reserveSlot struct {
 	limiter *Limiter
-	from    netip.Prefix
+	source  netip.Prefix
 }
 
 // Release implements Slot.
-func (p reserveSlot) Release() { p.limiter.reserve.remove(p.from) }
+func (p reserveSlot) Release() { p.limiter.reserve.remove(p.source) }
 
 // InUse returns the number of slots in use, not counting the reserve.
 func (g *Limiter) InUse() int { return int(min(g.inUse.Load(), g.limit)) }
 
 // Refused returns the number of requests that got no slot.
-func (g *Limiter) Refused() uint64 { return g.refused.Load() }
+func (g *Limiter) Refused() uint64 { return g.refusedCount.Load() }
 
 // Busy returns the error for a request that got no slot.
 func Busy() error {

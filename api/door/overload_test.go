@@ -47,7 +47,7 @@ func (p pipeWriter) Write(b []byte) (int, error) { return p.Conn.Write(b) }
 
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, body := New(Config{}), make([]byte, unsentLimit/4)
+		d, body := New(Config{}), make([]byte, maxUnsentBytes/4)
 		var readers []net.Conn
 		for _, source := range []int{1, 2, 2, 2, 2, 2} {
 			ours, theirs := net.Pipe()

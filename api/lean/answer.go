@@ -22,14 +22,14 @@ var outputPool = sync.Pool{New: func() any { return new(output) }}
 
 // responseWriter is the http.ResponseWriter of a connection. It buffers a response and sends it in a single write.
 type responseWriter struct {
-	*output    // nil between requests
-	conn       net.Conn
-	header     http.Header
-	status     int  // 0 until the header is written
-	closeAfter bool // the connection closes after this response
-	sniff      bool // the handler set no Content-Type, so flush detects it from the body
-	streaming  bool // the body is written through instead of buffered
-	remaining  int  // bytes of a streamed body that are still to be written
+	*output          // nil between requests
+	conn             net.Conn
+	header           http.Header
+	status           int  // 0 until the header is written
+	closeAfter       bool // the connection closes after this response
+	sniffContentType bool // the handler set no Content-Type, so flush detects it from the body
+	streaming        bool // the body is written through instead of buffered
+	remaining        int  // bytes of a streamed body that are still to be written
 
 	dateSecond int64
 	date       []byte // cached Date header for dateSecond
@@ -59,14 +59,14 @@ func (a *responseWriter) WriteHeader(status int) {
 	}
 	_, typed := a.header["Content-Type"]
 	connection := a.header["Connection"]
-	a.status, a.closeAfter, a.sniff = status, len(connection) > 0 && connection[0] == "close", !typed &&
+	a.status, a.closeAfter, a.sniffContentType = status, len(connection) > 0 && connection[0] == "close", !typed &&
 		a.header["Content-Encoding"] == nil
 	a.head = strconv.AppendInt(append(a.head, "HTTP/1.1 "...), int64(status), 10)
 	a.head.add(" ", http.StatusText(status), "\r\n")
 	for name, values := range a.header {
 		a.addHeader(name, values)
 	}
-	if length := a.header["Content-Length"]; len(length) == 1 && !a.sniff && a.hasBody() {
+	if length := a.header["Content-Length"]; len(length) == 1 && !a.sniffContentType && a.hasBody() {
 		a.remaining, _ = strconv.Atoi(length[0])
 		a.streaming = a.remaining > maxBufferedBody
 	}
@@ -139,7 +139,7 @@ func (a *responseWriter) flush(length int) {
 		a.head = strconv.AppendInt(append(a.head, "Content-Length: "...), int64(length), 10)
 		a.head.add("\r\n")
 	}
-	if a.sniff && len(a.body) > 0 {
+	if a.sniffContentType && len(a.body) > 0 {
 		a.head.add("Content-Type: ", http.DetectContentType(a.body), "\r\n")
 	}
 	if a.closeAfter {

@@ -108,11 +108,11 @@ func (c *conn) serveRequest() bool {
 // neither method, and most requests that change the state finish within the delay.
 type requestContext struct {
 	context.Context
-	cancel context.CancelFunc
-	conn   net.Conn
-	once   sync.Once
-	timer  *time.Timer // nil until Done or Err is called
-	read   chan []byte
+	cancel    context.CancelFunc
+	conn      net.Conn
+	once      sync.Once
+	timer     *time.Timer // nil until Done or Err is called
+	readAhead chan []byte
 }
 
 // watchDelay is how long a requestContext waits before it starts to watch for a disconnect.
@@ -120,18 +120,18 @@ const watchDelay = 100 * time.Millisecond
 
 // Done implements context.Context.
 func (w *requestContext) Done() <-chan struct{} {
-	w.once.Do(w.begin)
+	w.once.Do(w.startWatching)
 	return w.Context.Done()
 }
 
 // Err implements context.Context.
 func (w *requestContext) Err() error {
-	w.once.Do(w.begin)
+	w.once.Do(w.startWatching)
 	return w.Context.Err()
 }
 
-func (w *requestContext) begin() {
-	w.read = make(chan []byte, 1)
+func (w *requestContext) startWatching() {
+	w.readAhead = make(chan []byte, 1)
 	w.conn.SetReadDeadline(time.Time{})
 	w.timer = time.AfterFunc(watchDelay, func() {
 		next := make([]byte, 1)
@@ -139,7 +139,7 @@ func (w *requestContext) begin() {
 		if err != nil {
 			w.cancel()
 		}
-		w.read <- next[:n]
+		w.readAhead <- next[:n]
 	})
 }
 
@@ -152,7 +152,7 @@ func (w *requestContext) end() []byte {
 		return nil
 	}
 	w.conn.SetReadDeadline(longAgo)
-	return <-w.read
+	return <-w.readAhead
 }
 
 // rewind returns a connection for net/http, whose Read first returns the bytes already read of the current request.

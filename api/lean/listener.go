@@ -22,13 +22,13 @@ import (
 // http.Server.
 type Listener struct {
 	net.Listener
-	server     *http.Server
-	servesPath func(path string) bool
-	track      func(net.Conn, http.ConnState)
+	server        *http.Server
+	servesPath    func(path string) bool
+	connStateHook func(net.Conn, http.ConnState)
 
-	start      sync.Once
+	startOnce  sync.Once
 	handedOver chan net.Conn
-	failed     chan error
+	acceptErrs chan error
 	closed     chan struct{}
 	stopping   atomic.Bool
 
@@ -43,15 +43,15 @@ type Listener struct {
 // takes reports whether this package may serve a path. It must return false for paths that stream their response,
 // because this package buffers a response of unknown length until the handler returns.
 func Listen(inner net.Listener, s *http.Server, takes func(path string) bool) *Listener {
-	l := &Listener{Listener: inner, server: s, servesPath: takes, track: s.ConnState,
-		handedOver: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}),
+	l := &Listener{Listener: inner, server: s, servesPath: takes, connStateHook: s.ConnState,
+		handedOver: make(chan net.Conn), acceptErrs: make(chan error), closed: make(chan struct{}),
 		conns: map[*conn]struct{}{}}
-	if l.track == nil {
-		l.track = func(net.Conn, http.ConnState) {}
+	if l.connStateHook == nil {
+		l.connStateHook = func(net.Conn, http.ConnState) {}
 	}
 	s.ConnState = func(c net.Conn, state http.ConnState) {
 		if state != http.StateNew {
-			l.track(c, state)
+			l.connStateHook(c, state)
 		}
 	}
 	return l
@@ -59,11 +59,11 @@ func Listen(inner net.Listener, s *http.Server, takes func(path string) bool) *L
 
 // Accept returns the next connection that is handed to net/http. Serving starts with the first call of Accept.
 func (l *Listener) Accept() (net.Conn, error) {
-	l.start.Do(func() { go l.accept() })
+	l.startOnce.Do(func() { go l.accept() })
 	select {
 	case c := <-l.handedOver:
 		return c, nil
-	case err := <-l.failed:
+	case err := <-l.acceptErrs:
 		return nil, err
 	case <-l.closed:
 		return nil, net.ErrClosed
@@ -75,14 +75,14 @@ func (l *Listener) accept() {
 		accepted, err := l.Listener.Accept()
 		if err != nil {
 			select {
-			case l.failed <- err: // The server either backs off before it calls Accept again, or closes l.
+			case l.acceptErrs <- err: // The server either backs off before it calls Accept again, or closes l.
 				continue
 			case <-l.closed:
 				return
 			}
 		}
 		c := newConn(l, accepted)
-		l.track(accepted, http.StateNew)
+		l.connStateHook(accepted, http.StateNew)
 		l.mu.Lock()
 		l.conns[c] = struct{}{}
 		l.mu.Unlock()
@@ -108,7 +108,7 @@ func (l *Listener) serve(c *conn) {
 			rest.Close()
 		}
 	}
-	l.track(c.Conn, http.StateClosed)
+	l.connStateHook(c.Conn, http.StateClosed)
 }
 
 // Close stops accepting and ends idle connections. Busy connections end after their current response.

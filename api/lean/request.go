@@ -14,23 +14,23 @@ import (
 
 // A request that exceeds one of these limits is handed to net/http.
 const (
-	maxHead            = 16 << 10    // bytes before the body
-	maxFields          = 64          // header lines
-	maxRequest         = 64 << 10    // bytes including the body
+	maxHeaderBytes     = 16 << 10    // bytes before the body
+	maxHeaderFields    = 64          // header lines
+	maxRequestBytes    = 64 << 10    // bytes including the body
 	requestReadTimeout = time.Second // from the first byte of a request to its last
 )
 
 // largeBufferPool holds wiped buffers for requests that do not fit into their connection's own buffer.
-var largeBufferPool = sync.Pool{New: func() any { return new([maxRequest]byte) }}
+var largeBufferPool = sync.Pool{New: func() any { return new([maxRequestBytes]byte) }}
 
 // input holds the bytes that were read from a connection and not yet responded to.
 type input struct {
-	conn    net.Conn
-	bytes   []byte // starts at the current request; backed by small or by a buffer from largeBufferPool
-	pos     int    // parse position in bytes
-	waiting bool   // the requestReadTimeout deadline is set
-	method  string // method of the previous request
-	small   [4 << 10]byte
+	conn        net.Conn
+	bytes       []byte // starts at the current request; backed by small or by a buffer from largeBufferPool
+	pos         int    // parse position in bytes
+	deadlineSet bool   // the requestReadTimeout deadline is set
+	prevMethod  string // method of the previous request
+	smallBuf    [4 << 10]byte
 
 	// These fields hold the current request. All requests of the connection reuse them.
 	request http.Request
@@ -45,16 +45,16 @@ type input struct {
 // breaks among those bytes are skipped. This cannot be left to net/http, because net/http treats a request that is
 // handed over as the first on its connection.
 func (in *input) begin() error {
-	in.pos, in.waiting = 0, false
+	in.pos, in.deadlineSet = 0, false
 	start := 4
-	if in.method == "" {
-		start, in.bytes = 1, in.small[:0]
+	if in.prevMethod == "" {
+		start, in.bytes = 1, in.smallBuf[:0]
 	}
 	n, err := io.ReadAtLeast(in.conn, in.bytes[len(in.bytes):cap(in.bytes)], start-len(in.bytes))
 	if in.bytes = in.bytes[:len(in.bytes)+n]; err != nil {
 		return err
 	}
-	if ends := start - len(bytes.TrimLeft(in.bytes[:start], "\r\n")); ends > 0 && in.method == http.MethodPost {
+	if ends := start - len(bytes.TrimLeft(in.bytes[:start], "\r\n")); ends > 0 && in.prevMethod == http.MethodPost {
 		in.drop(ends)
 	}
 	return nil
@@ -62,13 +62,13 @@ func (in *input) begin() error {
 
 // readMore reads more bytes from the connection, and reports whether any arrived.
 func (in *input) readMore() bool {
-	if !in.waiting {
-		in.waiting = true
+	if !in.deadlineSet {
+		in.deadlineSet = true
 		in.conn.SetReadDeadline(time.Now().Add(requestReadTimeout))
 	}
-	if len(in.bytes) == cap(in.bytes) && cap(in.bytes) < maxRequest {
-		in.bytes = append(largeBufferPool.Get().(*[maxRequest]byte)[:0], in.bytes...)
-		clear(in.small[:])
+	if len(in.bytes) == cap(in.bytes) && cap(in.bytes) < maxRequestBytes {
+		in.bytes = append(largeBufferPool.Get().(*[maxRequestBytes]byte)[:0], in.bytes...)
+		clear(in.smallBuf[:])
 	}
 	// The error is ignored. If nothing was read, the connection is handed to net/http, which reads again.
 	n, _ := in.conn.Read(in.bytes[len(in.bytes):cap(in.bytes)])
@@ -88,9 +88,9 @@ func (in *input) end() {
 func (in *input) drop(n int) {
 	left := copy(in.bytes, in.bytes[n:])
 	clear(in.bytes[left:])
-	if in.bytes = in.bytes[:left]; left == 0 && cap(in.bytes) == maxRequest {
-		largeBufferPool.Put((*[maxRequest]byte)(in.bytes[:maxRequest]))
-		in.bytes = in.small[:0]
+	if in.bytes = in.bytes[:left]; left == 0 && cap(in.bytes) == maxRequestBytes {
+		largeBufferPool.Put((*[maxRequestBytes]byte)(in.bytes[:maxRequestBytes]))
+		in.bytes = in.smallBuf[:0]
 	}
 }
 
@@ -104,7 +104,7 @@ func (in *input) readLine() (string, bool) {
 			end++
 		}
 		switch {
-		case end+2 > maxHead, end < len(b) && b[end] != '\r':
+		case end+2 > maxHeaderBytes, end < len(b) && b[end] != '\r':
 			return "", false
 		case end+2 <= len(b):
 			line := string(b[in.pos:end])
@@ -125,7 +125,7 @@ func (in *input) read() bool {
 	}
 	end := in.pos + int(q.ContentLength)
 	for end > len(in.bytes) {
-		if end > maxRequest || !in.readMore() {
+		if end > maxRequestBytes || !in.readMore() {
 			return false
 		}
 	}
@@ -133,7 +133,7 @@ func (in *input) read() bool {
 		in.body.Reset(in.bytes[in.pos:end])
 		q.Body = &in.body
 	}
-	in.pos, in.method = end, q.Method
+	in.pos, in.prevMethod = end, q.Method
 	return true
 }
 
@@ -167,7 +167,7 @@ func (in *input) readRequestLine(q *http.Request) bool {
 func (in *input) readHeaders(q *http.Request) bool {
 	q.Header = in.header
 	values := in.values[:0]
-	for range maxFields {
+	for range maxHeaderFields {
 		line, ok := in.readLine()
 		if !ok || line == "" {
 			return ok && q.Host != ""

@@ -131,7 +131,8 @@ func requestOfSize(n int) string {
 var plainRequests = []string{usual, "\r\n\r\n" + usual, "GET /a%2Fb?c=d HTTP/1.1\r\nhost:[::1]:1\r\n\r\n", changed("POST", "PUT"), changed("POST", "DELETE"),
 	with("x-amz_DATE:  a: b  "), with("Empty:"), with("Connection: Keep-Alive"), with("Ask: 1"), changed(": 20", ": 020"), post("//a/../b#c", "", ""), post("/", "", usual),
 	post("/?status=204", "", "a"), post("/?status=304", "", "a"), post("/?status=499&length", "", "a"), post("/?echo=a%0d%0aB:+c&echo=d", "", ""),
-	post("/?long=0", "", ""), requestOfSize(4095), requestOfSize(4096), requestOfSize(4097), requestOfSize(maxRequest),
+	post("/?long=0", "", ""), requestOfSize(4095), requestOfSize(4096), requestOfSize(4097),
+	requestOfSize(maxRequestBytes),
 	with("Token: " + strings.Repeat("t", 9000))}
 
 var otherRequests = []string{changed("POST", "HEAD"), changed("POST", "post"), changed("1.1", "1.0"), changed("1.1", "1.1 "), changed(" /", "  /"), "\r\n\r\n\r\n" + usual,
@@ -141,7 +142,7 @@ var otherRequests = []string{changed("POST", "HEAD"), changed("POST", "post"), c
 	with("Transfer-Encoding: chunked"), with("transfer-encoding: identity"), with("Transfer-Encoding : chunked"), with("A: b\nTransfer-Encoding: chunked"),
 	with("Trailer: A"), with("Expect: 100-continue"), with("Upgrade: h2c"), with("Pragma: no-cache"), with("Connection: close"), with("Connection: keep-alive, close"),
 	with("A: b\r\n c: d"), with("A: b\rxC: d"), with("A:\tb"), with("A: \x00"), with("A: \x7f"), with("A"), with(": b"), with("A: b\r\na: c"), strings.ReplaceAll(usual, "\r", ""),
-	requestOfSize(maxRequest + 1), with("A: " + strings.Repeat("a", maxHead)),
+	requestOfSize(maxRequestBytes + 1), with("A: " + strings.Repeat("a", maxHeaderBytes)),
 	with("A: " + strings.Repeat("a", 50<<10))}
 
 func TestWhatIsPlain(t *testing.T) {

@@ -59,7 +59,7 @@ func encodeCrypto(buf []byte, answer any) []byte {
 		o.bytes(`{"plaintext":"`, a.Plaintext)
 		o.text(`","key_id":"`, a.KeyID)
 		o.text(`","encryption_algorithm":"`, string(a.EncryptionAlgorithm))
-		o.optional(`","key_material_id":"`, a.KeyMaterialID)
+		o.optionalText(`","key_material_id":"`, a.KeyMaterialID)
 	case *kms.GenerateDataKeyAnswer:
 		o.begin(len(a.Plaintext) + len(a.CiphertextBlob))
 		if len(a.Plaintext) > 0 {
@@ -69,7 +69,7 @@ func encodeCrypto(buf []byte, answer any) []byte {
 			o.bytes(`{"ciphertext":"`, a.CiphertextBlob)
 		}
 		o.text(`","key_id":"`, a.KeyID)
-		o.optional(`","key_material_id":"`, a.KeyMaterialID)
+		o.optionalText(`","key_material_id":"`, a.KeyMaterialID)
 	case *kms.BatchAnswer:
 		return o.batch(a.Results)
 	default:
@@ -109,15 +109,15 @@ func (o *jsonWriter) batch(results []kms.BatchResult) []byte {
 // jsonWriter renders a JSON object whose values are strings. Its methods take the literal JSON that precedes a value,
 // which includes the closing quote of the previous value.
 type jsonWriter struct {
-	b      []byte
-	escape bool // set if a string needs escaping
+	b             []byte
+	needsEscaping bool // set if a string needs escaping
 }
 
 // begin makes room for a response that contains blobs bytes of binary data.
 func (o *jsonWriter) begin(blobs int) { o.b = slices.Grow(o.b, 384+blobs*4/3) }
 
 func (o *jsonWriter) end(with string) []byte {
-	if o.escape {
+	if o.needsEscaping {
 		clear(o.b)
 		return nil
 	}
@@ -131,14 +131,14 @@ func (o *jsonWriter) bytes(before string, value []byte) {
 func (o *jsonWriter) text(before, value string) {
 	for _, c := range []byte(value) {
 		if c < 0x20 || c > 0x7e || c == '"' || c == '\\' {
-			o.escape = true
+			o.needsEscaping = true
 			break
 		}
 	}
 	o.b = append(append(o.b, before...), value...)
 }
 
-func (o *jsonWriter) optional(before, value string) {
+func (o *jsonWriter) optionalText(before, value string) {
 	if value != "" {
 		o.text(before, value)
 	}

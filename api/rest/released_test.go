@@ -113,7 +113,7 @@ func TestReleased(t *testing.T) {
 	for _, code := range kms.Codes() {
 		now = append(now, fmt.Sprintf("error %s: %d", code, door.Status(code)))
 	}
-	released.Hold(t, "rest", now)
+	released.CheckPromises(t, "rest", now)
 }
 
 // inline replaces references to enumerations with their definitions, because release 1 had them inline.

@@ -28,10 +28,10 @@ var signedServices = []string{"kms", "lockstep"}
 
 // binding describes how to fill a route's request struct from an HTTP request. It is immutable after bind.
 type binding struct {
-	route wire.Route
-	path  []field
-	keys  []int // indexes of the fields that identify a key
-	query map[string]field
+	route       wire.Route
+	path        []field
+	keyIDFields []int // indexes of the fields that identify a key
+	query       map[string]field
 }
 
 // field is a field of the request struct whose value comes from the path or the query.
@@ -46,7 +46,7 @@ func bind(rt wire.Route) *binding {
 	for i := range t.NumField() {
 		tag := t.Field(i).Tag
 		if of := t.Field(i).Name; strings.HasSuffix(of, "KeyID") && of != "AccessKeyID" {
-			b.keys = append(b.keys, i)
+			b.keyIDFields = append(b.keyIDFields, i)
 		}
 		if read := door.Variable(rt.Path, tag.Get("path")); read != nil {
 			b.path = append(b.path, field{i, read})
@@ -73,8 +73,8 @@ func (b *binding) newCall(d *door.Door, w http.ResponseWriter, q *http.Request) 
 	}
 }
 
-// call turns an HTTP request into a call to the service. Every error that it returns is a client error.
-func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, body []byte) (*gate.Call, error) {
+// decodeCall turns an HTTP request into a call to the service. Every error that it returns is a client error.
+func (b *binding) decodeCall(d *door.Door, w http.ResponseWriter, q *http.Request, body []byte) (*gate.Call, error) {
 	request := reflect.New(b.route.Request).Interface()
 	if err := door.Decode(body, request); err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, bod
 			return nil, err
 		}
 	}
-	b.lowerKeys(request)
+	b.lowercaseKeyIDs(request)
 	if err := fillHeaders(c, q.Header); err != nil {
 		return nil, err
 	}
@@ -120,20 +120,20 @@ func (b *binding) fillPath(c *gate.Call) error {
 		if b.route.NamePrefix != "" && strings.HasPrefix(s, b.route.NamePrefix) {
 			// The client may have included "alias/" in the path. Let the service also try the name without the prefix
 			// added above.
-			c.OrAlias = s
+			c.FallbackAlias = s
 		}
 	}
 	return nil
 }
 
-// lowerKeys converts the key ids in request to lower case, the form used in responses. AWS KMS refuses upper case ids,
-// but this door accepts them, because some programming languages print UUIDs that way.
-func (b *binding) lowerKeys(request any) {
-	if len(b.keys) == 0 {
+// lowercaseKeyIDs converts the key ids in request to lower case, the form used in responses. AWS KMS refuses upper case
+// ids, but this door accepts them, because some programming languages print UUIDs that way.
+func (b *binding) lowercaseKeyIDs(request any) {
+	if len(b.keyIDFields) == 0 {
 		return
 	}
 	v := reflect.ValueOf(request).Elem()
-	for _, i := range b.keys {
+	for _, i := range b.keyIDFields {
 		f := v.Field(i)
 		if key := f.String(); !strings.Contains(key, kms.AliasPrefix) {
 			at := strings.LastIndexByte(key, '/') + 1 // start of the id, if key is an ARN
@@ -221,7 +221,7 @@ func (b *binding) setOption(c *gate.Call, name, value string) error {
 		if err != nil {
 			return bad("true or false")
 		}
-		c.Stale = stale
+		c.AllowStale = stale
 	default:
 		return kms.Errorf(kms.CodeInvalidRequest, "This path takes no query parameter %q.", kms.Printable(name))
 	}

@@ -39,10 +39,10 @@ type Door struct {
 	service      Service
 	door         *door.Door
 	maxPlaintext int // plaintext size limit in bytes; 0 means the service's default
-	// waiting limits the requests with wait=all to a quarter of the normal limit. They have their own limiter, because
-	// each may wait until a member's lease expires.
-	waiting *door.Limiter
-	openapi func() []byte // returns the OpenAPI document, which is built on first use
+	// waitAllLimiter limits the requests with wait=all to a quarter of the normal limit. They have their own limiter,
+	// because each may wait until a member's lease expires.
+	waitAllLimiter *door.Limiter
+	openapi        func() []byte // returns the OpenAPI document, which is built on first use
 }
 
 // New returns the door.
@@ -50,11 +50,11 @@ func New(c Config) *Door {
 	return &Door{service: c.Service, door: c.Door, maxPlaintext: c.MaxPlaintext, openapi: sync.OnceValue(func() []byte {
 		return openAPI(c.Version)
 	}),
-		waiting: door.NewLimiter(max(1, c.Door.Serving.Limit()/4))}
+		waitAllLimiter: door.NewLimiter(max(1, c.Door.Serving.Limit()/4))}
 }
 
 // Waiting returns the limiter for requests with wait=all, which wait until every member has seen their change.
-func (d *Door) Waiting() *door.Limiter { return d.waiting }
+func (d *Door) Waiting() *door.Limiter { return d.waitAllLimiter }
 
 // Mount adds the operations' routes and the OpenAPI document to r, in the order of the route table.
 func (d *Door) Mount(r *mux.Router) {
@@ -98,14 +98,14 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 			d.refuse(w, q, b, err)
 			return
 		}
-		call, err := b.call(d.door, w, q, body.Bytes)
+		call, err := b.decodeCall(d.door, w, q, body.Bytes)
 		if err != nil {
 			d.refuse(w, q, b, err)
 			return
 		}
 		call.MaxPlaintext = d.maxPlaintext
 		if call.Wait == gate.WaitAll {
-			waiting := d.door.Acquire(d.waiting, q)
+			waiting := d.door.Acquire(d.waitAllLimiter, q)
 			if waiting == nil {
 				d.refuse(w, q, b, door.Busy())
 				return

@@ -196,7 +196,7 @@ func TestRequests(t *testing.T) {
 			&kms.GetResourcesRequest{TagFilters: []kms.TagFilter{{Key: "a", Values: []string{"1", "2"}}, {Key: "b"}}, ResourcesPerPage: 5, PaginationToken: "m"}},
 		"days":         {"POST", "/v1/keys/k/schedule-deletion", `{"pending_window_in_days":0}`, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: "k", PendingWindowInDays: new(int)}},
 		"update alias": {"PUT", "/v1/aliases/a%2Fb", `{"target_key_id":"k"}`, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a/b", TargetKeyID: "k"}},
-		// or alias/a; see gate.Call.OrAlias
+		// or alias/a; see gate.Call.FallbackAlias
 		"whole alias": {"DELETE", "/v1/aliases/alias%2Fa", "", kms.OpDeleteAlias,
 			&kms.DeleteAliasRequest{AliasName: "alias/alias/a"}},
 		"delete alias":  {"DELETE", "/v1/aliases/a", "", kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"}},
@@ -255,7 +255,7 @@ func TestOptions(t *testing.T) {
 		t.Errorf("wait=none: %v", f.call.Wait)
 	}
 	send(h, "GET", "/v1/keys/k?stale=true", "")
-	if !f.call.Stale {
+	if !f.call.AllowStale {
 		t.Error("stale=true is lost")
 	}
 }

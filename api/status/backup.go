@@ -6,9 +6,9 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// judgeBackup warns if the backups of the node with health h are failing or overdue. It also keeps the newest backup of
-// all nodes so far in r.Backup.
-func (r *Report) judgeBackup(h *wire.HealthAnswer) {
+// judgeNodeBackup warns if the backups of the node with health h are failing or overdue. It also keeps the newest
+// backup of all nodes so far in r.Backup.
+func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 	b := h.Backup
 	if b == nil {
 		return
@@ -20,8 +20,8 @@ func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	switch {
 	case b.Failure != "":
 		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
-	// A backup is also overdue after a restore, or on an uninitialized node that found backups. The method judgeBackups
-	// reports those two cases.
+	// A backup is also overdue after a restore, or on an uninitialized node that found backups. The method
+	// judgeClusterBackups reports those two cases.
 	case late > time.Hour && !b.AwaitsRelease && b.Found == 0:
 		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
 	}
@@ -30,9 +30,9 @@ func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	}
 }
 
-// judgeBackups reports backup problems that concern the whole cluster. It runs after the individual nodes have been
-// judged.
-func (r *Report) judgeBackups() {
+// judgeClusterBackups reports backup problems that concern the whole cluster. It runs after the individual nodes have
+// been judged.
+func (r *Report) judgeClusterBackups() {
 	waits, found := false, 0
 	for _, n := range r.Nodes {
 		if n.Health != nil && n.Health.Backup != nil {

@@ -13,7 +13,6 @@ import (
 
 // keptMinutes is the number of minutes for which request counts are kept. The counts are read from the metrics once a
 // minute, so keeping them adds no cost to a request.
-
 const keptMinutes = 60
 
 // callCounts counts the requests that a node received.
@@ -43,15 +42,15 @@ func (w *Watch) Run(ctx context.Context) {
 			return
 		case <-time.After(now.Truncate(time.Minute).Add(time.Minute).Sub(now)):
 			w.mu.Lock()
-			w.read(now)
+			w.takeSample(now)
 			w.mu.Unlock()
 		}
 	}
 }
 
-// read samples the metrics and returns the sample. It adds the requests since the previous sample to the counts for the
-// minute of the time at. The caller must hold mu.
-func (w *Watch) read(at time.Time) *Sample {
+// takeSample samples the metrics and returns the sample. It adds the requests since the previous sample to the counts
+// for the minute of the time at. The caller must hold mu.
+func (w *Watch) takeSample(at time.Time) *Sample {
 	s := &Sample{At: at, families: map[string]*dto.MetricFamily{}}
 	for _, f := range w.gather() {
 		s.families[f.GetName()] = f
@@ -98,7 +97,7 @@ func callsOf(s *Sample) callCounts {
 }
 
 // lastHour sums the per-minute counts of all nodes.
-func lastHour(reports map[string]*ownReport, now time.Time) []kms.Minute {
+func lastHour(reports map[string]*nodeReport, now time.Time) []kms.Minute {
 	hour := make([]kms.Minute, keptMinutes)
 	for i := range hour {
 		minute := now.Unix()/60 - keptMinutes + 1 + int64(i)

@@ -30,7 +30,7 @@ func (r *Report) Judge(now time.Time) {
 	for _, n := range r.Nodes {
 		h := n.Health
 		if h == nil {
-			r.judgeSilent(n)
+			r.judgeUnreachable(n)
 			continue
 		}
 		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
@@ -51,17 +51,17 @@ func (r *Report) Judge(now time.Time) {
 			r.Warn("told", "%s: %s", h.Name, h.Warning)
 			if strings.Contains(h.Warning, "certificate has expired") ||
 				strings.Contains(h.Warning, "certificate ends") {
-				r.adviseAs("certificate")
+				r.replaceLastAdvice("certificate")
 			}
 		}
-		if h.AppliedIndex+farBehind < newest {
+		if h.AppliedIndex+maxLagEntries < newest {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
 		}
-		r.judgeBackup(h)
+		r.judgeNodeBackup(h)
 		r.judgeUnseal(h)
 		r.judgeMetrics(n, now)
 	}
-	r.judgeBackups()
+	r.judgeClusterBackups()
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
 	if len(leaders) > 1 {
 		r.Warn("leaders", "more than one node says that it leads: %s", r.Leader)
@@ -152,8 +152,8 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 }
 
 const (
-	day       = 24 * time.Hour
-	farBehind = 1000 // lag in Raft log entries; the same threshold is used for promoting a node to voter
+	day           = 24 * time.Hour
+	maxLagEntries = 1000 // lag in Raft log entries; the same threshold is used for promoting a node to voter
 )
 
 // JudgeMembers warns about members that should have a vote but do not, replicas that still vote, and a lack of fault
@@ -174,7 +174,7 @@ func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	if b.MayFail <= 0 {
 		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
 		if b.MayFail < 0 { // The usual advice is to add nodes, which is impossible without a majority.
-			r.adviseAs("needed")
+			r.replaceLastAdvice("needed")
 		}
 	}
 	return &b

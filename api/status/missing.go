@@ -8,9 +8,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// adviseAs replaces the advice of the most recent finding with the advice for check. The finding keeps its own check
-// name, because scripts select findings by that name.
-func (r *Report) adviseAs(check string) { r.Findings[len(r.Findings)-1].Advice = Advice[check] }
+// replaceLastAdvice replaces the advice of the most recent finding with the advice for check. The finding keeps its own
+// check name, because scripts select findings by that name.
+func (r *Report) replaceLastAdvice(check string) {
+	r.Findings[len(r.Findings)-1].Advice = Advice[check]
+}
 
 // hasLeader reports whether any node that responded knows of a leader.
 func (r *Report) hasLeader() bool {
@@ -20,9 +22,9 @@ func (r *Report) hasLeader() bool {
 	})
 }
 
-// mostlySilent reports whether more than half of the addresses do not respond. The cluster may then have lost its
-// quorum even if a node still names a leader, because a leader notices the loss only after a while.
-func (r *Report) mostlySilent() bool {
+// mostNodesUnreachable reports whether more than half of the addresses do not respond. The cluster may then have lost
+// its quorum even if a node still names a leader, because a leader notices the loss only after a while.
+func (r *Report) mostNodesUnreachable() bool {
 	silent := 0
 	for _, n := range r.Nodes {
 		if n.Health == nil {
@@ -32,15 +34,15 @@ func (r *Report) mostlySilent() bool {
 	return 2*silent > len(r.Nodes)
 }
 
-// judgeSilent warns about an address that does not respond. It advises removing the node only if there is a leader and
-// most addresses respond. Otherwise removal may be impossible, and the node may hold the newest state.
-func (r *Report) judgeSilent(n *Reported) {
+// judgeUnreachable warns about an address that does not respond. It advises removing the node only if there is a leader
+// and most addresses respond. Otherwise removal may be impossible, and the node may hold the newest state.
+func (r *Report) judgeUnreachable(n *Reported) {
 	r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
 	switch {
 	case strings.Contains(n.Error, "certificate has expired"):
-		r.adviseAs("certificate")
-	case !r.hasLeader(), r.mostlySilent():
-		r.adviseAs("needed")
+		r.replaceLastAdvice("certificate")
+	case !r.hasLeader(), r.mostNodesUnreachable():
+		r.replaceLastAdvice("needed")
 	}
 }
 

@@ -32,8 +32,8 @@ func NewWatch(health func() wire.HealthAnswer, gather func() []*dto.MetricFamily
 	return &Watch{health: health, gather: gather, now: now, minutes: map[int64]*callCounts{}}
 }
 
-// ownReport is the status report that a node sends to another node.
-type ownReport struct {
+// nodeReport is the status report that a node sends to another node.
+type nodeReport struct {
 	Health  wire.HealthAnswer     `cbor:"1,keyasint"`
 	Metrics []byte                `cbor:"2,keyasint"` // the metrics that Judge needs, in the Prometheus text format
 	Minutes map[int64]*callCounts `cbor:"3,keyasint"`
@@ -44,22 +44,22 @@ func (w *Watch) Report() ([]byte, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var text bytes.Buffer
-	for name, f := range w.read(w.now()).families {
+	for name, f := range w.takeSample(w.now()).families {
 		if strings.HasPrefix(name, "lockstep_") && f.GetType() == dto.MetricType_GAUGE || name == "lockstep_audit_missed_records_total" {
 			if _, err := expfmt.MetricFamilyToText(&text, &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: f.Metric}); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return cbor.Marshal(ownReport{w.health(), text.Bytes(), w.minutes})
+	return cbor.Marshal(nodeReport{w.health(), text.Bytes(), w.minutes})
 }
 
 // Judge evaluates the status of the cluster from the members' encoded reports. For a member without a readable report,
 // it uses the entry in members, which holds what the leader knows about that member.
 func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer {
-	now, byName := w.now(), map[string]*ownReport{}
+	now, byName := w.now(), map[string]*nodeReport{}
 	for _, raw := range reports {
-		if own := new(ownReport); cbor.Unmarshal(raw, own) == nil {
+		if own := new(nodeReport); cbor.Unmarshal(raw, own) == nil {
 			byName[own.Health.Name] = own
 		}
 	}

@@ -131,8 +131,8 @@ func (d *Door) Mount(r *mux.Router) {
 		wire.SealStatusOf: d.sealStatus,
 		wire.Init:         d.init,
 		wire.Unseal:       d.unseal,
-		wire.CancelUnseal: d.cancel,
-		wire.NewRootKey:   d.rootKey,
+		wire.CancelUnseal: d.cancelUnseal,
+		wire.NewRootKey:   d.createRootAccessKey,
 
 		wire.Collect:       d.collect,
 		wire.CancelCollect: d.cancelCollect,
@@ -286,14 +286,14 @@ func (d *Door) unseal(w http.ResponseWriter, q *http.Request) {
 	})
 }
 
-func (d *Door) rootKey(w http.ResponseWriter, q *http.Request) {
+func (d *Door) createRootAccessKey(w http.ResponseWriter, q *http.Request) {
 	var in wire.RootAccessKeyRequest
 	d.withBody(w, q, wire.NewRootKey, &in, func() (any, error) {
 		return d.node.RootAccessKey(door.Context(w, q), d.Caller(w, q), in.KeyShares)
 	})
 }
 
-func (d *Door) cancel(w http.ResponseWriter, q *http.Request) {
+func (d *Door) cancelUnseal(w http.ResponseWriter, q *http.Request) {
 	attempts := q.URL.Query()["attempt"]
 	if len(attempts) != 1 || attempts[0] == "" {
 		d.refuse(w, q, wire.CancelUnseal, kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"attempt\" must be given once; it is the attempt_id that the answer to a share gave."))

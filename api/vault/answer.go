@@ -24,8 +24,8 @@ type response struct {
 	status     int // HTTP status; 0 means 200
 	data, auth object
 	warnings   []string
-	top        object // additional top-level fields
-	bare       bool   // whether top is the whole body, without the envelope
+	topLevel   object // additional top-level fields
+	noEnvelope bool   // whether top is the whole body, without the envelope
 }
 
 func (r *request) respond(a *response) {
@@ -33,12 +33,12 @@ func (r *request) respond(a *response) {
 		r.w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	body := a.top
-	if !a.bare {
+	body := a.topLevel
+	if !a.noEnvelope {
 		body = object{"request_id": door.RequestID(r.w), "lease_id": "", "renewable": false, "lease_duration": 0,
 			"data": a.data, "wrap_info": nil, "warnings": append(a.warnings, r.unknownFieldWarnings()...),
 			"auth": a.auth}
-		maps.Copy(body, a.top)
+		maps.Copy(body, a.topLevel)
 	}
 	r.door.send(r.w, r.http, cmp.Or(a.status, http.StatusOK), body)
 }
@@ -50,8 +50,8 @@ func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body obj
 		d.fail(w, q, err)
 		return
 	}
-	epoch, index := d.edge.Index()
-	d.edge.Write(w, q, status, epoch, index, out)
+	epoch, index := d.shared.Index()
+	d.shared.Write(w, q, status, epoch, index, out)
 }
 
 // errAbsent makes fail send status 404 with an empty list of errors. That is Vault's response to reading or listing
@@ -65,7 +65,7 @@ func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 		d.send(w, q, http.StatusNotFound, object{"errors": []string{}})
 		return
 	}
-	d.edge.Failed(w, q, err)
+	d.shared.Failed(w, q, err)
 	e := kms.AsError(err)
 	status, message := renderError(e)
 	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {

@@ -39,7 +39,7 @@ func batched(one func(*request) (object, error), failure int) handler {
 				item.wipe()
 			}
 		}()
-		if items == nil || r.malformed != nil {
+		if items == nil || r.firstErr != nil {
 			data, err := one(r)
 			return &response{data: data}, keyError(err)
 		}

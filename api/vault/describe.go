@@ -52,15 +52,15 @@ func typeOf(k *keys.TransitKey) keyType {
 	return keyType{name: strings.ToLower(strings.ReplaceAll(string(spec), "_", "-")), spec: spec}
 }
 
-// key looks up the key named in the request's path.
-func (r *request) key(options ...func(*gate.Call)) (*keys.TransitKey, error) {
+// lookUpKey looks up the key named in the request's path.
+func (r *request) lookUpKey(options ...func(*gate.Call)) (*keys.TransitKey, error) {
 	return call[keys.TransitKey](r, kms.OpDescribeKey, &keys.TransitDescribeRequest{KeyID: r.alias()}, options...)
 }
 
 // readKey describes a key. Some clients read the key before every use, so readKey uses the node's own state under its
 // lease, without asking the leader whether that state is current.
 func readKey(r *request) (*response, error) {
-	k, err := r.key(allowStale)
+	k, err := r.lookUpKey(allowStale)
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return nil, errAbsent
 	}

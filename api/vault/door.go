@@ -48,19 +48,19 @@ type Config struct {
 type Door struct {
 	service      Service
 	node         Node
-	edge         *door.Door
+	shared       *door.Door
 	maxPlaintext int
 	routes       []route
 }
 
 // New returns the door.
 func New(c Config) *Door {
-	return &Door{service: c.Service, node: c.Node, edge: c.Door, maxPlaintext: c.MaxPlaintext,
+	return &Door{service: c.Service, node: c.Node, shared: c.Door, maxPlaintext: c.MaxPlaintext,
 		routes: slices.Concat(systemRoutes, tokenRoutes, transitRoutes, kvRoutes)}
 }
 
 // Handler returns the handler of the door's listener.
-func (d *Door) Handler() http.Handler { return d.edge.HandlerWith(http.HandlerFunc(d.serve), d.fail) }
+func (d *Door) Handler() http.Handler { return d.shared.HandlerWith(http.HandlerFunc(d.serve), d.fail) }
 
 // The HTTP methods of Vault's operations. POST is treated as PUT, and GET with ?list=true as LIST.
 const (
@@ -141,13 +141,13 @@ func (d *Door) find(w http.ResponseWriter, q *http.Request) (handler, map[string
 func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	serve, vars, err := d.find(w, q)
 	if err != nil {
-		d.edge.Refused(doorName, kms.CodeOf(err))
+		d.shared.Refused(doorName, kms.CodeOf(err))
 		d.fail(w, q, err)
 		return
 	}
-	body, err := d.edge.ReadBody(w, q)
+	body, err := d.shared.ReadBody(w, q)
 	defer body.Release()
-	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
+	if place := d.shared.Acquire(d.shared.Serving, q); place != nil {
 		defer place.Release()
 	} else {
 		err = door.Busy()

@@ -162,7 +162,10 @@ func TestMountsAreReadWithoutRightsOrLeader(t *testing.T) {
 	root := newCaller(t)
 	root.withToken("").get("sys/mounts/kv/tune").is(403)
 	c := root.as(root.user("db", "", "Verify"))
-	c.node.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
+	c.node.SetFaults(servicetest.Faults{Confirm: func() error {
+		return kms.Errorf(kms.CodeCannotConfirm,
+			"No leader.")
+	}})
 	for _, path := range []string{"sys/mounts/kv", "sys/mounts/kv/tune", "sys/internal/ui/mounts/kv/a/b"} {
 		if r := c.get(path); r.text("options.version") != "2" || r.text("data.options.version") != "2" {
 			t.Errorf("%s: %s", path, r.Body)

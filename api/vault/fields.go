@@ -18,17 +18,17 @@ import (
 // Vault's command line sends every value as a string. Null counts as absent. A getter returns the zero value for an
 // absent or invalid field, and the first error is kept in malformed.
 type fields struct {
-	values    map[string]jsontext.Value
-	parent    *fields  // for a batch item, the enclosing request, which supplies omitted parameters
-	accessed  []string // names of the fields that a handler has read
-	malformed error
-	buffers   [][]byte // decoded values that must be wiped
+	values   map[string]jsontext.Value
+	parent   *fields  // for a batch item, the enclosing request, which supplies omitted parameters
+	accessed []string // names of the fields that a handler has read
+	firstErr error
+	buffers  [][]byte // decoded values that must be wiped
 }
 
 func parseFields(body []byte) *fields {
 	f := new(fields)
 	if string(bytes.TrimSpace(body)) != "null" {
-		f.malformed = door.DecodeExtensible(body, &f.values)
+		f.firstErr = door.DecodeExtensible(body, &f.values)
 	}
 	return f
 }
@@ -44,8 +44,8 @@ func (f *fields) wipe() {
 
 // refuse makes the next call to the gate fail with this message, unless an error has already been recorded.
 func (f *fields) refuse(format string, args ...any) {
-	if f.malformed == nil {
-		f.malformed = kms.Errorf(kms.CodeValidation, format, args...)
+	if f.firstErr == nil {
+		f.firstErr = kms.Errorf(kms.CodeValidation, format, args...)
 	}
 }
 

@@ -13,9 +13,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// newKey returns a request that creates a key and its alias in one change. A Vault RSA key can both sign and encrypt,
-// but a Lockstep key has only one usage, so newKey chooses signing wherever the spec allows it.
-func newKey(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest {
+// newCreateKeyRequest returns a request that creates a key and its alias in one change. A Vault RSA key can both sign
+// and encrypt, but a Lockstep key has only one usage, so newCreateKeyRequest chooses signing wherever the spec allows
+// it.
+func newCreateKeyRequest(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest {
 	q := &kms.CreateKeyRequest{AliasName: alias, KeySpec: spec, KeyUsage: kms.SignVerify}
 	if s, _ := spec.Spec(); !s.Serves(kms.SignVerify) {
 		q.KeyUsage = s.Usages[0]
@@ -49,8 +50,8 @@ func (f *fields) settings() (s settings) {
 	if f.text("auto_rotate_period") != "" {
 		period, days := f.duration("auto_rotate_period"), validate.Named("Rotation")
 		s.rotationDays = new(int(period / day))
-		if period != 0 && (period%day != 0 || *s.rotationDays < days.Least || *s.rotationDays > days.Most) {
-			f.refuse("auto_rotate_period must be 0, or whole days from %dd to %dd", days.Least, days.Most)
+		if period != 0 && (period%day != 0 || *s.rotationDays < days.Min || *s.rotationDays > days.Max) {
+			f.refuse("auto_rotate_period must be 0, or whole days from %dd to %dd", days.Min, days.Max)
 		}
 	}
 	return s
@@ -64,10 +65,10 @@ func raises(wanted *int, now int) bool { return wanted != nil && *wanted > now }
 
 const msgRotationUnsupported = "auto_rotate_period is supported only for keys of type " + kms.VaultAES256
 
-// apply changes the settings of k to s. It calls one operation for each setting that differs, so the caller needs
-// permission only for those settings. done describes the changes that the request has already made, for use in an error
-// message.
-func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err error) {
+// applySettings changes the settings of k to s. It calls one operation for each setting that differs, so the caller
+// needs permission only for those settings. done describes the changes that the request has already made, for use in an
+// error message.
+func (r *request) applySettings(k *keys.TransitKey, s settings, done ...string) (err error) {
 	alias := r.alias()
 	if differs(s.rotationDays, 0) && k.KeySpec != kms.SymmetricDefault {
 		r.refuse(msgRotationUnsupported)
@@ -132,7 +133,7 @@ func createKey(r *request) (*response, error) {
 	derived, s := r.flag("derived"), r.settings()
 	switch name := r.text("type"); name {
 	case kms.VaultAES128, kms.VaultChaCha, kms.VaultXChaCha: // Only a key migrated from Vault can have these types.
-		k, err := r.key()
+		k, err := r.lookUpKey()
 		if err == nil && typeOf(k).name == name {
 			return r.existingKeyResponse(k, k.KeySpec, derived, s)
 		}
@@ -150,16 +151,16 @@ func createKey(r *request) (*response, error) {
 	case raises(s.minDecryption, 1) || raises(s.minEncryption, 1):
 		r.refuse("a minimum version of a new key cannot be above 1")
 	}
-	made, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newKey(r.alias(), spec, derived))
+	made, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newCreateKeyRequest(r.alias(), spec, derived))
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {
-		k, err := r.key()
+		k, err := r.lookUpKey()
 		if err != nil {
 			return nil, err
 		}
 		return r.existingKeyResponse(k, spec, derived, s)
 	}
 	if err == nil {
-		err = r.apply(&keys.TransitKey{KeyMetadata: made.Key}, s, "the key was created")
+		err = r.applySettings(&keys.TransitKey{KeyMetadata: made.Key}, s, "the key was created")
 	}
 	if err != nil {
 		return nil, err
@@ -184,9 +185,9 @@ func (r *request) existingKeyResponse(k *keys.TransitKey, spec kms.KeySpec, deri
 
 func configureKey(r *request) (*response, error) {
 	s := r.settings()
-	k, err := r.key()
+	k, err := r.lookUpKey()
 	if err == nil {
-		err = r.apply(k, s)
+		err = r.applySettings(k, s)
 	}
 	if err != nil {
 		return nil, keyError(err)

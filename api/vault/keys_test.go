@@ -85,13 +85,16 @@ func TestMinimumVersionsBindEveryDoor(t *testing.T) {
 func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
 	c := newCaller(t)
 	c.transit("keys/k", "").is(200)
-	c.node.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeOutcomeUnknown, "Lost.") }})
+	c.node.SetFaults(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
+		return kms.Errorf(kms.CodeOutcomeUnknown,
+			"Lost.")
+	}})
 	c.transit("keys/k/rotate", "").is(501, "may or may not")
-	c.node.Break(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "No leader.") }})
+	c.node.SetFaults(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "No leader.") }})
 	c.transit("keys/k/rotate", "").is(200, "the change was made")
-	c.node.Break(servicetest.Faults{})
+	c.node.SetFaults(servicetest.Faults{})
 	c.get("transit/keys/k").is(200, `"latest_version":3`)
-	c.node.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("the disk is full") }})
+	c.node.SetFaults(servicetest.Faults{Audit: func([]byte) error { return errors.New("the disk is full") }})
 	c.transit("keys/k/rotate", "").is(501, "the change was made")
 }
 
@@ -111,7 +114,7 @@ func TestANewReplicaDoesNotBringOldVersionsBack(t *testing.T) {
 func TestARotationWaitsForTheMembersAndIsReadWithoutALeader(t *testing.T) {
 	c, waited := newCaller(t), false
 	c.transit("keys/k", "").is(200)
-	c.node.Break(servicetest.Faults{
+	c.node.SetFaults(servicetest.Faults{
 		AwaitAll: func(context.Context, uint64) ([]string, error) { waited = true; return []string{"far"}, nil },
 		Confirm:  func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
 	c.transit("keys/k/rotate", "").is(200)
@@ -125,7 +128,7 @@ func TestMovedKeys(t *testing.T) {
 	c := newCaller(t)
 	c.cluster.TakeLevel()
 	move := func(alias string, spec kms.KeySpec, cipher string) {
-		q := newKey(alias, spec, false)
+		q := newCreateKeyRequest(alias, spec, false)
 		q.Origin = kms.OriginExternal
 		id := c.direct(kms.OpCreateKey, q).(*kms.KeyAnswer).Key.KeyID
 		p := c.direct(kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: id,

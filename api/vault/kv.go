@@ -55,8 +55,9 @@ func entryMetadata(v kms.SecretVersionEntry, custom map[string]string) object {
 	return m
 }
 
-// whenMissing returns err, unless err says that a secret or version does not exist. It then returns the error instead.
-func whenMissing(err, instead error) error {
+// replaceNotFound returns err, unless err says that a secret or version does not exist. It then returns the error
+// instead.
+func replaceNotFound(err, instead error) error {
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return instead
 	}
@@ -74,7 +75,7 @@ func readEntry(r *request) (*response, error) {
 		panic(http.ErrAbortHandler) // Close the connection without a response.
 	}
 	if err != nil {
-		return nil, whenMissing(err, errAbsent)
+		return nil, replaceNotFound(err, errAbsent)
 	}
 	return &response{data: object{"data": jsontext.Value(a.Value), "metadata": entryMetadata(a.Version, a.Metadata)}},
 		nil
@@ -97,7 +98,7 @@ func writeEntry(r *request) (*response, error) {
 	if options.has("cas") {
 		q.CAS = new(options.number("cas", 0))
 	}
-	if options.malformed != nil {
+	if options.firstErr != nil {
 		r.refuse("options must be an object, and cas in it the number of a version")
 	}
 	a, err := call[kms.PutSecretAnswer](r, kms.OpPutSecret, q)
@@ -112,12 +113,12 @@ func writeEntry(r *request) (*response, error) {
 
 func deleteNewest(r *request) (*response, error) {
 	_, err := call[kms.Empty](r, kms.OpDeleteSecretVersions, &kms.SecretVersionsRequest{Name: r.secretName()})
-	return nil, whenMissing(err, nil)
+	return nil, replaceNotFound(err, nil)
 }
 
 func destroyEntry(r *request) (*response, error) {
 	_, err := call[kms.Empty](r, kms.OpDestroySecret, &kms.SecretRequest{Name: r.secretName()})
-	return nil, whenMissing(err, nil)
+	return nil, replaceNotFound(err, nil)
 }
 
 // changeVersions returns a handler that applies op to the versions in the request. It accepts every form that clients
@@ -134,14 +135,14 @@ func changeVersions(op *kms.Operation) handler {
 			q.Versions = append(q.Versions, n)
 		}
 		_, err := call[kms.Empty](r, op, q)
-		return nil, whenMissing(err, nil)
+		return nil, replaceNotFound(err, nil)
 	}
 }
 
 func readEntryMetadata(r *request) (*response, error) {
 	s, err := call[kms.SecretAnswer](r, kms.OpDescribeSecret, &kms.SecretRequest{Name: r.secretName()}, allowStale)
 	if err != nil {
-		return nil, whenMissing(err, errAbsent)
+		return nil, replaceNotFound(err, errAbsent)
 	}
 	versions, current, oldest := object{}, 0, 0
 	for _, v := range s.Versions {

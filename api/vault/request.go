@@ -67,9 +67,9 @@ func authHeader(token kms.SensitiveString) http.Header {
 
 // call runs an operation through the gate and returns its response, which has type A.
 func call[A any](r *request, op *kms.Operation, message any, options ...func(*gate.Call)) (*A, error) {
-	q, source := r.http, r.door.edge.Source(r.http)
+	q, source := r.http, r.door.shared.Source(r.http)
 	c := &gate.Call{
-		Operation: op, Request: message, Refused: r.refused, Malformed: r.malformed,
+		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr,
 		Region: q.Header.Get(wire.HeaderRegion), MaxPlaintext: r.door.maxPlaintext,
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
 		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},
@@ -87,7 +87,7 @@ func call[A any](r *request, op *kms.Operation, message any, options ...func(*ga
 
 // allowStale lets a read use the node's own state under its lease, without asking the leader. Cryptographic operations
 // do the same. Such a read also works during a leader election.
-func allowStale(c *gate.Call) { c.Stale = true }
+func allowStale(c *gate.Call) { c.AllowStale = true }
 
 // unsupported returns the handler for a Vault route that Lockstep cannot serve. The error message tells the caller what
 // to do instead.

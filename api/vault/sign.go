@@ -82,7 +82,7 @@ func verify(r *request) (object, error) {
 	} else if isMac {
 		op, name, encoding = kms.OpVerifyMac, "hmac", base64.StdEncoding
 	}
-	given := r.versioned(name, encoding)
+	given := r.parseVersioned(name, encoding)
 	q.KeyVersion, q.Proof = given.Version, given.Bytes
 	_, err := call[crypto.TransitAnswer](r, op, q)
 	switch kms.CodeOf(err) {

@@ -13,15 +13,16 @@ import (
 // features.
 const apiVersion = "1.15.0+lockstep"
 
-var fixedMounts = unsupported("mounts cannot be enabled, tuned or disabled: transit/ and KV version 2 are always there")
+var refuseMountChange = unsupported("mounts cannot be enabled, tuned or disabled: " +
+	"transit/ and KV version 2 are always there")
 
 var systemRoutes = []route{
 	{"sys/health", verbs{read: health}},
 	{"sys/seal-status", verbs{read: sealStatus}},
 	{"sys/init", verbs{read: initStatus}},
 	{"sys/mounts", verbs{read: listMounts}},
-	{"sys/mounts/{mount}", verbs{read: readMount, write: fixedMounts, remove: fixedMounts}},
-	{"sys/mounts/{mount}/tune", verbs{read: readTuning, write: fixedMounts}},
+	{"sys/mounts/{mount}", verbs{read: readMount, write: refuseMountChange, remove: refuseMountChange}},
+	{"sys/mounts/{mount}/tune", verbs{read: readTuning, write: refuseMountChange}},
 	{"sys/internal/ui/mounts/{mount}/{path...}", verbs{read: readMount}},
 }
 
@@ -42,7 +43,7 @@ func health(r *request) (*response, error) {
 			return nil, kms.Errorf(kms.CodeValidation, "%s must be a status from 200 to 599", parameter)
 		}
 	}
-	return &response{status: status, bare: true, top: object{
+	return &response{status: status, noEnvelope: true, topLevel: object{
 		"initialized": h.Initialized, "sealed": h.Sealed, "standby": false, "performance_standby": false, "reason": h.Reason,
 		"server_time_utc": time.Now().Unix(), "version": apiVersion, "cluster_name": "lockstep", "cluster_id": clusterID(h),
 	}}, nil
@@ -57,7 +58,7 @@ func clusterID(h wire.HealthAnswer) string {
 
 func sealStatus(r *request) (*response, error) {
 	s := r.door.node.SealStatus()
-	return &response{bare: true, top: object{
+	return &response{noEnvelope: true, topLevel: object{
 		"type": "shamir", "initialized": s.Initialized, "sealed": s.Sealed, "t": s.Threshold, "n": s.Shares, "progress": s.Progress,
 		"nonce": s.AttemptLabel, "version": apiVersion, "cluster_name": "lockstep", "cluster_id": clusterID(r.door.node.Health()),
 		"storage_type": "raft",
@@ -65,7 +66,7 @@ func sealStatus(r *request) (*response, error) {
 }
 
 func initStatus(r *request) (*response, error) {
-	return &response{bare: true, top: object{"initialized": r.door.node.SealStatus().Initialized}}, nil
+	return &response{noEnvelope: true, topLevel: object{"initialized": r.door.node.SealStatus().Initialized}}, nil
 }
 
 // isReservedMount reports whether the first segment of a path is reserved by Vault. Any other segment is a KV mount.
@@ -98,7 +99,7 @@ func mountResponse(r *request, data object) (*response, error) {
 		r.refuse("no secrets engine is mounted at %s/", name)
 	}
 	_, err := r.identify()
-	return &response{data: data, top: data}, err
+	return &response{data: data, topLevel: data}, err
 }
 
 func listMounts(r *request) (*response, error) {

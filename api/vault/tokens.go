@@ -52,7 +52,7 @@ func loginAppRole(r *request) (*response, error) {
 	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
 	// Normally a malformed body is reported only after authentication. Here the credentials are in the body, so the
 	// error is reported at once.
-	r.refused = cmp.Or(r.refused, r.malformed)
+	r.refused = cmp.Or(r.refused, r.firstErr)
 	t, err := r.identify()
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid role or secret ID")

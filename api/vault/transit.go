@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	noExport = unsupported("keys never leave the cluster; 'lockstep operator snapshot save' makes a backup")
-	noImport = unsupported("keys are brought in with 'lockstep migrate vault' or 'lockstep key import'")
+	refuseExport = unsupported("keys never leave the cluster; 'lockstep operator snapshot save' makes a backup")
+	refuseImport = unsupported("keys are brought in with 'lockstep migrate vault' or 'lockstep key import'")
 )
 
 var transitRoutes = []route{
@@ -34,13 +34,13 @@ var transitRoutes = []route{
 
 	{"transit/keys/{key}/trim", verbs{write: unsupported("versions are destroyed only with their key; min_decryption_version disables old ones")}},
 	{"transit/config/keys", verbs{write: unsupported("to keep encrypt from creating keys, do not allow its callers kms:CreateKey")}},
-	{"transit/export/{rest...}", verbs{read: noExport}},
-	{"transit/byok-export/{rest...}", verbs{read: noExport}},
-	{"transit/backup/{key}", verbs{read: noExport}},
-	{"transit/restore/{key?}", verbs{write: noImport}},
-	{"transit/wrapping_key", verbs{read: noImport}},
-	{"transit/keys/{key}/import", verbs{write: noImport}},
-	{"transit/keys/{key}/import_version", verbs{write: noImport}},
+	{"transit/export/{rest...}", verbs{read: refuseExport}},
+	{"transit/byok-export/{rest...}", verbs{read: refuseExport}},
+	{"transit/backup/{key}", verbs{read: refuseExport}},
+	{"transit/restore/{key?}", verbs{write: refuseImport}},
+	{"transit/wrapping_key", verbs{read: refuseImport}},
+	{"transit/keys/{key}/import", verbs{write: refuseImport}},
+	{"transit/keys/{key}/import_version", verbs{write: refuseImport}},
 }
 
 // alias returns the alias of the key named in the request path.
@@ -65,8 +65,8 @@ func keyError(err error) error {
 	return err
 }
 
-// versioned parses a field of the form vault:vN:BASE64. Version 0 is an old spelling of version 1.
-func (f *fields) versioned(name string, e *base64.Encoding) crypto.Versioned {
+// parseVersioned parses a field of the form vault:vN:BASE64. Version 0 is an old spelling of version 1.
+func (f *fields) parseVersioned(name string, e *base64.Encoding) crypto.Versioned {
 	rest, prefixed := strings.CutPrefix(f.text(name), kms.VaultPrefix)
 	number, encoded, parted := strings.Cut(rest, ":")
 	version, err := strconv.ParseUint(number, 10, 31)
@@ -123,7 +123,8 @@ func encrypt(r *request) (object, error) {
 	if kind != "" && kind != kms.VaultAES256 {
 		r.refuse("encryption key not found, and encrypt creates only keys of type %s", kms.VaultAES256)
 	}
-	_, err = call[kms.KeyAnswer](r, kms.OpCreateKey, newKey(q.KeyID, kms.SymmetricDefault, q.EncryptionContext[kms.VaultContext] != ""))
+	_, err = call[kms.KeyAnswer](r, kms.OpCreateKey,
+		newCreateKeyRequest(q.KeyID, kms.SymmetricDefault, q.EncryptionContext[kms.VaultContext] != ""))
 	switch kms.CodeOf(err) {
 	case "", kms.CodeAlreadyExists:
 		return encryptionResult(call[crypto.TransitAnswer](r, kms.OpEncrypt, q))
@@ -135,7 +136,7 @@ func encrypt(r *request) (object, error) {
 
 func decrypt(r *request) (object, error) {
 	q := r.transitRequest()
-	q.Ciphertext = r.versioned("ciphertext", base64.StdEncoding)
+	q.Ciphertext = r.parseVersioned("ciphertext", base64.StdEncoding)
 	a, err := call[crypto.TransitAnswer](r, kms.OpDecrypt, q)
 	if err != nil {
 		return nil, err
@@ -148,7 +149,7 @@ func decrypt(r *request) (object, error) {
 
 func rewrap(r *request) (object, error) {
 	q := r.transitRequest()
-	q.Ciphertext = r.versioned("ciphertext", base64.StdEncoding)
+	q.Ciphertext = r.parseVersioned("ciphertext", base64.StdEncoding)
 	return encryptionResult(call[crypto.TransitAnswer](r, kms.OpReEncrypt, q))
 }
 

@@ -217,7 +217,7 @@ func TestABatchEndsWhenItsCallerIsGone(t *testing.T) {
 	c.transit("keys/k", "").is(200)
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
-	c.node.Break(servicetest.Faults{Audit: func([]byte) error { hangUp(); return nil }})
+	c.node.SetFaults(servicetest.Faults{Audit: func([]byte) error { hangUp(); return nil }})
 	q := httptest.NewRequestWithContext(ctx, "PUT", "/v1/transit/datakey/wrapped/k", strings.NewReader(`{"batch_input":[{},{},{}]}`))
 	q.Header = c.header
 	before := len(c.node.Records())

@@ -21,7 +21,7 @@ type (
 		KMSViaService   string `json:"kmsViaService"`
 	}
 
-	plainRequest struct {
+	metadataOnlyRequest struct {
 		Words requestMetadata `json:"requestMetadata"`
 	}
 
@@ -123,13 +123,13 @@ func (m *requestMetadata) requiredForKeyUse(more ...requiredField) []requiredFie
 }
 
 func decodeHealth(body []byte, _ string) (any, error) {
-	var q plainRequest
+	var q metadataOnlyRequest
 	err := decodeBody(body, &q, q.Words.requiredAlways)
 	return &crypto.XKSHealthRequest{XKS: crypto.XKS(q.Words)}, err
 }
 
 func decodeMetadata(body []byte, key string) (any, error) {
-	var q plainRequest
+	var q metadataOnlyRequest
 	err := decodeBody(body, &q, q.Words.requiredForKey)
 	return &crypto.XKSDescribeRequest{XKS: crypto.XKS(q.Words), KeyID: key}, err
 }
@@ -167,10 +167,10 @@ const maxMembers = 10
 
 const vendor = "Lockstep"
 
-// health builds the response to a health request. It lists each member as an external key manager (EKM), because each
-// member is both an XKS proxy and a key manager. Any account may send the request, so the response reveals the number
-// and health of the members, but not their IDs or versions.
-func (d *Door) health(answer any) any {
+// healthResponse builds the response to a health request. It lists each member as an external key manager (EKM),
+// because each member is both an XKS proxy and a key manager. Any account may send the request, so the response reveals
+// the number and health of the members, but not their IDs or versions.
+func (d *Door) healthResponse(answer any) any {
 	members := answer.(*crypto.XKSHealth).Members
 	a := healthAnswer{FleetSize: len(members), Vendor: vendor, Model: vendor + " " + d.version, EKMVendor: vendor,
 		EKMs: []ekmDetails{}}
@@ -184,9 +184,9 @@ func (d *Door) health(answer any) any {
 	return a
 }
 
-// metadata builds the response to a metadata request. It describes a symmetric encryption key with the names that AWS
-// KMS expects, such as AES_256. Other keys keep Lockstep's own names, so that AWS KMS treats them as unusable.
-func (d *Door) metadata(answer any) any {
+// metadataResponse builds the response to a metadata request. It describes a symmetric encryption key with the names
+// that AWS KMS expects, such as AES_256. Other keys keep Lockstep's own names, so that AWS KMS treats them as unusable.
+func (d *Door) metadataResponse(answer any) any {
 	k := answer.(*kms.KeyAnswer).Key
 	a := metadataAnswer{KeySpec: string(k.KeySpec), KeyUsage: []string{string(k.KeyUsage)}, KeyStatus: "DISABLED"}
 	if k.KeySpec == kms.SymmetricDefault {
@@ -201,6 +201,10 @@ func (d *Door) metadata(answer any) any {
 	return a
 }
 
-func (d *Door) encrypted(answer any) any { return encryptAnswer(*answer.(*crypto.XKSEncryptAnswer)) }
+func (d *Door) encryptResponse(answer any) any {
+	return encryptAnswer(*answer.(*crypto.XKSEncryptAnswer))
+}
 
-func (d *Door) decrypted(answer any) any { return decryptAnswer(*answer.(*crypto.XKSDecryptAnswer)) }
+func (d *Door) decryptResponse(answer any) any {
+	return decryptAnswer(*answer.(*crypto.XKSDecryptAnswer))
+}

@@ -66,10 +66,10 @@ type endpoint struct {
 }
 
 var (
-	health   = &endpoint{kms.OpGetCallerIdentity, decodeHealth, (*Door).health}
-	metadata = &endpoint{kms.OpDescribeKey, decodeMetadata, (*Door).metadata}
-	encrypt  = &endpoint{kms.OpEncrypt, decodeEncrypt, (*Door).encrypted}
-	decrypt  = &endpoint{kms.OpDecrypt, decodeDecrypt, (*Door).decrypted}
+	health   = &endpoint{kms.OpGetCallerIdentity, decodeHealth, (*Door).healthResponse}
+	metadata = &endpoint{kms.OpDescribeKey, decodeMetadata, (*Door).metadataResponse}
+	encrypt  = &endpoint{kms.OpEncrypt, decodeEncrypt, (*Door).encryptResponse}
+	decrypt  = &endpoint{kms.OpDecrypt, decodeDecrypt, (*Door).decryptResponse}
 )
 
 // find returns the endpoint for an escaped path, along with the region and key that the path names. It does not check

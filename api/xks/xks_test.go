@@ -244,7 +244,7 @@ func TestErrors(t *testing.T) {
 
 // The health response lists at most ten nodes, but its fleet size counts all of them.
 func TestFleet(t *testing.T) {
-	a := new(Door).health(&crypto.XKSHealth{Members: make([]kms.Member, 11)}).(healthAnswer)
+	a := new(Door).healthResponse(&crypto.XKSHealth{Members: make([]kms.Member, 11)}).(healthAnswer)
 	if a.FleetSize != 11 || len(a.EKMs) != 10 {
 		t.Errorf("%+v", a)
 	}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// rotatedTime is the layout of the UTC rotation time in the name of a rotated file.
-const rotatedTime = "20060102T150405.000Z"
+// rotatedTimeLayout is the layout of the UTC rotation time in the name of a rotated file.
+const rotatedTimeLayout = "20060102T150405.000Z"
 
 // RotatedName returns the new path of the file at path when it is rotated at t. For example, audit.jsonl becomes
 // audit-20261126T205313.123Z.jsonl in the same directory.
 func RotatedName(path string, t time.Time) string {
 	ext := filepath.Ext(path)
-	return strings.TrimSuffix(path, ext) + "-" + t.UTC().Format(rotatedTime) + ext
+	return strings.TrimSuffix(path, ext) + "-" + t.UTC().Format(rotatedTimeLayout) + ext
 }
 
 // Compressed is the suffix that is appended to the name of a gzip-compressed file.
@@ -28,8 +28,9 @@ func Rotated(path, name string) (at time.Time, ours, ok bool) {
 	ext := filepath.Ext(base)
 	if rest, found := strings.CutPrefix(name, strings.TrimSuffix(base, ext)); found {
 		if rest, found = strings.CutSuffix(rest, ext); found {
-			at, err := time.Parse("-"+rotatedTime, rest)
-			if err == nil && at.Format("-"+rotatedTime) == rest { // Parse also accepts a comma before the fraction.
+			at, err := time.Parse("-"+rotatedTimeLayout, rest)
+			// Parse also accepts a comma before the fraction.
+			if err == nil && at.Format("-"+rotatedTimeLayout) == rest {
 				return at, true, true
 			}
 			if isLogrotateSuffix(rest) {

@@ -85,11 +85,11 @@ func (s *scanner) text() []byte {
 		return nil
 	}
 	from := s.i
-	if text, plain := s.quoted(); plain {
+	if text, plain := s.readQuoted(); plain {
 		return text
 	}
 	var text string
-	_ = json.Unmarshal(s.b[from:s.i], &text) // If the string is invalid, s.quoted has already set s.err.
+	_ = json.Unmarshal(s.b[from:s.i], &text) // If the string is invalid, s.readQuoted has already set s.err.
 	return []byte(text)
 }
 
@@ -109,15 +109,15 @@ func (s *scanner) skip(depth int) {
 			s.skip(depth + 1)
 		}
 	case '"':
-		s.quoted()
+		s.readQuoted()
 	case 't':
-		s.word("true")
+		s.skipLiteral("true")
 	case 'f':
-		s.word("false")
+		s.skipLiteral("false")
 	case 'n':
-		s.word("null")
+		s.skipLiteral("null")
 	default:
-		s.number()
+		s.skipNumber()
 	}
 }
 
@@ -148,7 +148,7 @@ func (s *scanner) name() []byte {
 		s.fail(ErrNoObject)
 		return nil
 	}
-	name, _ := s.quoted()
+	name, _ := s.readQuoted()
 	if s.peek() != ':' {
 		s.fail(ErrNoObject)
 		return nil
@@ -166,8 +166,8 @@ var specialByte = func() (t [256]bool) {
 	return t
 }()
 
-// quoted reads a string. It returns the content only if the string is plain, which means ASCII without escapes.
-func (s *scanner) quoted() (text []byte, plain bool) {
+// readQuoted reads a string. It returns the content only if the string is plain, which means ASCII without escapes.
+func (s *scanner) readQuoted() (text []byte, plain bool) {
 	s.i++
 	rest := s.b[s.i:]
 	for n, c := range rest {
@@ -202,8 +202,8 @@ func (s *scanner) skipComplexString() {
 	}
 }
 
-// word consumes the JSON literal w, such as "true", and fails if the input differs.
-func (s *scanner) word(w string) {
+// skipLiteral consumes the JSON literal w, such as "true", and fails if the input differs.
+func (s *scanner) skipLiteral(w string) {
 	for i := range len(w) {
 		if s.peek() != w[i] {
 			s.fail(ErrNoObject)
@@ -213,30 +213,30 @@ func (s *scanner) word(w string) {
 	}
 }
 
-// number reads -? (0 | [1-9][0-9]*) (. [0-9]+)? ([eE] [+-]? [0-9]+)?
-func (s *scanner) number() {
+// skipNumber reads -? (0 | [1-9][0-9]*) (. [0-9]+)? ([eE] [+-]? [0-9]+)?
+func (s *scanner) skipNumber() {
 	if s.peek() == '-' {
 		s.i++
 	}
 	if s.peek() == '0' {
 		s.i++
 	} else {
-		s.digits()
+		s.skipDigits()
 	}
 	if s.peek() == '.' {
 		s.i++
-		s.digits()
+		s.skipDigits()
 	}
 	if s.peek()|0x20 == 'e' {
 		s.i++
 		if c := s.peek(); c == '+' || c == '-' {
 			s.i++
 		}
-		s.digits()
+		s.skipDigits()
 	}
 }
 
-func (s *scanner) digits() {
+func (s *scanner) skipDigits() {
 	start := s.i
 	for c := s.peek(); c >= '0' && c <= '9'; c = s.peek() {
 		s.i++

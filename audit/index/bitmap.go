@@ -78,7 +78,7 @@ func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint3
 			if all&half == half {
 				continue
 			}
-			b[i] |= (zeros(x0) | zeros(x1)<<2 | zeros(x2)<<4 | zeros(x3)<<6) << row
+			b[i] |= (zeroHalves(x0) | zeroHalves(x1)<<2 | zeroHalves(x2)<<4 | zeroHalves(x3)<<6) << row
 		}
 	}
 }
@@ -95,8 +95,8 @@ func (b *bitmap) matchSparse(column *[columnSize]byte, among *bitmap, want, mask
 	}
 }
 
-// zeros sets bit 0 of the result if the lower half of x is 0, and bit 1 if the upper half is 0.
-func zeros(x uint64) uint64 {
+// zeroHalves sets bit 0 of the result if the lower half of x is 0, and bit 1 if the upper half is 0.
+func zeroHalves(x uint64) uint64 {
 	const half, low = 0x80000000_80000000, 0x7fffffff_7fffffff
 	z := ^(x&low + low | x) & half
 	return z>>31&1 | z>>62

@@ -30,7 +30,7 @@ const (
 	colError
 	colRequestID
 	colEventID
-	columns
+	numColumns
 )
 
 const (
@@ -38,9 +38,9 @@ const (
 	valueSize  = 4 // bytes per column value
 	columnSize = maxRows * valueSize
 
-	magic      = "LSAIDX01"
-	fileHeader = len(magic) + 32
-	headerSize = 136
+	magic           = "LSAIDX01"
+	fileHeaderSize  = len(magic) + 32
+	chunkHeaderSize = 136
 )
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
@@ -75,23 +75,23 @@ func hashEvent(name []byte, readOnly bool) uint32 {
 // chunk describes a group of index rows, one row for each audit record. The rows are in the index file, or still in
 // memory (see tail). A chunk is immutable once it has been written.
 type chunk struct {
-	at              int64 // offset of the header in the index file
-	rows            int
-	skipped         uint32 // number of lines that are not records
-	start, end      int64  // byte range of the lines in the audit file
-	base            int64  // the times in column colTime are relative to this time
-	least, greatest int64  // earliest and latest time of the rows
-	before          int64  // latest time in the file's earlier chunks; math.MinInt64 if there are none
-	zero            uint32 // bit set of the columns that are all zeros and need not be read
-	sums            [columns]uint32
+	at               int64 // offset of the header in the index file
+	rows             int
+	skipped          uint32 // number of lines that are not records
+	start, end       int64  // byte range of the lines in the audit file
+	baseTime         int64  // the times in column colTime are relative to this time
+	minTime, maxTime int64  // earliest and latest time of the rows
+	maxTimeBefore    int64  // latest time in the file's earlier chunks; math.MinInt64 if there are none
+	zeroColumns      uint32 // bit set of the columns that are all zeros and need not be read
+	checksums        [numColumns]uint32
 }
 
 // lastPositionTime returns the latest time in this chunk and in all earlier chunks of the file. This is the
 // Position.Time of the chunk's last row, unless an older file has a later time.
-func (c *chunk) lastPositionTime() int64 { return max(c.before, c.greatest) }
+func (c *chunk) lastPositionTime() int64 { return max(c.maxTimeBefore, c.maxTime) }
 
 // size is the length of the chunk in the index file.
-func (c *chunk) size() int64 { return headerSize + int64(columns*valueSize*c.rows) }
+func (c *chunk) size() int64 { return chunkHeaderSize + int64(numColumns*valueSize*c.rows) }
 
 // appendHeader appends the header. The column checksums must already be set.
 func (c *chunk) appendHeader(b []byte) []byte {
@@ -99,12 +99,12 @@ func (c *chunk) appendHeader(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, uint32(c.rows))
 	b = le.AppendUint32(b, c.skipped)
-	for _, n := range []int64{c.start, c.end, c.base, c.least, c.greatest, c.before} {
+	for _, n := range []int64{c.start, c.end, c.baseTime, c.minTime, c.maxTime, c.maxTimeBefore} {
 		b = le.AppendUint64(b, uint64(n))
 	}
-	b = le.AppendUint32(b, c.zero)
+	b = le.AppendUint32(b, c.zeroColumns)
 	b = append(b, make([]byte, 8)...)
-	for _, s := range c.sums {
+	for _, s := range c.checksums {
 		b = le.AppendUint32(b, s)
 	}
 	return le.AppendUint32(b, crc32.Checksum(b[start:], crcTable))
@@ -114,19 +114,20 @@ func (c *chunk) appendHeader(b []byte) []byte {
 func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	le := binary.LittleEndian
 	sum := len(b) - 4
-	if len(b) != headerSize || le.Uint32(b[sum:]) != crc32.Checksum(b[:sum], crcTable) {
+	if len(b) != chunkHeaderSize || le.Uint32(b[sum:]) != crc32.Checksum(b[:sum], crcTable) {
 		return nil, errDamaged
 	}
 	n := func(i int) int64 { return int64(le.Uint64(b[8+8*i:])) }
-	c := &chunk{at: at, rows: int(le.Uint32(b)), skipped: le.Uint32(b[4:]), start: n(0), end: n(1), base: n(2), least: n(3), greatest: n(4), before: n(5), zero: le.Uint32(b[56:])}
-	for i := range c.sums {
-		c.sums[i] = le.Uint32(b[68+4*i:])
+	c := &chunk{at: at, rows: int(le.Uint32(b)), skipped: le.Uint32(b[4:]), start: n(0), end: n(1), baseTime: n(2),
+		minTime: n(3), maxTime: n(4), maxTimeBefore: n(5), zeroColumns: le.Uint32(b[56:])}
+	for i := range c.checksums {
+		c.checksums[i] = le.Uint32(b[68+4*i:])
 	}
 	start, before := int64(0), int64(math.MinInt64)
 	if last != nil {
 		start, before = last.end, last.lastPositionTime()
 	}
-	if c.rows < 1 || c.rows > maxRows || c.start < start || c.end <= c.start || c.before != before {
+	if c.rows < 1 || c.rows > maxRows || c.start < start || c.end <= c.start || c.maxTimeBefore != before {
 		return nil, errDamaged
 	}
 	return c, nil
@@ -135,23 +136,24 @@ func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 // tail is a chunk that is still being filled. Rows are added only while Index.lock is held. Existing rows never change.
 type tail struct {
 	chunk
-	data [columns][columnSize]byte
+	data [numColumns][columnSize]byte
 }
 
 func newTail(start, before int64) *tail {
-	return &tail{chunk: chunk{at: -1, start: start, end: start, before: before, least: math.MaxInt64, greatest: math.MinInt64, zero: 1<<columns - 1}}
+	return &tail{chunk: chunk{at: -1, start: start, end: start, maxTimeBefore: before, minTime: math.MaxInt64,
+		maxTime: math.MinInt64, zeroColumns: 1<<numColumns - 1}}
 }
 
 // fits reports whether another row can be added. The row's relative offset and time must each fit in 4 bytes.
 func (t *tail) fits(offset, at int64) bool {
-	delta := at - t.base
+	delta := at - t.baseTime
 	return t.rows < maxRows && offset-t.start <= math.MaxUint32 && (t.rows == 0 || delta >= math.MinInt32 && delta <= math.MaxInt32)
 }
 
 // add adds the row of the record in the line at offset.
 func (t *tail) add(rec *chain.Record, offset int64) {
 	if t.rows == 0 {
-		t.base = rec.At
+		t.baseTime = rec.At
 	}
 	account, first, second := hashText(rec.Account), hashText(rec.Resources[0].Account), hashText(rec.Resources[1].Account)
 	if first == account {
@@ -160,8 +162,8 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 	if second == account || second == first {
 		second = 0
 	}
-	row := [columns]uint32{
-		uint32(offset - t.start), uint32(int32(rec.At - t.base)),
+	row := [numColumns]uint32{
+		uint32(offset - t.start), uint32(int32(rec.At - t.baseTime)),
 		hashText(rec.ARN), hashText(rec.Issuer), hashText(rec.PrincipalID), hashText(rec.AccessKeyID),
 		account, first, second,
 		hashText(rec.Resources[0].ARN), hashText(rec.Resources[1].ARN),
@@ -169,18 +171,18 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 	}
 	for c, v := range row {
 		if v != 0 {
-			t.zero &^= 1 << c
+			t.zeroColumns &^= 1 << c
 		}
 		binary.LittleEndian.PutUint32(t.data[c][valueSize*t.rows:], v)
 	}
-	t.least, t.greatest = min(t.least, rec.At), max(t.greatest, rec.At)
+	t.minTime, t.maxTime = min(t.minTime, rec.At), max(t.maxTime, rec.At)
 	t.rows++
 }
 
 // appendChunk appends the chunk in the format of the index file.
 func (t *tail) appendChunk(b []byte) []byte {
-	for c := range t.sums {
-		t.sums[c] = crc32.Checksum(t.data[c][:valueSize*t.rows], crcTable)
+	for c := range t.checksums {
+		t.checksums[c] = crc32.Checksum(t.data[c][:valueSize*t.rows], crcTable)
 	}
 	b = t.appendHeader(b)
 	for c := range t.data {
@@ -189,10 +191,12 @@ func (t *tail) appendChunk(b []byte) []byte {
 	return b
 }
 
-// written returns a chunk that describes the tail's current rows, as stored at offset at of the index file. The offset
+// asChunk returns a chunk that describes the tail's current rows, as stored at offset at of the index file. The offset
 // is -1 for rows that are only in memory.
-func (t *tail) written(at int64) *chunk {
-	return &chunk{at: at, rows: t.rows, skipped: t.skipped, start: t.start, end: t.end, base: t.base, least: t.least, greatest: t.greatest, before: t.before, zero: t.zero, sums: t.sums}
+func (t *tail) asChunk(at int64) *chunk {
+	return &chunk{at: at, rows: t.rows, skipped: t.skipped, start: t.start, end: t.end, baseTime: t.baseTime,
+		minTime: t.minTime, maxTime: t.maxTime, maxTimeBefore: t.maxTimeBefore, zeroColumns: t.zeroColumns,
+		checksums: t.checksums}
 }
 
 // columnReader reads the columns of one chunk at a time into its own buffers.
@@ -201,7 +205,7 @@ type columnReader struct {
 	tail   *tail
 	c      *chunk
 	loaded uint32 // bit set of the columns loaded into data
-	data   [columns][columnSize]byte
+	data   [numColumns][columnSize]byte
 }
 
 // open selects the rows that later calls read: those that c describes. They are read from t if t is not nil, and
@@ -229,13 +233,13 @@ func (w *columnReader) column(i int) (*[columnSize]byte, error) {
 // read reads a column from the index file and verifies its checksum.
 func (w *columnReader) read(data []byte, i int) error {
 	c := w.c
-	if _, err := w.file.ReadAt(data, c.at+headerSize+int64(i*len(data))); err != nil {
+	if _, err := w.file.ReadAt(data, c.at+chunkHeaderSize+int64(i*len(data))); err != nil {
 		if errors.Is(err, io.EOF) {
 			err = errDamaged
 		}
 		return fmt.Errorf("audit index: %w", err)
 	}
-	if crc32.Checksum(data, crcTable) != c.sums[i] {
+	if crc32.Checksum(data, crcTable) != c.checksums[i] {
 		return errDamaged
 	}
 	return nil

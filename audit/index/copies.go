@@ -27,7 +27,7 @@ const (
 type copyJob struct{ from, to string }
 
 func (f *logFile) copyPath() string {
-	return strings.TrimSuffix(f.index, indexSuffix) + chain.Compressed
+	return strings.TrimSuffix(f.indexPath, indexSuffix) + chain.Compressed
 }
 
 // useCopy switches f to its seekable copy and reports whether the copy exists.

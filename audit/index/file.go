@@ -37,26 +37,26 @@ func inodeOf(info fs.FileInfo) inode {
 type logFile struct {
 	path           string // the file to read: the trail file itself, or a seekable copy of it (see makeCopies)
 	inode          inode  // inode of the file at path
-	source         inode  // inode of the trail file
+	sourceInode    inode  // inode of the trail file
 	compressedSize int64  // size of the trail file if it is compressed; 0 if it is plain
 	fullyRead      bool   // the file is compressed and fully read, so nothing more will be added
 
 	modified time.Time // modification time of the trail file at the last check
 	// This is when the file's first record was last compared with hash. File timestamps are coarse, so the comparison
 	// is repeated until it has been made more than settleTime after the file was modified.
-	checked time.Time
+	checkedAt time.Time
 
-	index string   // path of the index file
-	hash  [32]byte // hash of the first record's line
-	seq   uint64   // sequence number of the first record; 0 if it has none
+	indexPath string   // path of the index file
+	hash      [32]byte // hash of the first record's line
+	seq       uint64   // sequence number of the first record; 0 if it has none
 
-	first      int64    // time of the first row; noTime until there is a row
+	firstTime  int64    // time of the first row; noTime until there is a row
 	end        int64    // offset up to which the file was read; at a line start unless inLongLine is set
 	inLongLine bool     // the offset f.end is inside a line longer than maxLine
 	chunks     []*chunk // chunks stored in the index file
-	size       int64    // size of the index file; 0 if it has to be created
+	indexSize  int64    // size of the index file; 0 if it has to be created
 	tail       *tail    // rows that follow the chunks; nil if there are none yet
-	partial    *chunk   // set only by snapshot: the rows that tail had then; nil if it had none
+	tailChunk  *chunk   // set only by snapshot: the rows that tail had then; nil if it had none
 	skipped    int64    // lines that are not records, excluding those counted in tail
 }
 
@@ -84,7 +84,8 @@ func openLog(path, dir string, info fs.FileInfo) (*logFile, error) {
 	if line == nil {
 		return nil, err
 	}
-	f := &logFile{path: path, inode: inodeOf(info), source: inodeOf(info), hash: sha256.Sum256(line), first: noTime}
+	f := &logFile{path: path, inode: inodeOf(info), sourceInode: inodeOf(info), hash: sha256.Sum256(line),
+		firstTime: noTime}
 	if zipped, ours := file.Compressed(); zipped {
 		f.compressedSize = info.Size()
 		if !ours {
@@ -94,7 +95,7 @@ func openLog(path, dir string, info fs.FileInfo) (*logFile, error) {
 	if link, err := chain.ReadLink(line); err == nil {
 		f.seq = link.Seq
 	}
-	f.index = filepath.Join(dir, fmt.Sprintf("%020d-%x%s", f.seq, f.hash[:8], indexSuffix))
+	f.indexPath = filepath.Join(dir, fmt.Sprintf("%020d-%x%s", f.seq, f.hash[:8], indexSuffix))
 	return f, nil
 }
 
@@ -124,7 +125,8 @@ func firstRecord(file io.ReaderAt) ([]byte, error) {
 
 // reset discards the file's index, so that it is rebuilt from the start.
 func (f *logFile) reset() {
-	f.first, f.end, f.inLongLine, f.chunks, f.size, f.tail, f.skipped, f.fullyRead = noTime, 0, false, nil, 0, nil, 0,
+	f.firstTime, f.end, f.inLongLine, f.chunks, f.indexSize, f.tail, f.skipped, f.fullyRead = noTime, 0, false, nil, 0,
+		nil, 0,
 		false
 }
 
@@ -139,7 +141,7 @@ func (f *logFile) load() error {
 	if err != nil {
 		return err
 	}
-	file, err := os.Open(f.index)
+	file, err := os.Open(f.indexPath)
 	if err != nil {
 		return err
 	}
@@ -148,18 +150,18 @@ func (f *logFile) load() error {
 	if err != nil {
 		return err
 	}
-	head := make([]byte, fileHeader)
+	head := make([]byte, fileHeaderSize)
 	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(magic)]) != magic || !bytes.Equal(head[len(magic):], f.hash[:]) {
 		return errDamaged
 	}
-	f.size = int64(len(head))
+	f.indexSize = int64(len(head))
 	var last *chunk
-	for b := make([]byte, headerSize); ; {
-		if _, err := file.ReadAt(b, f.size); err != nil {
+	for b := make([]byte, chunkHeaderSize); ; {
+		if _, err := file.ReadAt(b, f.indexSize); err != nil {
 			break
 		}
-		c, err := readHeader(b, f.size, last)
-		if err != nil || f.size+c.size() > info.Size() || c.end > logSize {
+		c, err := readHeader(b, f.indexSize, last)
+		if err != nil || f.indexSize+c.size() > info.Size() || c.end > logSize {
 			break
 		}
 		f.add(c)
@@ -168,7 +170,7 @@ func (f *logFile) load() error {
 	if last == nil {
 		return nil
 	}
-	f.first, f.end = f.chunks[0].base, last.end
+	f.firstTime, f.end = f.chunks[0].baseTime, last.end
 	if !endsLine(log, last.end) {
 		return errDamaged // The indexed range must end at a newline, so the index is of another file.
 	}
@@ -178,15 +180,15 @@ func (f *logFile) load() error {
 
 func (f *logFile) add(c *chunk) {
 	f.chunks = append(f.chunks, c)
-	f.size = c.at + c.size()
+	f.indexSize = c.at + c.size()
 	f.skipped += int64(c.skipped)
 }
 
 var lineBufferPool = sync.Pool{New: func() any { return new([maxLine]byte) }}
 
-// follow indexes the lines that were appended to the file, until it reaches the end or ctx ends. An incomplete last
-// line is left until its newline arrives.
-func (f *logFile) follow(ctx context.Context) error {
+// indexNewLines indexes the lines that were appended to the file, until it reaches the end or ctx ends. An incomplete
+// last line is left until its newline arrives.
+func (f *logFile) indexNewLines(ctx context.Context) error {
 	if f.fullyRead {
 		return nil
 	}
@@ -199,7 +201,7 @@ func (f *logFile) follow(ctx context.Context) error {
 		return errMoved
 	}
 	if f.end > 0 && !f.inLongLine && !endsLine(file, f.end) {
-		f.inode, f.source = inode{}, inode{} // The file was rewritten under the same name.
+		f.inode, f.sourceInode = inode{}, inode{} // The file was rewritten under the same name.
 		return errMoved
 	}
 	buf := lineBufferPool.Get().(*[maxLine]byte)
@@ -256,8 +258,8 @@ func (f *logFile) indexLines(b []byte) (read int, err error) {
 			f.startTail()
 		}
 		if known {
-			if f.first == noTime {
-				f.first = rec.At
+			if f.firstTime == noTime {
+				f.firstTime = rec.At
 			}
 			f.tail.add(&rec, f.end)
 		} else {
@@ -292,16 +294,16 @@ func (f *logFile) flush() error {
 		return nil
 	}
 	var b []byte
-	at, flags := f.size, os.O_WRONLY
+	at, flags := f.indexSize, os.O_WRONLY
 	if at == 0 {
-		b = append(append(make([]byte, 0, int64(fileHeader)+t.size()), magic...), f.hash[:]...)
-		at, flags = int64(fileHeader), flags|os.O_CREATE
-		if err := os.MkdirAll(filepath.Dir(f.index), 0o700); err != nil {
+		b = append(append(make([]byte, 0, int64(fileHeaderSize)+t.size()), magic...), f.hash[:]...)
+		at, flags = int64(fileHeaderSize), flags|os.O_CREATE
+		if err := os.MkdirAll(filepath.Dir(f.indexPath), 0o700); err != nil {
 			return err
 		}
 	}
-	file, err := os.OpenFile(f.index, flags, 0o600)
-	if errors.Is(err, fs.ErrNotExist) && f.size > 0 { // The index file was deleted, so rebuild it.
+	file, err := os.OpenFile(f.indexPath, flags, 0o600)
+	if errors.Is(err, fs.ErrNotExist) && f.indexSize > 0 { // The index file was deleted, so rebuild it.
 		f.reset()
 		return errMoved
 	}
@@ -309,13 +311,13 @@ func (f *logFile) flush() error {
 		return err
 	}
 	defer file.Close()
-	if err := file.Truncate(f.size); err != nil { // Anything beyond f.size is left from an incomplete write.
+	if err := file.Truncate(f.indexSize); err != nil { // Anything beyond f.indexSize is left from an incomplete write.
 		return err
 	}
-	if _, err := file.WriteAt(t.appendChunk(b), f.size); err != nil {
+	if _, err := file.WriteAt(t.appendChunk(b), f.indexSize); err != nil {
 		return err
 	}
-	f.add(t.written(at))
+	f.add(t.asChunk(at))
 	f.tail = nil
 	return nil
 }
@@ -325,7 +327,7 @@ func (f *logFile) flush() error {
 func (f *logFile) snapshot() *logFile {
 	now := *f
 	if f.tail != nil && f.tail.rows > 0 {
-		now.partial = f.tail.written(-1)
+		now.tailChunk = f.tail.asChunk(-1)
 	} else {
 		now.tail = nil
 	}
@@ -334,8 +336,8 @@ func (f *logFile) snapshot() *logFile {
 
 // maxTime returns the latest time of any row.
 func (f *logFile) maxTime() int64 {
-	if f.partial != nil {
-		return f.partial.lastPositionTime()
+	if f.tailChunk != nil {
+		return f.tailChunk.lastPositionTime()
 	}
 	if f.tail != nil && f.tail.rows > 0 {
 		return f.tail.lastPositionTime()

@@ -51,7 +51,7 @@ type Index struct {
 	lock          chan struct{} // a lock, as a channel of capacity 1; guards the fields below
 	files         []*logFile    // oldest first
 	active        inode         // the file at path when the directory was last listed; zero if there was none
-	listed        time.Time     // when the directory was last listed
+	listedAt      time.Time     // when the directory was last listed
 	dirModTime    time.Time     // modification time of the directory when it was last listed
 	stale         bool          // the directory must be listed again
 	readErr       error         // why part of the trail could not be read in the last update, or nil
@@ -154,7 +154,7 @@ func (x *Index) snapshot(ctx context.Context) (copies []*logFile, whole bool, er
 	}
 	copies = make([]*logFile, 0, len(x.files))
 	for _, f := range x.files {
-		if f.first != noTime {
+		if f.firstTime != noTime {
 			copies = append(copies, f.snapshot())
 		}
 	}
@@ -197,14 +197,14 @@ func (x *Index) catchUpOnce(ctx context.Context) error {
 	}
 	active := x.find(now)
 	quiet := !x.stale && now == x.active && dir.ModTime().Equal(x.dirModTime) &&
-		x.listed.Sub(x.dirModTime).Abs() > settleTime
+		x.listedAt.Sub(x.dirModTime).Abs() > settleTime
 	if quiet && (active == nil) == (now == inode{}) && (active == nil || size >= active.end) {
 		if active == nil || size == active.end {
 			return nil
 		}
-		err = x.noteUnreadable(active.path, active.follow(ctx))
+		err = x.noteUnreadable(active.path, active.indexNewLines(ctx))
 	} else {
-		x.listed, x.dirModTime, x.active, x.readErr, x.writeErr = time.Now(), dir.ModTime(), now, nil, nil
+		x.listedAt, x.dirModTime, x.active, x.readErr, x.writeErr = time.Now(), dir.ModTime(), now, nil, nil
 		if err = x.list(); err == nil {
 			err = x.readAll(ctx)
 		}
@@ -212,7 +212,7 @@ func (x *Index) catchUpOnce(ctx context.Context) error {
 	x.sawNewData.Store(true)
 	x.stale = err != nil || x.readErr != nil || x.writeErr != nil || ctx.Err() != nil
 	slices.SortFunc(x.files, func(a, b *logFile) int {
-		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.seq, b.seq), cmp.Compare(a.id(), b.id()))
+		return cmp.Or(cmp.Compare(a.firstTime, b.firstTime), cmp.Compare(a.seq, b.seq), cmp.Compare(a.id(), b.id()))
 	})
 	return err
 }
@@ -231,7 +231,7 @@ func (x *Index) noteUnreadable(path string, err error) error {
 // grow any more.
 func (x *Index) readAll(ctx context.Context) error {
 	for _, f := range x.files {
-		err := f.follow(ctx)
+		err := f.indexNewLines(ctx)
 		if err == nil && f.inode != x.active && ctx.Err() == nil {
 			if err := f.flush(); isTransient(err) {
 				return err
@@ -270,7 +270,7 @@ func (x *Index) list() error {
 	}
 	known := map[inode]*logFile{}
 	for _, f := range x.files {
-		known[f.source] = f
+		known[f.sourceInode] = f
 	}
 	var files []*logFile
 	x.pendingCopies = nil
@@ -283,20 +283,20 @@ func (x *Index) list() error {
 		if err := x.noteUnreadable(name, err); err != nil {
 			return err // A file was just moved. Stop, or that file's index would be removed as unused.
 		}
-		if f == nil || seen[f.index] {
+		if f == nil || seen[f.indexPath] {
 			continue
 		}
-		seen[f.index] = true
+		seen[f.indexPath] = true
 		if f.path == "" && !f.useCopy() {
 			x.pendingCopies = append(x.pendingCopies, copyJob{filepath.Join(filepath.Dir(x.path), name), f.copyPath()})
 			_ = x.noteUnreadable(name,
 				errors.New("it was compressed by another program: a seekable copy is being made"))
 			continue
 		}
-		if f.source != f.inode {
+		if f.sourceInode != f.inode {
 			seen[f.path] = true
 		}
-		if known[f.source] != f {
+		if known[f.sourceInode] != f {
 			if err := f.load(); err != nil {
 				f.reset()
 			}
@@ -307,7 +307,7 @@ func (x *Index) list() error {
 	if x.readErr != nil {
 		return nil // Remove no index files: those that seem unused may belong to an unreadable audit file.
 	}
-	x.writeErr = x.sweep(seen)
+	x.writeErr = x.removeUnusedFiles(seen)
 	return nil
 }
 
@@ -328,22 +328,22 @@ func (x *Index) logFileAt(path string, known map[inode]*logFile) (*logFile, erro
 	}
 	// A new file may have reused the inode of a deleted file. If the file may have changed, check that its first record
 	// is still the same.
-	if !f.modified.Equal(info.ModTime()) || f.checked.Sub(f.modified) <= settleTime {
+	if !f.modified.Equal(info.ModTime()) || f.checkedAt.Sub(f.modified) <= settleTime {
 		now, err := openLog(path, x.dir, info)
 		if err != nil || now == nil || now.hash != f.hash {
 			return now, err
 		}
-		f.modified, f.checked = info.ModTime(), x.listed
+		f.modified, f.checkedAt = info.ModTime(), x.listedAt
 	}
-	if f.source != f.inode {
+	if f.sourceInode != f.inode {
 		path = "" // f is read through a seekable copy, which may be gone. Make the caller look for it again.
 	}
 	f.path = path
 	return f, nil
 }
 
-// sweep removes the index files and seekable copies whose paths are not in used.
-func (x *Index) sweep(used map[string]bool) error {
+// removeUnusedFiles removes the index files and seekable copies whose paths are not in used.
+func (x *Index) removeUnusedFiles(used map[string]bool) error {
 	entries, err := os.ReadDir(x.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -396,9 +396,9 @@ func (x *Index) Stats(ctx context.Context) (s Stats, err error) {
 		for _, c := range f.chunks {
 			s.Records += int64(c.rows)
 		}
-		if f.partial != nil {
-			s.Records += int64(f.partial.rows)
-			s.Skipped += int64(f.partial.skipped)
+		if f.tailChunk != nil {
+			s.Records += int64(f.tailChunk.rows)
+			s.Skipped += int64(f.tailChunk.skipped)
 		}
 	}
 	return s, err

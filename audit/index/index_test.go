@@ -332,9 +332,9 @@ func FuzzIndexFile(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(good)
-	f.Add(good[:fileHeader])
+	f.Add(good[:fileHeaderSize])
 	f.Add(good[:len(good)-1])
-	f.Add(append(slices.Clone(good), good[fileHeader:]...))
+	f.Add(append(slices.Clone(good), good[fileHeaderSize:]...))
 	want := m.want(Query{All: true, Event: "E1"})
 	f.Fuzz(func(t *testing.T, content []byte) {
 		if err := os.WriteFile(names[0], content, 0o600); err != nil {

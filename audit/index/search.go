@@ -221,18 +221,18 @@ type search struct {
 	q          Query
 	predicates []predicate
 	page       Page
-	bytes      int
+	pageBytes  int
 
-	log              *logFile       // the file being searched
-	floor            int64          // latest time in the files that are older than the file being searched
-	file             *seekgzip.File // the open trail file; nil until a line is read
-	index            *os.File       // the open index file; nil until it is needed
-	w                columnReader
-	found            bitmap
-	anyColumnMatches bitmap
-	times            []int64 // Position.Time of each row of the current chunk; empty until needed
-	line             []byte
-	rec              chain.Record
+	log               *logFile       // the file being searched
+	olderFilesMaxTime int64          // latest time in the files that are older than the file being searched
+	file              *seekgzip.File // the open trail file; nil until a line is read
+	index             *os.File       // the open index file; nil until it is needed
+	columnReader      columnReader
+	candidates        bitmap
+	anyColumnMatches  bitmap
+	times             []int64 // Position.Time of each row of the current chunk; empty until needed
+	line              []byte
+	rec               chain.Record
 }
 
 // searchFiles searches the files from newest to oldest. The slice is ordered oldest first.
@@ -255,7 +255,7 @@ func (s *search) searchFiles(files []*logFile) error {
 				continue // The file is newer than the position.
 			}
 		}
-		s.log, s.floor = f, floors[i]
+		s.log, s.olderFilesMaxTime = f, floors[i]
 		err := s.searchChunks()
 		s.close()
 		if err != nil || s.page.More != nil {
@@ -278,8 +278,8 @@ func (s *search) close() {
 // searchChunks searches the current file, starting at its end.
 func (s *search) searchChunks() error {
 	f := s.log
-	if f.partial != nil {
-		if err := s.searchChunk(f.partial); err != nil || s.page.More != nil {
+	if f.tailChunk != nil {
+		if err := s.searchChunk(f.tailChunk); err != nil || s.page.More != nil {
 			return err
 		}
 	}
@@ -301,10 +301,10 @@ func (s *search) searchChunk(c *chunk) error {
 		return nil
 	}
 	if s.ctx.Err() != nil { // Everything newer than this chunk has been searched.
-		s.page.More = &Position{Time: max(s.floor, c.lastPositionTime()), File: s.log.id(), Offset: c.end}
+		s.page.More = &Position{Time: max(s.olderFilesMaxTime, c.lastPositionTime()), File: s.log.id(), Offset: c.end}
 		return nil
 	}
-	if c.greatest < s.q.From || s.q.To != 0 && c.least > s.q.To {
+	if c.maxTime < s.q.From || s.q.To != 0 && c.minTime > s.q.To {
 		return nil
 	}
 	if err := s.openChunk(c); err != nil {
@@ -314,13 +314,13 @@ func (s *search) searchChunk(c *chunk) error {
 	if err != nil {
 		return err
 	}
-	s.found.fill(rows)
-	if c.least < s.q.From || s.q.To != 0 && c.greatest > s.q.To {
+	s.candidates.fill(rows)
+	if c.minTime < s.q.From || s.q.To != 0 && c.maxTime > s.q.To {
 		if err := s.filterByTime(c); err != nil {
 			return err
 		}
 	}
-	left := s.found.count()
+	left := s.candidates.count()
 	for i := range s.predicates {
 		if left == 0 {
 			break
@@ -330,7 +330,7 @@ func (s *search) searchChunk(c *chunk) error {
 			return err
 		}
 		p.tested += left
-		left = s.found.count()
+		left = s.candidates.count()
 		p.matched += left
 	}
 	// Reorder the predicates so that the next chunk starts with the cheapest. The other columns then often need not be
@@ -346,20 +346,20 @@ func (s *search) searchChunk(c *chunk) error {
 func (s *search) applyPredicate(c *chunk, p *predicate, left int) error {
 	s.anyColumnMatches = bitmap{}
 	for i := p.column; i < p.column+p.count; i++ {
-		if c.zero&(1<<i) != 0 && p.want != 0 {
+		if c.zeroColumns&(1<<i) != 0 && p.want != 0 {
 			continue
 		}
-		column, err := s.w.column(i)
+		column, err := s.columnReader.column(i)
 		if err != nil {
 			return err
 		}
 		if left < maxRows/8 {
-			s.anyColumnMatches.matchSparse(column, &s.found, p.want, p.mask)
+			s.anyColumnMatches.matchSparse(column, &s.candidates, p.want, p.mask)
 		} else {
-			s.anyColumnMatches.match(column, &s.found, p.want, p.mask)
+			s.anyColumnMatches.match(column, &s.candidates, p.want, p.mask)
 		}
 	}
-	s.found.and(&s.anyColumnMatches)
+	s.candidates.and(&s.anyColumnMatches)
 	return nil
 }
 
@@ -374,14 +374,14 @@ func (s *search) alreadySearched(c *chunk) bool {
 	case a.File != 0:
 		return false
 	default:
-		return !s.isAfterCursor(c.before)
+		return !s.isAfterCursor(c.maxTimeBefore)
 	}
 }
 
 // isAfterCursor reports whether a row with time at has yet to be searched. The search runs from newest to oldest, so
 // this means that the row is older than s.q.After. Call it only if s.q.After.File is 0.
 func (s *search) isAfterCursor(at int64) bool {
-	at = max(at, s.floor)
+	at = max(at, s.olderFilesMaxTime)
 	return at < s.q.After.Time || s.q.After.With && at == s.q.After.Time
 }
 
@@ -395,7 +395,7 @@ func (s *search) remainingRows(c *chunk) (int, error) {
 		if c.end <= a.Offset {
 			return c.rows, nil
 		}
-		offsets, err := s.w.column(colOffset)
+		offsets, err := s.columnReader.column(colOffset)
 		if err != nil {
 			return 0, err
 		}
@@ -408,13 +408,13 @@ func (s *search) remainingRows(c *chunk) (int, error) {
 	case a.File != 0 || s.isAfterCursor(c.lastPositionTime()):
 		return c.rows, nil
 	}
-	times, err := s.w.column(colTime)
+	times, err := s.columnReader.column(colTime)
 	if err != nil {
 		return 0, err
 	}
-	high := c.before
+	high := c.maxTimeBefore
 	for i := range c.rows {
-		high = max(high, c.base+int64(int32(columnValue(times, i))))
+		high = max(high, c.baseTime+int64(int32(columnValue(times, i))))
 		if !s.isAfterCursor(high) {
 			return i, nil
 		}
@@ -424,13 +424,13 @@ func (s *search) remainingRows(c *chunk) (int, error) {
 
 // filterByTime keeps the candidate rows whose times are in the query's range.
 func (s *search) filterByTime(c *chunk) error {
-	times, err := s.w.column(colTime)
+	times, err := s.columnReader.column(colTime)
 	if err != nil {
 		return err
 	}
 	for i := range c.rows {
-		if at := c.base + int64(int32(columnValue(times, i))); at < s.q.From || s.q.To != 0 && at > s.q.To {
-			s.found.drop(i)
+		if at := c.baseTime + int64(int32(columnValue(times, i))); at < s.q.From || s.q.To != 0 && at > s.q.To {
+			s.candidates.drop(i)
 		}
 	}
 	return nil
@@ -439,8 +439,8 @@ func (s *search) filterByTime(c *chunk) error {
 // readHits reads the lines of the candidate rows, newest first, and adds the matches to the page.
 func (s *search) readHits(c *chunk) error {
 	s.times = s.times[:0]
-	first := s.found.last(c.rows)
-	for i := first; i >= 0; i = s.found.last(i) {
+	first := s.candidates.last(c.rows)
+	for i := first; i >= 0; i = s.candidates.last(i) {
 		at, err := s.position(c, i)
 		if err != nil {
 			return err
@@ -464,12 +464,12 @@ func (s *search) readHits(c *chunk) error {
 		if shown == nil {
 			continue
 		}
-		if n := len(s.page.Hits); n == s.q.Limit || n > 0 && s.bytes+len(shown) > s.q.Bytes {
+		if n := len(s.page.Hits); n == s.q.Limit || n > 0 && s.pageBytes+len(shown) > s.q.Bytes {
 			last := s.page.Hits[n-1].At
 			s.page.More = &last
 			return nil
 		}
-		s.bytes += len(shown)
+		s.pageBytes += len(shown)
 		s.page.Hits = append(s.page.Hits, Hit{shown, s.rec.At, at})
 	}
 	return nil
@@ -477,18 +477,18 @@ func (s *search) readHits(c *chunk) error {
 
 // position returns the Position of a row.
 func (s *search) position(c *chunk, row int) (Position, error) {
-	offsets, err := s.w.column(colOffset)
+	offsets, err := s.columnReader.column(colOffset)
 	if err != nil {
 		return Position{}, err
 	}
 	if len(s.times) == 0 {
-		times, err := s.w.column(colTime)
+		times, err := s.columnReader.column(colTime)
 		if err != nil {
 			return Position{}, err
 		}
-		at := max(s.floor, c.before)
+		at := max(s.olderFilesMaxTime, c.maxTimeBefore)
 		for i := range row + 1 {
-			at = max(at, c.base+int64(int32(columnValue(times, i))))
+			at = max(at, c.baseTime+int64(int32(columnValue(times, i))))
 			s.times = append(s.times, at)
 		}
 	}
@@ -497,20 +497,20 @@ func (s *search) position(c *chunk, row int) (Position, error) {
 
 // openChunk prepares the search's columnReader to read chunk c. It opens the index file if necessary.
 func (s *search) openChunk(c *chunk) error {
-	if c == s.log.partial {
-		s.w.open(nil, s.log.tail, c)
+	if c == s.log.tailChunk {
+		s.columnReader.open(nil, s.log.tail, c)
 		return nil
 	}
 	if s.index == nil {
 		var err error
-		if s.index, err = os.Open(s.log.index); err != nil {
+		if s.index, err = os.Open(s.log.indexPath); err != nil {
 			if errors.Is(err, fs.ErrNotExist) { // The index file was deleted.
 				return errDamaged
 			}
 			return err
 		}
 	}
-	s.w.open(s.index, nil, c)
+	s.columnReader.open(s.index, nil, c)
 	return nil
 }
 
@@ -519,7 +519,7 @@ var errUnreadable = errors.New("the audit file cannot be read")
 
 // readLine returns the line of a row, which starts at offset.
 func (s *search) readLine(c *chunk, row int, offset int64) ([]byte, error) {
-	offsets, err := s.w.column(colOffset)
+	offsets, err := s.columnReader.column(colOffset)
 	if err != nil {
 		return nil, err
 	}
@@ -531,7 +531,7 @@ func (s *search) readLine(c *chunk, row int, offset int64) ([]byte, error) {
 		return nil, errDamaged
 	}
 	if s.file == nil {
-		copied := s.log.source != s.log.inode
+		copied := s.log.sourceInode != s.log.inode
 		if s.file, err = seekgzip.Open(s.log.path); errors.Is(err, fs.ErrNotExist) {
 			if copied { // The copy in the index directory was deleted.
 				return nil, errDamaged

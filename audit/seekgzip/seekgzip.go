@@ -41,9 +41,9 @@ const (
 	maxBlock  = 64 << 20
 	maxBlocks = 16_000 // The table must fit in a gzip extra field, which is under 64 KiB.
 
-	tableHead  = 12 + 4 // bytes before the uncompressed size
-	tableTail  = 8 + 10 // bytes after the last member size
-	tableFixed = tableHead + 12 + tableTail
+	tableHead      = 12 + 4 // bytes before the uncompressed size
+	tableTail      = 8 + 10 // bytes after the last member size
+	tableFixedSize = tableHead + 12 + tableTail
 )
 
 var (
@@ -111,9 +111,9 @@ type Reader struct {
 	diskSize int64 // size of the file on disk
 	size     int64 // uncompressed size; -1 if not known yet
 
-	zipped bool
-	block  int64   // block size; 0 if the file was not produced by Write
-	ends   []int64 // file offset at which each block's gzip member ends
+	zipped     bool
+	blockSize  int64   // block size; 0 if the file was not produced by Write
+	memberEnds []int64 // file offset at which each block's gzip member ends
 
 	unzip       *gzip.Reader
 	raw         []byte // buffer for one compressed member
@@ -139,7 +139,7 @@ func New(file io.ReaderAt, size int64) (*Reader, error) {
 // readTable reads the block table. A file without a valid table was either not produced by Write or is truncated, and
 // is read sequentially.
 func (t *Reader) readTable() error {
-	if t.diskSize < tableFixed {
+	if t.diskSize < tableFixedSize {
 		return nil
 	}
 	tail := make([]byte, tableTail)
@@ -147,8 +147,9 @@ func (t *Reader) readTable() error {
 		return err
 	}
 	length := int64(le.Uint32(tail[4:]))
-	if !bytes.Equal(tail[8:], emptyMemberEnd) || length < tableFixed || length > min(t.diskSize, math.MaxUint16+32) ||
-		length%4 != tableFixed%4 {
+	if !bytes.Equal(tail[8:], emptyMemberEnd) || length < tableFixedSize ||
+		length > min(t.diskSize, math.MaxUint16+32) ||
+		length%4 != tableFixedSize%4 {
 		return nil
 	}
 	b := make([]byte, length)
@@ -174,14 +175,14 @@ func (t *Reader) readTable() error {
 		ends = append(ends, end)
 	}
 	if end == t.diskSize-length {
-		t.size, t.block, t.ends = size, block, ends
+		t.size, t.blockSize, t.memberEnds = size, block, ends
 	}
 	return nil
 }
 
 // Compressed reports whether the file is compressed. ours reports whether it is a complete file from Write, which
 // supports random access.
-func (t *Reader) Compressed() (compressed, ours bool) { return t.zipped, t.block > 0 }
+func (t *Reader) Compressed() (compressed, ours bool) { return t.zipped, t.blockSize > 0 }
 
 // Size returns the uncompressed size. For a compressed file that Write did not produce, it has to decompress the whole
 // file.
@@ -201,7 +202,7 @@ func (t *Reader) ReadAt(b []byte, at int64) (n int, err error) {
 	switch {
 	case !t.zipped:
 		return t.file.ReadAt(b, at)
-	case t.block == 0:
+	case t.blockSize == 0:
 		if err := t.skipTo(at); err != nil {
 			return 0, err
 		}
@@ -217,14 +218,14 @@ func (t *Reader) ReadAt(b []byte, at int64) (n int, err error) {
 		return n, err
 	}
 	for n < len(b) {
-		i := int(at / t.block)
+		i := int(at / t.blockSize)
 		if at >= t.size {
 			return n, io.EOF
 		}
 		if err := t.load(i); err != nil {
 			return n, err
 		}
-		more := copy(b[n:], t.text[at-int64(i)*t.block:])
+		more := copy(b[n:], t.text[at-int64(i)*t.blockSize:])
 		n, at = n+more, at+int64(more)
 	}
 	return n, nil
@@ -237,9 +238,9 @@ func (t *Reader) load(i int) error {
 	}
 	from := int64(0)
 	if i > 0 {
-		from = t.ends[i-1]
+		from = t.memberEnds[i-1]
 	}
-	if n := t.ends[i] - from; int64(cap(t.raw)) < n {
+	if n := t.memberEnds[i] - from; int64(cap(t.raw)) < n {
 		t.raw = make([]byte, n)
 	} else {
 		t.raw = t.raw[:n]
@@ -250,9 +251,9 @@ func (t *Reader) load(i int) error {
 	text := t.text
 	t.text = nil
 	if text == nil {
-		text = make([]byte, min(t.block, t.size))
+		text = make([]byte, min(t.blockSize, t.size))
 	}
-	text = text[:min(t.block, t.size-int64(i)*t.block)]
+	text = text[:min(t.blockSize, t.size-int64(i)*t.blockSize)]
 	if err := t.resetGzip(bytes.NewReader(t.raw)); err != nil {
 		return err
 	}

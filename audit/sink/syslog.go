@@ -64,14 +64,14 @@ type SyslogSink struct {
 	options SyslogOptions // immutable, with defaults filled in
 
 	// The remaining fields need no lock, because only Write and Close use them.
-	tls     *tls.Config
-	conn    *collectorConn // nil if not connected
-	head    []byte
-	buf     []byte
-	ends    []int         // end offset of each message in buf
-	backoff time.Duration // current reconnect backoff; 0 if the last connection was healthy
-	retry   time.Time
-	lastErr error // the last connection error, which Write returns until the next attempt is due
+	tls       *tls.Config
+	conn      *collectorConn // nil if not connected
+	headerBuf []byte
+	buf       []byte
+	ends      []int         // end offset of each message in buf
+	backoff   time.Duration // current reconnect backoff; 0 if the last connection was healthy
+	retryAt   time.Time
+	lastErr   error // the last connection error, which Write returns until the next attempt is due
 }
 
 // collectorConn is a connection to a syslog collector. Incoming data is discarded. The connection is read only to
@@ -119,7 +119,7 @@ func (s *SyslogSink) Write(b *audit.Batch) error {
 		return err
 	}
 	if err := s.send(); err != nil {
-		s.drop()
+		s.disconnect()
 		return err
 	}
 	if cap(s.buf) > maxKeptBuffer {
@@ -135,15 +135,15 @@ func (s *SyslogSink) frame(b *audit.Batch) error {
 	for i, end := range b.Ends {
 		line := b.Lines[start : end-1]
 		start = end
-		s.head = s.appendHeader(s.head[:0], line)
-		size := len(s.head) + len(line)
+		s.headerBuf = s.appendHeader(s.headerBuf[:0], line)
+		size := len(s.headerBuf) + len(line)
 		switch {
 		case s.url.Kind != SyslogUDP:
 			s.buf = append(strconv.AppendInt(s.buf, int64(size), 10), ' ')
 		case size > maxDatagram:
 			return fmt.Errorf("record %d has %d bytes as a message, and a datagram at most %d", b.First+uint64(i), size, maxDatagram)
 		}
-		s.buf = append(append(s.buf, s.head...), line...)
+		s.buf = append(append(s.buf, s.headerBuf...), line...)
 		s.ends = append(s.ends, len(s.buf))
 	}
 	return nil
@@ -180,14 +180,14 @@ func (s *SyslogSink) connect() error {
 			c.survivedWrite, s.backoff = c.survivedWrite || c.ended != nil, 0
 			return nil
 		}
-		s.drop()
+		s.disconnect()
 		// Reconnect silently only after a normal collector restart: the connection had been working and was closed
 		// cleanly. Otherwise the messages last sent were probably lost, so report a failure.
 		if !c.survivedWrite || err != io.EOF {
 			return s.backOff(fmt.Errorf("the collector ended the connection: %w", err))
 		}
 	}
-	if s.options.Now().Before(s.retry) {
+	if s.options.Now().Before(s.retryAt) {
 		return s.lastErr
 	}
 	conn, err := s.dial()
@@ -205,7 +205,7 @@ func (s *SyslogSink) connect() error {
 // backOff records a connection error and sets the time of the next attempt.
 func (s *SyslogSink) backOff(err error) error {
 	s.backoff = min(max(2*s.backoff, syslogMinBackoff), syslogMaxBackoff)
-	s.retry, s.lastErr = s.options.Now().Add(s.backoff), err
+	s.retryAt, s.lastErr = s.options.Now().Add(s.backoff), err
 	return err
 }
 
@@ -215,7 +215,8 @@ func (s *SyslogSink) dial() (net.Conn, error) {
 	if s.url.Kind == SyslogUDP {
 		return (&net.Dialer{}).DialContext(ctx, "udp", s.url.Addr)
 	}
-	d := &net.Dialer{Control: boundUnacked, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3}}
+	d := &net.Dialer{Control: setAckTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second,
+		Interval: 5 * time.Second, Count: 3}}
 	if s.url.Kind == SyslogTLS {
 		if s.options.Renewed != nil {
 			if c := s.options.Renewed(); c != nil {
@@ -227,8 +228,8 @@ func (s *SyslogSink) dial() (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", s.url.Addr)
 }
 
-// boundUnacked limits how long sent data may stay unacknowledged. The default is about 15 minutes.
-func boundUnacked(_, _ string, c syscall.RawConn) error {
+// setAckTimeout limits how long sent data may stay unacknowledged. The default is about 15 minutes.
+func setAckTimeout(_, _ string, c syscall.RawConn) error {
 	var err error
 	if controlErr := c.Control(func(fd uintptr) {
 		err = platform.BoundUnacked(fd, syslogAckTimeout)
@@ -276,7 +277,7 @@ func (s *SyslogSink) send() error {
 	return nil
 }
 
-func (s *SyslogSink) drop() {
+func (s *SyslogSink) disconnect() {
 	if s.conn != nil {
 		s.conn.Close()
 		s.conn = nil

@@ -332,11 +332,11 @@ func TestSyslogCollectorIsAway(t *testing.T) {
 	d.close()
 	dials := 0
 	for range 200 { // 20 s
-		before := s.retry
+		before := s.retryAt
 		if err := write(s, aLine); err == nil || !strings.Contains(err.Error(), "refused") {
 			t.Fatalf("nobody listens: %v", err)
 		}
-		if !s.retry.Equal(before) {
+		if !s.retryAt.Equal(before) {
 			dials++
 		}
 		clock.move(100 * time.Millisecond)

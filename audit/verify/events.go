@@ -31,7 +31,7 @@ type (
 		AfterHash hash   `json:"afterHash"`
 		From      uint64 `json:"fromSeq"`
 		To        uint64 `json:"toSeq"`
-		by        uint64 // sequence number of the AuditRecordsMissed record itself
+		recordSeq uint64 // sequence number of the AuditRecordsMissed record itself
 	}
 	removedEvent struct {
 		Sink     string `json:"sink"`
@@ -59,7 +59,7 @@ func (h *hash) UnmarshalText(text []byte) error {
 // event decodes the details of a record that describes the trail itself, such as AuditStarted, into one of the types
 // above. It returns nil for other records, and an error if the details are unreadable.
 func (l *line) event() (any, error) {
-	if !l.service {
+	if !l.isServiceEvent {
 		return nil, nil
 	}
 	var e any
@@ -71,7 +71,7 @@ func (l *line) event() (any, error) {
 	case "AuditHead":
 		e = &headEvent{}
 	case "AuditRecordsMissed":
-		e = &missedEvent{by: l.link.Seq}
+		e = &missedEvent{recordSeq: l.link.Seq}
 	case "AuditFileRemoved":
 		e = &removedEvent{}
 	case "AuditAnchorFound":

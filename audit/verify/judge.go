@@ -17,7 +17,7 @@ func (n *node) accept(r *record, unreadable error) {
 		if r.link.Hash == a.hash {
 			n.result.Anchored = true
 		} else {
-			n.altered = r
+			n.anchorMismatch = r
 		}
 	}
 	if unreadable != nil {
@@ -30,7 +30,7 @@ func (n *node) accept(r *record, unreadable error) {
 	case *headEvent:
 		n.acceptHead(r, e)
 	case *missedEvent:
-		if n.prefix == nil || !e.covers(n.prefix.seq()-1, n.prefix.seq()-1) {
+		if n.firstAfterMissing == nil || !e.covers(n.firstAfterMissing.seq()-1, n.firstAfterMissing.seq()-1) {
 			break
 		}
 		if e.AfterSeq == 0 {
@@ -55,7 +55,7 @@ func (n *node) acceptStarted(r *record, e *startedEvent) {
 		n.prefixExplanations[i].noteStart(e.foundAtStart(n.prefixExplanations[i].seq))
 	}
 	for i := range n.earlyLosses {
-		n.earlyLosses[i].noteStart(e.foundAtStart(n.earlyLosses[i].by))
+		n.earlyLosses[i].noteStart(e.foundAtStart(n.earlyLosses[i].recordSeq))
 	}
 	for _, g := range n.gaps {
 		g.noteStart(e.foundAtStart(g.explainedBy))
@@ -73,7 +73,7 @@ func (n *node) acceptHead(r *record, e *headEvent) {
 		return
 	}
 	n.key, n.cluster = e.PublicKey, e.ClusterID
-	n.lastHead = r.seq()
+	n.lastHeadSeq = r.seq()
 	n.heads.add(e.Seq, chain.Hash(e.Hash))
 	for i := range n.prefixExplanations {
 		n.prefixExplanations[i].noteHead(r.runID())
@@ -122,21 +122,22 @@ func (n *node) checkAnchorFound(r *record, e *anchorFoundEvent) {
 			describeRange(first, e.Seq), e.Seq, at, r.seq())
 		return
 	}
-	hash, known := n.recent.of(e.Seq)
+	hash, known := n.recent.lookup(e.Seq)
 	if !known {
-		hash, known = n.heads.of(e.Seq)
+		hash, known = n.heads.lookup(e.Seq)
 	}
 	switch {
 	case e.Seq == 0 || known && hash == chain.Hash(e.Hash):
 		return
 	case known:
-	case n.prefix != nil && e.Seq < n.prefix.seq(): // finishPrefix checks the records that are missing at the start.
+	// finishPrefix checks the records that are missing at the start.
+	case n.firstAfterMissing != nil && e.Seq < n.firstAfterMissing.seq():
 		return
 	default:
 		for _, g := range n.gaps {
 			// An explanation from the same run as r need not be signed yet: the signed head that follows r will cover
 			// it.
-			if g.from <= e.Seq+1 && e.Seq <= g.to && g.holds(r.runID()) {
+			if g.from <= e.Seq+1 && e.Seq <= g.to && g.isTrustedIn(r.runID()) {
 				n.remarkAt(r, "the sink missed record %d, which the cluster anchored", e.Seq)
 				return
 			}
@@ -155,7 +156,7 @@ func (n *node) finish() {
 	if n.result.Fault == nil && n.last != nil {
 		n.finishGaps()
 	}
-	if n.prefix != nil {
+	if n.firstAfterMissing != nil {
 		n.finishPrefix()
 	}
 	if n.result.Fault == nil {
@@ -188,8 +189,9 @@ func (n *node) finishAnchor() {
 	a := n.anchor
 	switch {
 	case a == nil || n.result.Anchored:
-	case n.altered != nil:
-		n.failAt(n.altered, "the checkpoint names another record %d, signed at %s", a.seq, a.time.UTC().Format(time.RFC3339))
+	case n.anchorMismatch != nil:
+		n.failAt(n.anchorMismatch, "the checkpoint names another record %d, signed at %s", a.seq,
+			a.time.UTC().Format(time.RFC3339))
 	case a.seq > n.last.seq():
 		n.fail(place{n.last.file, n.last.number + 1}, n.last.seq()+1, "", "%s missing at the end: the checkpoint names record %d, signed at %s",
 			describeRange(n.last.seq()+1, a.seq), a.seq, a.time.UTC().Format(time.RFC3339))
@@ -222,7 +224,7 @@ func (n *node) finishGaps() {
 // finishPrefix handles files that begin after record 1. It checks that a record explains why the earlier records are
 // missing. A fault that it finds replaces any fault found before.
 func (n *node) finishPrefix() {
-	p, missing := n.prefix, describeRange(1, n.prefix.seq()-1)
+	p, missing := n.firstAfterMissing, describeRange(1, n.firstAfterMissing.seq()-1)
 	var by explanation
 	for _, e := range n.prefixExplanations {
 		if n.isFromSink(e.sink) && (by.seq == 0 || e.signed && !by.signed) {
@@ -234,7 +236,7 @@ func (n *node) finishPrefix() {
 		n.fail(p.place, 1, "", missing+" missing here"+format, args...)
 	}
 	switch {
-	case by.late && !n.options.Partial:
+	case by.maybeForged && !n.options.Partial:
 		fault("; record %d says that %s, but the node was started again before that was signed: anybody can have "+
 			"written it", by.seq, by.text)
 	case by.signed && by.seq <= n.result.SignedSeq:
@@ -262,10 +264,10 @@ func (n *node) remarkEnd() {
 	switch {
 	case n.result.Heads == 0:
 		n.remarkAt(n.last, "no head is signed up to here: the records form a chain, and nothing vouches for it")
-	case n.lastHead+1 == n.last.seq() && orderly:
-	case n.lastHead < n.last.seq():
+	case n.lastHeadSeq+1 == n.last.seq() && orderly:
+	case n.lastHeadSeq < n.last.seq():
 		n.remarkAt(n.last, "%s not signed yet; the last head is of %s before",
-			describeRange(n.lastHead+1, n.last.seq()), n.last.time.Sub(n.result.SignedTime).Round(time.Millisecond))
+			describeRange(n.lastHeadSeq+1, n.last.seq()), n.last.time.Sub(n.result.SignedTime).Round(time.Millisecond))
 	}
 	if !orderly {
 		n.remarkAt(n.last, "the trail does not end with AuditStopped: the node was running, or stopped uncleanly")

@@ -13,22 +13,22 @@ import (
 
 // These errors, in addition to those of chain.Record.Read, say why a line is not a record.
 var (
-	errTorn      = errors.New("the line ends in the middle of a record")
-	errNode      = errors.New("the last member of the line names no node")
-	errUnchained = errors.New("the line does not end with its place in the chain")
-	errLong      = errors.New("the line is longer than 1 MiB")
+	errTruncatedLine = errors.New("the line ends in the middle of a record")
+	errNoNodeName    = errors.New("the last member of the line names no node")
+	errUnchained     = errors.New("the line does not end with its place in the chain")
+	errLineTooLong   = errors.New("the line is longer than 1 MiB")
 )
 
 // line holds the parsed parts of a record.
 type line struct {
-	link    chain.Link
-	altered bool // the line does not match its hash
-	node    string
-	id      string // eventID
-	name    string // eventName
-	time    time.Time
-	service bool   // an event about the trail itself, with eventSource lockstep and eventType AwsServiceEvent
-	details []byte // a private copy of serviceEventDetails, if service is set
+	link           chain.Link
+	altered        bool // the line does not match its hash
+	node           string
+	id             string // eventID
+	name           string // eventName
+	time           time.Time
+	isServiceEvent bool   // an event about the trail itself, with eventSource lockstep and eventType AwsServiceEvent
+	details        []byte // a private copy of serviceEventDetails, if service is set
 }
 
 // parse parses a line, given without its newline. If the error is errUnchained, l.node is still valid.
@@ -36,12 +36,12 @@ func parse(b []byte) (l line, err error) {
 	var r chain.Record
 	if err := r.Read(b); err != nil {
 		if isTruncated(b) {
-			err = errTorn
+			err = errTruncatedLine
 		}
 		return l, err
 	}
 	if l.node = string(r.Node); !isPrintable(l.node, maxNodeName) {
-		return l, errNode
+		return l, errNoNodeName
 	}
 	if l.id = string(r.EventID); !isPrintable(l.id, maxID) {
 		l.id = ""
@@ -55,7 +55,7 @@ func parse(b []byte) (l line, err error) {
 	}
 	l.altered = !l.link.Fits(b)
 	if string(r.Source) == "lockstep" && string(r.Type) == "AwsServiceEvent" {
-		l.service, l.details = true, bytes.Clone(b[r.Details.From:r.Details.To])
+		l.isServiceEvent, l.details = true, bytes.Clone(b[r.Details.From:r.Details.To])
 	}
 	return l, nil
 }
@@ -67,7 +67,7 @@ func isTruncated(b []byte) bool {
 }
 
 // runID identifies the run of the node, from one start to the next stop, that wrote the line. It is valid only if
-// l.service is set. The eventID of such a line begins with a random number that the node chooses at each start.
+// l.isServiceEvent is set. The eventID of such a line begins with a random number that the node chooses at each start.
 func (l *line) runID() string { return l.id[:max(0, strings.LastIndexByte(l.id, '-'))] }
 
 // isPrintable reports whether s is non-empty, within the length limit most, and only printable ASCII without spaces.

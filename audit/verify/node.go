@@ -30,13 +30,13 @@ type badLines struct {
 	why       error
 	count     uint64
 	noNewline bool   // whether the last line lacks its newline
-	notTorn   bool   // some line has damage other than being cut short, which a failed write cannot explain
+	corrupt   bool   // some line has damage other than being cut short, which a failed write cannot explain
 	pending   bool   // a later AuditStarted record may still explain the lines as the result of a crash
 	seq       uint64 // the record that is missing at this location; 0 if none is
 }
 
 // unfinished reports whether the only bad line is the last line of a file and was cut short.
-func (b *badLines) unfinished() bool { return b.count == 1 && b.noNewline && b.why == errTorn }
+func (b *badLines) unfinished() bool { return b.count == 1 && b.noNewline && b.why == errTruncatedLine }
 
 func (b *badLines) join(next *badLines) *badLines {
 	if b == nil || next == nil {
@@ -47,7 +47,7 @@ func (b *badLines) join(next *badLines) *badLines {
 	}
 	b.count += next.count
 	b.noNewline = next.noNewline
-	b.notTorn = b.notTorn || next.notTorn
+	b.corrupt = b.corrupt || next.corrupt
 	return b
 }
 
@@ -64,26 +64,26 @@ type gap struct {
 // missing. An attacker who truncates a stopped node's files can also append an explanation, so it is trusted only if
 // the node signed it before its next restart.
 type vouched struct {
-	run    string // the run ID that the explanation claims; see line.runID
-	signed bool   // a signed head from the same run covers the explanation
-	late   bool   // the node restarted while the explanation was unsigned, so it may be forged
+	run         string // the run ID that the explanation claims; see line.runID
+	signed      bool   // a signed head from the same run covers the explanation
+	maybeForged bool   // the node restarted while the explanation was unsigned, so it may be forged
 }
 
 // noteHead updates v for a signed head that was written in the given run of the node. A different run ID shows that the
 // node has restarted. noteStart alone cannot detect every restart, because the sink may have missed the AuditStarted
 // record.
 func (v *vouched) noteHead(run string) {
-	v.late = v.late || !v.signed && v.run != run
-	v.signed = !v.late
+	v.maybeForged = v.maybeForged || !v.signed && v.run != run
+	v.signed = !v.maybeForged
 }
 
 // noteStart updates v for an AuditStarted record. found says that the explanation was already in the files when the
 // node started.
-func (v *vouched) noteStart(found bool) { v.late = v.late || found && !v.signed }
+func (v *vouched) noteStart(found bool) { v.maybeForged = v.maybeForged || found && !v.signed }
 
-// holds reports whether the explanation can be trusted when checking a record from the given run of the node. The
+// isTrustedIn reports whether the explanation can be trusted when checking a record from the given run of the node. The
 // explanation must be signed or come from that same run. It is never trusted if the node restarted before signing it.
-func (v *vouched) holds(run string) bool { return !v.late && (v.signed || v.run == run) }
+func (v *vouched) isTrustedIn(run string) bool { return !v.maybeForged && (v.signed || v.run == run) }
 
 // node holds the verification state of one node's trail.
 type node struct {
@@ -94,12 +94,12 @@ type node struct {
 	cluster string            // if empty, taken from the first head
 	sink    string            // the sink that is assumed to have written the files; see isFromSink
 
-	file          string     // file of the previous line
-	first         chain.Hash // hash of the first record
-	last          *record    // nil until a record has been accepted
-	recent        recent     // hashes of the latest records
-	heads         recent     // hashes that the latest heads cover
-	lastUnchained place      // location of the last line that has no chain link
+	file          string       // file of the previous line
+	firstHash     chain.Hash   // hash of the first record
+	last          *record      // nil until a record has been accepted
+	recent        recentHashes // hashes of the latest records
+	heads         recentHashes // hashes that the latest heads cover
+	lastUnchained place        // location of the last line that has no chain link
 	bad           *badLines
 	gap           *gap // a gap that is waiting for the record that explains it
 	branch        *gap // records whose numbers were used again; an AuditStarted record must explain them
@@ -107,13 +107,13 @@ type node struct {
 	// these two records was altered, and the record after suspect shows which.
 	suspect *record
 
-	prefix             *record // the first record, if it is not record 1
+	firstAfterMissing  *record // the first record, if it is not record 1
 	prefixExplanations []explanation
 	earlyLosses        []loss  // AuditRecordsMissed events about the records before the first record in the files
-	altered            *record // a record that differs from the checkpoint's record of the same number
+	anchorMismatch     *record // a record that differs from the checkpoint's record of the same number
 	gaps               []*gap  // the most recent explained gaps
 	anchorGap          *gap    // the gap of missed records that contains the checkpoint's record
-	lastHead           uint64  // sequence number of the last verified head record
+	lastHeadSeq        uint64  // sequence number of the last verified head record
 }
 
 // explanation is a record that explains why the beginning of the trail is missing.
@@ -129,13 +129,13 @@ type loss struct {
 	vouched
 }
 
-// recent remembers the hashes of the latest records.
-type recent []struct {
+// recentHashes remembers the hashes of the latest records.
+type recentHashes []struct {
 	seq  uint64
 	hash chain.Hash
 }
 
-func (r *recent) add(seq uint64, hash chain.Hash) {
+func (r *recentHashes) add(seq uint64, hash chain.Hash) {
 	if len(*r) == 2*recentSize {
 		*r = (*r)[:copy(*r, (*r)[recentSize:])]
 	}
@@ -145,11 +145,11 @@ func (r *recent) add(seq uint64, hash chain.Hash) {
 	}{seq, hash})
 }
 
-func (r recent) index(seq uint64) int {
+func (r recentHashes) index(seq uint64) int {
 	return sort.Search(len(r), func(i int) bool { return r[i].seq >= seq })
 }
 
-func (r recent) of(seq uint64) (chain.Hash, bool) {
+func (r recentHashes) lookup(seq uint64) (chain.Hash, bool) {
 	if i := r.index(seq); i < len(r) && r[i].seq == seq {
 		return r[i].hash, true
 	}
@@ -233,8 +233,9 @@ func (n *node) noteUnchained(at place, before *badLines) {
 // add processes the node's next record.
 func (n *node) add(r *record) {
 	n.noteFile(r.file)
-	if r.altered && r.link.Prev == n.next().Prev {
-		r.link.Seq = n.next().Seq // r links to the previous record, so use the expected number: r's may be altered.
+	if r.altered && r.link.Prev == n.expectedLink().Prev {
+		// r links to the previous record, so use the expected number: r's may be altered.
+		r.link.Seq = n.expectedLink().Seq
 	}
 	f := &n.result
 	if f.Records == 0 {
@@ -243,7 +244,7 @@ func (n *node) add(r *record) {
 	f.Records++
 	f.LastSeq, f.LastTime = r.seq(), r.time
 	event, err := r.line.event()
-	if e, ok := event.(*removedEvent); ok && err == nil && !r.altered && n.endsBefore(e, r.runID()) {
+	if e, ok := event.(*removedEvent); ok && err == nil && !r.altered && n.precedesFirstRecord(e, r.runID()) {
 		// Note the explanation even after a fault, so that finishPrefix does not report the deleted file as a fault.
 		n.explainPrefix(r, e.Sink, "retention deleted the file before, %q", clip(e.File))
 	}
@@ -251,8 +252,8 @@ func (n *node) add(r *record) {
 	case f.Fault != nil:
 	case n.suspect != nil:
 		n.resolveSuspect(r)
-	case r.altered && n.bad != nil && n.bad.notTorn:
-		n.failBad(n.next().Seq)
+	case r.altered && n.bad != nil && n.bad.corrupt:
+		n.failBad(n.expectedLink().Seq)
 	case r.altered:
 		n.failAt(r, "it was altered: its hash is not that of the line")
 	default:
@@ -265,8 +266,8 @@ func (n *node) add(r *record) {
 	}
 }
 
-// next returns the link that the next record should have, without that record's own hash.
-func (n *node) next() chain.Link {
+// expectedLink returns the link that the next record should have, without that record's own hash.
+func (n *node) expectedLink() chain.Link {
 	if n.last == nil {
 		return chain.Link{Seq: 1}
 	}
@@ -278,7 +279,7 @@ func (n *node) checkLink(r *record) bool {
 	if n.last == nil {
 		return n.checkFirst(r)
 	}
-	follows := r.seq() == n.next().Seq && r.link.Prev == n.next().Prev
+	follows := r.seq() == n.expectedLink().Seq && r.link.Prev == n.expectedLink().Prev
 	switch {
 	case follows:
 	case n.gap != nil && n.branch == nil && r.seq() > n.last.seq()+1:
@@ -335,9 +336,9 @@ func (n *node) checkFirst(r *record) bool {
 		n.bad = nil
 	}
 	if !first {
-		n.prefix = r
+		n.firstAfterMissing = r
 	}
-	n.first = r.link.Hash
+	n.firstHash = r.link.Hash
 	n.recent.add(r.seq()-1, r.link.Prev)
 	return true
 }
@@ -347,10 +348,10 @@ func (n *node) checkFirst(r *record) bool {
 // more records, their numbers are used again, and those extra records are not part of the chain.
 func (n *node) handleRewind(r *record) {
 	_, start := r.event.(*startedEvent)
-	hash, known := n.recent.of(r.seq() - 1)
+	hash, known := n.recent.lookup(r.seq() - 1)
 	moved := fmt.Sprintf("it stands after record %d: a record or a file is here twice, or was moved", n.last.seq())
 	switch {
-	case start && r.seq() == 1 && r.link.Hash != n.first:
+	case start && r.seq() == 1 && r.link.Hash != n.firstHash:
 		n.failAt(r, "the node began a new chain: when it started, the file with record %d was not where it writes", n.last.seq())
 	case known && hash == r.link.Prev && n.result.SignedSeq >= r.seq():
 		n.failAt(r, "%s; records up to %d, which it would leave behind, are signed", moved, n.result.SignedSeq)
@@ -367,12 +368,12 @@ func (n *node) handleRewind(r *record) {
 // discardFrom forgets everything learned from the records from seq on, because they are not part of the chain.
 func (n *node) discardFrom(seq uint64) {
 	n.recent, n.heads = n.recent[:n.recent.index(seq)], n.heads[:n.heads.index(seq)]
-	n.result.SignedSeq, n.lastHead = min(n.result.SignedSeq, seq-1), min(n.lastHead, seq-1)
+	n.result.SignedSeq, n.lastHeadSeq = min(n.result.SignedSeq, seq-1), min(n.lastHeadSeq, seq-1)
 	n.prefixExplanations = slices.DeleteFunc(n.prefixExplanations, func(e explanation) bool { return e.seq >= seq })
-	n.earlyLosses = slices.DeleteFunc(n.earlyLosses, func(m loss) bool { return m.by >= seq })
+	n.earlyLosses = slices.DeleteFunc(n.earlyLosses, func(m loss) bool { return m.recordSeq >= seq })
 	n.gaps = slices.DeleteFunc(n.gaps, func(g *gap) bool { return g.explainedBy >= seq })
-	if n.altered != nil && n.altered.seq() >= seq {
-		n.altered = nil
+	if n.anchorMismatch != nil && n.anchorMismatch.seq() >= seq {
+		n.anchorMismatch = nil
 	}
 	if n.anchorGap != nil && n.anchorGap.explainedBy >= seq {
 		n.anchorGap = nil
@@ -417,7 +418,7 @@ func (n *node) explain(r *record) {
 
 // explainGap checks an AuditRecordsMissed record against the pending gap, and resolves the gap if they agree.
 func (n *node) explainGap(r *record, m *missedEvent) {
-	hash, known := n.recent.of(m.AfterSeq)
+	hash, known := n.recent.lookup(m.AfterSeq)
 	switch {
 	case !n.isFromSink(m.Sink):
 		n.gap.note = fmt.Sprintf("; record %d says so of the sink %q, but these files are taken for those of %q",
@@ -436,7 +437,7 @@ func (n *node) explainGap(r *record, m *missedEvent) {
 	n.remarkAt(r, "the sink %q failed: %s not in these files", clip(m.Sink), describeRange(n.gap.from, n.gap.to))
 	switch {
 	case n.bad == nil:
-	case n.bad.notTorn: // The bad lines are a fault unless a later start record shows that the machine crashed.
+	case n.bad.corrupt: // The bad lines are a fault unless a later start record shows that the machine crashed.
 		n.bad.pending, n.bad.seq = true, n.gap.from
 	case n.bad.pending:
 		n.remark(n.bad.place, 0, "", "%v; the start behind it is among the records that the sink %q missed", n.bad.why, clip(m.Sink))
@@ -468,17 +469,18 @@ func (n *node) isFromSink(name string) bool {
 	return n.sink == name
 }
 
-// endsBefore reports whether the deleted file that e describes came directly before the first record in the files.
-// Records that the sink missed may lie between the two. run is the run ID of e's record.
-func (n *node) endsBefore(e *removedEvent, run string) bool {
-	if n.prefix == nil {
+// precedesFirstRecord reports whether the deleted file that e describes came directly before the first record in the
+// files. Records that the sink missed may lie between the two. run is the run ID of e's record.
+func (n *node) precedesFirstRecord(e *removedEvent, run string) bool {
+	if n.firstAfterMissing == nil {
 		return false
 	}
-	if e.LastSeq == n.prefix.seq()-1 && chain.Hash(e.LastHash) == n.prefix.link.Prev {
+	if e.LastSeq == n.firstAfterMissing.seq()-1 && chain.Hash(e.LastHash) == n.firstAfterMissing.link.Prev {
 		return true
 	}
 	for _, m := range n.earlyLosses {
-		if m.Sink == e.Sink && m.holds(run) && (e.LastSeq == m.AfterSeq && e.LastHash == m.AfterHash || e.LastSeq > m.AfterSeq && e.LastSeq < n.prefix.seq()) {
+		if m.Sink == e.Sink && m.isTrustedIn(run) && (e.LastSeq == m.AfterSeq && e.LastHash == m.AfterHash ||
+			e.LastSeq > m.AfterSeq && e.LastSeq < n.firstAfterMissing.seq()) {
 			return true
 		}
 	}
@@ -489,7 +491,7 @@ func (n *node) endsBefore(e *removedEvent, run string) bool {
 // each sink, because each sink deletes its own files.
 func (n *node) explainPrefix(r *record, sink, format string, args ...any) {
 	for _, e := range n.prefixExplanations {
-		if e.sink == sink && !e.late {
+		if e.sink == sink && !e.maybeForged {
 			return
 		}
 	}

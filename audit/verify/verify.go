@@ -136,12 +136,12 @@ func Files(files []File, o Options) (*Report, error) {
 	if err := v.readCheckpoint(); err != nil {
 		return nil, err
 	}
-	ordered, err := inOrder(files)
+	ordered, err := sortFiles(files)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range ordered {
-		if err := v.file(f); err != nil {
+		if err := v.verifyFile(f); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
@@ -210,9 +210,9 @@ type fileStart struct {
 	time time.Time
 }
 
-// inOrder sorts the files into reading order. The files of one node are ordered by the sequence number of their first
+// sortFiles sorts the files into reading order. The files of one node are ordered by the sequence number of their first
 // record. Files of different nodes are ordered by that record's time, which matters only if a file mixes nodes.
-func inOrder(files []File) ([]fileStart, error) {
+func sortFiles(files []File) ([]fileStart, error) {
 	byNode := map[string][]fileStart{}
 	for _, f := range files {
 		s, err := findStart(f)
@@ -323,9 +323,9 @@ func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
 	}
 }
 
-// file verifies one file. Lines that are not records are attributed to the node of the previous record in the file or,
-// if there is none, of the next record.
-func (v *verifier) file(f fileStart) (err error) {
+// verifyFile verifies one file. Lines that are not records are attributed to the node of the previous record in the
+// file or, if there is none, of the next record.
+func (v *verifier) verifyFile(f fileStart) (err error) {
 	in, err := f.Open()
 	if err != nil {
 		return err
@@ -337,7 +337,7 @@ func (v *verifier) file(f fileStart) (err error) {
 		at := place{f.Name, raw.number}
 		got, bad := parse(raw.text)
 		if raw.long {
-			bad = errLong
+			bad = errLineTooLong
 		}
 		if got.altered && current != nil && v.nodes[got.node] == nil {
 			got.node = current.result.Name // An unknown node name in an altered line may be the alteration itself.
@@ -359,7 +359,7 @@ func (v *verifier) file(f fileStart) (err error) {
 				continue
 			}
 		}
-		lines := &badLines{place: at, why: bad, count: 1, noNewline: raw.noNewline, notTorn: bad != errTorn}
+		lines := &badLines{place: at, why: bad, count: 1, noNewline: raw.noNewline, corrupt: bad != errTruncatedLine}
 		if current != nil {
 			current.bad = current.bad.join(lines)
 		} else {

@@ -239,7 +239,8 @@ func TestLines(t *testing.T) {
 	good := newTrail("n1").calls(1).lines[0]
 	link := good[strings.LastIndex(good, `,"seq"`):]
 	body := strings.TrimSuffix(good, link)
-	if l, err := parse([]byte(good)); err != nil || l.node != "n1" || l.link.Seq != 1 || l.id != "e-1" || l.name != "Encrypt" || l.service {
+	if l, err := parse([]byte(good)); err != nil || l.node != "n1" || l.link.Seq != 1 || l.id != "e-1" ||
+		l.name != "Encrypt" || l.isServiceEvent {
 		t.Fatalf("%+v, %v", l, err)
 	}
 	for name, c := range map[string]struct {
@@ -252,21 +253,21 @@ func TestLines(t *testing.T) {
 		"carriage return":   {good + "\r", chain.ErrNoObject},
 		"two":               {good + good, chain.ErrNoObject},
 		"a list":            {"[" + good + "]", chain.ErrNoObject},
-		"torn":              {good[:40], errTorn},
+		"torn":              {good[:40], errTruncatedLine},
 		"torn string":       {`"` + good[:4], chain.ErrNoObject},
 		"open at its end":   {strings.TrimSuffix(good, `"}}`) + "#}}", chain.ErrNoObject},
 		"no link":           {body + "}}", errUnchained},
-		"link elsewhere":    {`{"a":{"node":"n1","x":1` + link, errNode},
+		"link elsewhere":    {`{"a":{"node":"n1","x":1` + link, errNoNodeName},
 		"link twice":        {body + strings.TrimSuffix(link, "}}") + link, chain.ErrNames},
 		"link behind blank": {strings.Replace(good, `"seq":1`, `"seq": 1`, 1), chain.ErrNoObject},
 		"escaped seq":       {body + `,"\u0073eq":2` + link, chain.ErrNames},
 		"node twice":        {strings.Replace(good, `"node"`, `"node":"n2","node"`, 1), chain.ErrNames},
-		"odd node":          {strings.Replace(good, `"n1"`, `"\u001b[2J"`, 1), errNode},
-		"no node":           {strings.Replace(good, `"node"`, `"mode"`, 1), errNode},
+		"odd node":          {strings.Replace(good, `"n1"`, `"\u001b[2J"`, 1), errNoNodeName},
+		"no node":           {strings.Replace(good, `"node"`, `"mode"`, 1), errNoNodeName},
 		"place twice":       {strings.Replace(good, `"eventName"`, `"additionalEventData":{},"eventName"`, 1), chain.ErrNames},
 		"name twice":        {strings.Replace(good, `"eventName"`, `"eventName":"Decrypt","eventName"`, 1), chain.ErrNames},
 		"not UTF-8":         {strings.Replace(good, "Encrypt", "Encr\xffpt", 1), chain.ErrText},
-		"no place":          {`{"additionalEventData":1}`, errNode},
+		"no place":          {`{"additionalEventData":1}`, errNoNodeName},
 	} {
 		if l, err := parse([]byte(c.line)); err != c.want {
 			t.Errorf("%s: %v, want %v (%+v)", name, err, c.want, l)

@@ -93,7 +93,7 @@ func (b *Backoff) Failed(source, identity string) time.Duration {
 // failures to forget. Other identities that failed at the source still count, so that owning one credential does not
 // help to guess another.
 func (b *Backoff) Succeeded(source, identity string) {
-	if b == nil || b.pairs.live.Load() == 0 {
+	if b == nil || b.pairs.numKeys.Load() == 0 {
 		return
 	}
 	group := b.hashSource(source)
@@ -115,10 +115,10 @@ func (b *Backoff) Wait(ctx context.Context, source string, d time.Duration) bool
 		return true
 	}
 	group := b.hashSource(source)
-	if !b.enter(group) {
+	if !b.tryAddWaiter(group) {
 		return false
 	}
-	defer b.leave(group)
+	defer b.removeWaiter(group)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -128,7 +128,7 @@ func (b *Backoff) Wait(ctx context.Context, source string, d time.Duration) bool
 	return true
 }
 
-func (b *Backoff) enter(group uint64) bool {
+func (b *Backoff) tryAddWaiter(group uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.waiting >= b.maxWaiting || b.waitingBySource[group] >= b.maxWaitingPerSource {
@@ -139,7 +139,7 @@ func (b *Backoff) enter(group uint64) bool {
 	return true
 }
 
-func (b *Backoff) leave(group uint64) {
+func (b *Backoff) removeWaiter(group uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting--

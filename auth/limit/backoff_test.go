@@ -78,7 +78,7 @@ func TestSucceededForgetsItsPair(t *testing.T) {
 	b.Succeeded(here, alice)
 	b.Succeeded(here, bob)
 	b.Succeeded(there, alice)
-	if n, m := b.pairs.live.Load(), b.sources.live.Load(); n != 0 || m != 0 {
+	if n, m := b.pairs.numKeys.Load(), b.sources.numKeys.Load(); n != 0 || m != 0 {
 		t.Errorf("%d pairs and %d sources are left, want none", n, m)
 	}
 }
@@ -142,7 +142,7 @@ func TestSprayingIdentities(t *testing.T) {
 	if last != 2*time.Second {
 		t.Errorf("a new identity of a spraying source is delayed by %v", last)
 	}
-	if n := b.pairs.live.Load(); n != 1+11 {
+	if n := b.pairs.numKeys.Load(); n != 1+11 {
 		t.Errorf("%d pairs are stored, want 12", n)
 	}
 	if d := b.Failed(there, alice); d != 2*time.Second {
@@ -169,7 +169,7 @@ func TestOwningACredentialDoesNotHelpGuessing(t *testing.T) {
 func TestOldestIsEvicted(t *testing.T) {
 	c := new(clock)
 	table := newTable(1, time.Hour) // one set
-	for key := range uint64(ways) {
+	for key := range uint64(slotsPerSet) {
 		c.advance(1)
 		table.update(key+10, time.Duration(c.elapsed.Load()), 1, true)
 	}
@@ -182,8 +182,8 @@ func TestOldestIsEvicted(t *testing.T) {
 			t.Errorf("has(%d) is %v", key, !want)
 		}
 	}
-	if n := table.live.Load(); n != ways {
-		t.Errorf("%d keys are live, want %d", n, ways)
+	if n := table.numKeys.Load(); n != slotsPerSet {
+		t.Errorf("%d keys are live, want %d", n, slotsPerSet)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestFloodIsBounded(t *testing.T) {
 		t.Errorf("Failed allocates %v times", allocs)
 	}
 	for name, table := range map[string]*table{"pairs": b.pairs, "sources": b.sources} {
-		if n := table.live.Load(); n > entries || n != stored(table) {
+		if n := table.numKeys.Load(); n > entries || n != stored(table) {
 			t.Errorf("%s: %d live of at most %d, %d stored", name, n, entries, stored(table))
 		}
 	}
@@ -316,7 +316,7 @@ func TestBackoffConcurrently(t *testing.T) {
 	}
 	wg.Wait()
 	for name, table := range map[string]*table{"pairs": b.pairs, "sources": b.sources} {
-		if n := table.live.Load(); n != stored(table) {
+		if n := table.numKeys.Load(); n != stored(table) {
 			t.Errorf("%s: %d live, %d stored", name, n, stored(table))
 		}
 	}
@@ -325,7 +325,7 @@ func TestBackoffConcurrently(t *testing.T) {
 			b.Succeeded(fmt.Sprintf("192.0.2.%d", s), fmt.Sprint(i))
 		}
 	}
-	if n := b.pairs.live.Load(); n != 0 {
+	if n := b.pairs.numKeys.Load(); n != 0 {
 		t.Errorf("%d pairs are left after all succeeded", n)
 	}
 }

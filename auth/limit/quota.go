@@ -57,7 +57,7 @@ const (
 	bucketsPerEntry = 4
 	maxProbes       = 64
 
-	claimed = 1 // key of a bucket while its owner is being changed
+	keyBeingClaimed = 1 // key of a bucket while its owner is being changed
 
 	maxInterval  = 24 * time.Hour
 	maxTolerance = 1 << 61 // small enough not to overflow when added to the time since start
@@ -131,7 +131,7 @@ func (q *Quota) claim(key uint64, now time.Duration) bool {
 		return false
 	}
 	owner := b.key.Load()
-	b.key.Store(claimed)
+	b.key.Store(keyBeingClaimed)
 	if !b.fullAt.CompareAndSwap(full, int64(now+q.interval)) {
 		b.key.Store(owner) // The previous owner has just used the bucket again.
 		return false

@@ -10,7 +10,7 @@ import (
 const (
 	defaultEntries = 16384
 	maxEntries     = 1 << 22 // limits the memory that a configuration can allocate
-	ways           = 8       // keys per set; fills one cache line
+	slotsPerSet    = 8       // keys per set; fills one cache line
 )
 
 // table counts failures by key in a fixed number of sets with eight slots each. Each key maps to one set, and a new key
@@ -18,14 +18,14 @@ const (
 type table struct {
 	forgetAfter time.Duration
 	sets        []set
-	live        atomic.Int64 // number of stored keys
+	numKeys     atomic.Int64 // number of stored keys
 }
 
 // set holds eight keys and their failure counts.
 type set struct {
-	keys  [ways]atomic.Uint64 // written with mu held, read without it; 0 marks a free slot
+	keys  [slotsPerSet]atomic.Uint64 // written with mu held, read without it; 0 marks a free slot
 	mu    sync.Mutex
-	slots [ways]slot // guarded by mu
+	slots [slotsPerSet]slot // guarded by mu
 }
 
 type slot struct {
@@ -35,7 +35,7 @@ type slot struct {
 
 func newTable(entries int, forget time.Duration) *table {
 	entries = min(max(entries, 1), maxEntries)
-	return &table{forgetAfter: forget, sets: make([]set, (entries+ways-1)/ways)}
+	return &table{forgetAfter: forget, sets: make([]set, (entries+slotsPerSet-1)/slotsPerSet)}
 }
 
 // update changes the failure count of key by the amount by, and returns the new count. If key is not in the table, it
@@ -52,7 +52,7 @@ func (t *table) update(key uint64, now time.Duration, by int, add bool) int {
 		}
 		i = s.oldest()
 		if s.keys[i].Load() == 0 {
-			t.live.Add(1)
+			t.numKeys.Add(1)
 		}
 		s.keys[i].Store(key)
 		s.slots[i] = slot{last: now}
@@ -98,7 +98,7 @@ func (t *table) remove(key uint64, now time.Duration) bool {
 func (t *table) free(s *set, i int) {
 	s.keys[i].Store(0)
 	s.slots[i] = slot{}
-	t.live.Add(-1)
+	t.numKeys.Add(-1)
 }
 
 // set returns the set of key. The index is the upper 32 bits of key, scaled to the number of sets.
@@ -131,4 +131,4 @@ func (s *set) oldest() int {
 
 // hashKey turns a hash into a table key. It avoids the two reserved values: 0, which marks a free slot, and 1, which
 // marks a bucket that is changing its owner.
-func hashKey(hash uint64) uint64 { return max(hash, claimed+1) }
+func hashKey(hash uint64) uint64 { return max(hash, keyBeingClaimed+1) }

@@ -203,9 +203,9 @@ func TestVerifyTries(t *testing.T) {
 	foreign := strings.TrimSuffix(strings.TrimPrefix(oidctest.New(t).Keys(), `{"keys":[`), "]}")
 	token := w.Token(validClaims(), oidctest.Header("kid", nil))
 
-	w.provider.Keys = `{"keys":[` + strings.Repeat(foreign+",", maxTries-1) + own + `]}`
+	w.provider.Keys = `{"keys":[` + strings.Repeat(foreign+",", maxKeysTried-1) + own + `]}`
 	w.accepts(t, token)
-	w.provider.Keys = `{"keys":[` + strings.Repeat(foreign+",", maxTries) + own + `]}`
+	w.provider.Keys = `{"keys":[` + strings.Repeat(foreign+",", maxKeysTried) + own + `]}`
 	w.refuses(t, token, Signature)
 }
 

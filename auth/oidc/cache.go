@@ -17,8 +17,8 @@ const (
 	// that it does not delay every login.
 	staleInterval = 5 * time.Second
 	// Fetches for unknown key ids are spaced by this interval, so that made-up ids cannot flood the issuer.
-	refetchInterval = 30 * time.Second
-	maxSources      = 256
+	refetchInterval  = 30 * time.Second
+	maxCachedIssuers = 256
 )
 
 // These constants govern retries after a failed fetch. A login that needs the issuer starts a retry and waits for it,
@@ -31,18 +31,18 @@ const (
 	maxRetryWaiters = 4
 )
 
-// sourceKey identifies a cached issuer. It includes the CA, because the CA determines which servers are trusted to
+// issuerKey identifies a cached issuer. It includes the CA, because the CA determines which servers are trusted to
 // supply the issuer's keys.
-type sourceKey struct{ owner, issuer, ca string }
+type issuerKey struct{ owner, issuer, ca string }
 
-// source is the cached state of one issuer. Its fields are guarded by Verifier.mu.
-type source struct {
-	set         *keySet   // the last keys fetched successfully, or nil
-	flight      *flight   // the fetch in progress, or nil
-	failure     error     // error of the last fetch, or nil
-	failedAt    time.Time // time of the last failure
-	refetchedAt time.Time // when an unknown key id last caused a fetch; zero after a failed fetch
-	lastUsed    uint64    // value of Verifier.lookups at the last lookup
+// issuerState is the cached state of one issuer. Its fields are guarded by Verifier.mu.
+type issuerState struct {
+	set         *keySet       // the last keys fetched successfully, or nil
+	pending     *pendingFetch // the fetch in progress, or nil
+	failure     error         // error of the last fetch, or nil
+	failedAt    time.Time     // time of the last failure
+	refetchedAt time.Time     // when an unknown key id last caused a fetch; zero after a failed fetch
+	lastUsed    uint64        // value of Verifier.lookups at the last lookup
 }
 
 // keySet is the result of one fetch from an issuer. It is immutable.
@@ -51,8 +51,8 @@ type keySet struct {
 	freshUntil time.Time // The keys are used without a new fetch until this time.
 }
 
-// flight is one fetch, shared by all callers that wait for it.
-type flight struct {
+// pendingFetch is one fetch, shared by all callers that wait for it.
+type pendingFetch struct {
 	done         chan struct{} // closed once set and err are final
 	set          *keySet
 	err          error
@@ -65,12 +65,12 @@ type flight struct {
 func (v *Verifier) currentKeys(ctx context.Context, p *Provider) (*keySet, error) {
 	v.mu.Lock()
 	now := v.now()
-	s := v.source(p)
+	s := v.stateOf(p)
 	if s.set != nil && now.Before(s.set.freshUntil) {
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
-	if s.flight == nil && s.failure != nil && s.usable(now) && now.Sub(s.failedAt) < staleInterval {
+	if s.pending == nil && s.failure != nil && s.usable(now) && now.Sub(s.failedAt) < staleInterval {
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
@@ -94,12 +94,12 @@ func (v *Verifier) currentKeys(ctx context.Context, p *Provider) (*keySet, error
 func (v *Verifier) refetchKeys(ctx context.Context, p *Provider, set *keySet) (*keySet, error) {
 	v.mu.Lock()
 	now := v.now()
-	s := v.source(p)
+	s := v.stateOf(p)
 	if s.set != nil && s.set != set {
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
-	if s.flight == nil {
+	if s.pending == nil {
 		if !s.refetchedAt.IsZero() && now.Sub(s.refetchedAt) < refetchInterval {
 			defer v.mu.Unlock()
 			return set, nil
@@ -112,13 +112,13 @@ func (v *Verifier) refetchKeys(ctx context.Context, p *Provider, set *keySet) (*
 }
 
 // usable reports whether the cached keys may still be used while the issuer is failing.
-func (s *source) usable(now time.Time) bool {
+func (s *issuerState) usable(now time.Time) bool {
 	return s.set != nil && now.Before(s.set.freshUntil.Add(maxStale))
 }
 
 // beginWait starts a fetch from the issuer, or joins the fetch in progress, and returns a function that waits for the
 // result. The caller holds v.mu and must release it before calling that function.
-func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *source) func() (*keySet, error) {
+func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *issuerState) func() (*keySet, error) {
 	f, before := v.startFetch(ctx, p, s), s.failure
 	var enough <-chan time.Time
 	if before != nil {
@@ -140,50 +140,50 @@ func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *source) func()
 	}
 }
 
-// source returns the cached state of p's issuer. It adds an entry if there is none, and evicts another issuer if the
+// stateOf returns the cached state of p's issuer. It adds an entry if there is none, and evicts another issuer if the
 // cache is full. The caller holds v.mu.
-func (v *Verifier) source(p *Provider) *source {
+func (v *Verifier) stateOf(p *Provider) *issuerState {
 	v.lookups++
-	k := sourceKey{p.Owner, p.Issuer, p.CA}
-	s := v.sources[k]
+	k := issuerKey{p.Owner, p.Issuer, p.CA}
+	s := v.issuers[k]
 	if s == nil {
-		if len(v.sources) >= maxSources {
-			v.forgetOne()
+		if len(v.issuers) >= maxCachedIssuers {
+			v.evictIssuer()
 		}
-		s = &source{}
-		v.sources[k] = s
+		s = &issuerState{}
+		v.issuers[k] = s
 	}
 	s.lastUsed = v.lookups
 	return s
 }
 
-// forgetOne evicts one issuer from the cache. It picks the Provider.Owner with the most cached issuers, and evicts that
-// owner's least recently used issuer, so that one owner cannot crowd out the others.
-func (v *Verifier) forgetOne() {
+// evictIssuer evicts one issuer from the cache. It picks the Provider.Owner with the most cached issuers, and evicts
+// that owner's least recently used issuer, so that one owner cannot crowd out the others.
+func (v *Verifier) evictIssuer() {
 	count := map[string]int{}
-	for k := range v.sources {
+	for k := range v.issuers {
 		count[k.owner]++
 	}
-	var out sourceKey
-	var oldest *source
-	for k, s := range v.sources {
+	var out issuerKey
+	var oldest *issuerState
+	for k, s := range v.issuers {
 		if more := count[k.owner] - count[out.owner]; oldest == nil || more > 0 || more == 0 &&
 			s.lastUsed < oldest.lastUsed {
 			out, oldest = k, s
 		}
 	}
-	delete(v.sources, out)
+	delete(v.issuers, out)
 }
 
 // startFetch starts a fetch, or returns the fetch in progress. The fetch is not canceled with the request that started
 // it, because other requests may have joined. The caller holds v.mu.
-func (v *Verifier) startFetch(ctx context.Context, p *Provider, s *source) *flight {
-	if s.flight != nil {
-		return s.flight
+func (v *Verifier) startFetch(ctx context.Context, p *Provider, s *issuerState) *pendingFetch {
+	if s.pending != nil {
+		return s.pending
 	}
-	f := &flight{done: make(chan struct{})}
-	s.flight = f
-	k := sourceKey{p.Owner, p.Issuer, p.CA}
+	f := &pendingFetch{done: make(chan struct{})}
+	s.pending = f
+	k := issuerKey{p.Owner, p.Issuer, p.CA}
 	var pause time.Duration
 	if s.failure != nil {
 		// Wait until retryInterval after the failure. The min bounds the wait if the clock was set back.
@@ -199,11 +199,11 @@ func (v *Verifier) startFetch(ctx context.Context, p *Provider, s *source) *flig
 	return f
 }
 
-func (v *Verifier) finishFetch(s *source, f *flight, keys []key, fresh time.Duration, err error) {
+func (v *Verifier) finishFetch(s *issuerState, f *pendingFetch, keys []key, fresh time.Duration, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := v.now()
-	s.flight = nil
+	s.pending = nil
 	s.failure = err
 	if err != nil {
 		s.failedAt, s.refetchedAt = now, time.Time{}

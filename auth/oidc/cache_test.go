@@ -390,17 +390,17 @@ func TestCacheBound(t *testing.T) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	kept := &Provider{Issuer: "https://kept.example"}
-	s := v.source(kept)
-	for i := range 2 * maxSources {
-		v.source(&Provider{Issuer: fmt.Sprintf("https://issuer-%d.example", i)})
-		if len(v.sources) > maxSources {
-			t.Fatalf("%d sources", len(v.sources))
+	s := v.stateOf(kept)
+	for i := range 2 * maxCachedIssuers {
+		v.stateOf(&Provider{Issuer: fmt.Sprintf("https://issuer-%d.example", i)})
+		if len(v.issuers) > maxCachedIssuers {
+			t.Fatalf("%d sources", len(v.issuers))
 		}
-		if v.source(kept) != s {
+		if v.stateOf(kept) != s {
 			t.Fatal("the source that is used most was forgotten")
 		}
 	}
-	if v.source(&Provider{Issuer: kept.Issuer, CA: "other"}) == s {
+	if v.stateOf(&Provider{Issuer: kept.Issuer, CA: "other"}) == s {
 		t.Error("two CAs share a source")
 	}
 }

@@ -68,7 +68,7 @@ func (v *Verifier) withEndpoint(ctx context.Context, p *Provider, name string,
 	use func(context.Context, *http.Client, string, map[string]any) error) error {
 	ctx, cancel := context.WithTimeout(ctx, v.timeout)
 	defer cancel()
-	client, document, err := v.discover(ctx, &v.signInLimiter, sourceKey{p.Owner, p.Issuer, p.CA})
+	client, document, err := v.discover(ctx, &v.signInLimiter, issuerKey{p.Owner, p.Issuer, p.CA})
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (v *Verifier) newTransport(roots *x509.CertPool) http.RoundTripper {
 
 // fetch fetches an issuer's keys and returns them with the duration for which they are fresh. The error is an *Error
 // with the failure Unreachable.
-func (v *Verifier) fetch(ctx context.Context, k sourceKey) ([]key, time.Duration, error) {
+func (v *Verifier) fetch(ctx context.Context, k issuerKey) ([]key, time.Duration, error) {
 	keys, fresh, err := v.fetchKeys(ctx, k)
 	if err != nil {
 		v.log.WarnContext(ctx, "the keys of an OpenID Connect issuer could not be fetched", "issuer", k.issuer, "error", err)
@@ -45,7 +45,7 @@ func (v *Verifier) fetch(ctx context.Context, k sourceKey) ([]key, time.Duration
 
 // discover returns the issuer's discovery document and a client for the endpoints in it. The caller must close the
 // client's idle connections.
-func (v *Verifier) discover(ctx context.Context, p *fetchLimiter, k sourceKey) (
+func (v *Verifier) discover(ctx context.Context, p *fetchLimiter, k issuerKey) (
 	_ *http.Client, _ map[string]any, err error) {
 	roots, err := parseRoots(k.ca)
 	if err != nil {
@@ -77,7 +77,7 @@ func (v *Verifier) discover(ctx context.Context, p *fetchLimiter, k sourceKey) (
 	return client, document, nil
 }
 
-func (v *Verifier) fetchKeys(ctx context.Context, k sourceKey) ([]key, time.Duration, error) {
+func (v *Verifier) fetchKeys(ctx context.Context, k issuerKey) ([]key, time.Duration, error) {
 	client, document, err := v.discover(ctx, &v.keyLimiter, k)
 	if err != nil {
 		return nil, 0, err

@@ -137,7 +137,7 @@ func (r *Reach) dial(ctx context.Context, network, address string) (net.Conn, er
 // fetches together, for each issuer, and for each Provider.Owner. An owner over its limit is not refused. Instead it
 // may use only half of the other two bursts, which leaves the rest for other owners.
 const (
-	burstAll, intervalAll = maxSources, 50 * time.Millisecond
+	burstAll, intervalAll = maxCachedIssuers, 50 * time.Millisecond
 	// One issuer needs a sizable burst, because each account that trusts it fetches the keys separately.
 	burstIssuer, intervalIssuer = 32, 250 * time.Millisecond
 	burstOwner, intervalOwner   = 8, 5 * time.Second
@@ -146,9 +146,9 @@ const (
 // fetchLimiter limits the rate of a node's fetches, in total and per issuer.
 type fetchLimiter struct {
 	mu sync.Mutex
-	// free holds one token bucket for each limit, represented by the time at which the bucket is full again. The key is
-	// an issuer, an owner, or "" for the total. Guarded by mu.
-	free map[string]time.Time
+	// fullAt holds one token bucket for each limit, represented by the time at which the bucket is full again. The key
+	// is an issuer, an owner, or "" for the total. Guarded by mu.
+	fullAt map[string]time.Time
 }
 
 var errTooManyFetches = errors.New("oidc: too many fetches are asked for")
@@ -158,9 +158,9 @@ func (p *fetchLimiter) wait(ctx context.Context, owner, issuer string) error {
 	owner = "of " + owner // The prefix keeps owner keys apart from issuer URLs.
 	p.mu.Lock()
 	now := time.Now()
-	maps.DeleteFunc(p.free, func(_ string, free time.Time) bool { return !free.After(now) })
+	maps.DeleteFunc(p.fullAt, func(_ string, free time.Time) bool { return !free.After(now) })
 	later := func(of string, every time.Duration) time.Time {
-		if free, ok := p.free[of]; ok {
+		if free, ok := p.fullAt[of]; ok {
 			return free.Add(every)
 		}
 		return now.Add(every)
@@ -170,14 +170,14 @@ func (p *fetchLimiter) wait(ctx context.Context, owner, issuer string) error {
 	if own.Sub(now) > burstOwner*intervalOwner {
 		// The owner is over its limit. Halve the bursts, and do not charge this fetch to the owner's bucket, so that
 		// the bucket can refill.
-		part, own = 2, p.free[owner]
+		part, own = 2, p.fullAt[owner]
 	}
 	begin := max(one.Sub(now)-burstIssuer/part*intervalIssuer, all.Sub(now)-burstAll/part*intervalAll, 0)
 	if end, ok := ctx.Deadline(); ok && end.Sub(now) <= begin {
 		p.mu.Unlock()
 		return errTooManyFetches
 	}
-	p.free[issuer], p.free[""], p.free[owner] = one, all, own
+	p.fullAt[issuer], p.fullAt[""], p.fullAt[owner] = one, all, own
 	p.mu.Unlock()
 	select {
 	case <-time.After(begin):

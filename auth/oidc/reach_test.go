@@ -136,7 +136,7 @@ func TestPace(t *testing.T) {
 			"one issuer": {func(int) string { return "a" }, burstIssuer, intervalIssuer},
 			"all":        {func(i int) string { return fmt.Sprint(i) }, burstAll, intervalAll},
 		} {
-			p := fetchLimiter{free: map[string]time.Time{}}
+			p := fetchLimiter{fullAt: map[string]time.Time{}}
 			began := time.Now()
 			for i := range c.burst + 3 {
 				if err := p.wait(t.Context(), fmt.Sprint(i), c.issuer(i)); err != nil {
@@ -152,8 +152,8 @@ func TestPace(t *testing.T) {
 			}
 			cancel()
 			time.Sleep(time.Hour)
-			if err := p.wait(t.Context(), "0", "a"); err != nil || len(p.free) != 3 {
-				t.Errorf("%s: after a pause: %v, %d are remembered", name, err, len(p.free))
+			if err := p.wait(t.Context(), "0", "a"); err != nil || len(p.fullAt) != 3 {
+				t.Errorf("%s: after a pause: %v, %d are remembered", name, err, len(p.fullAt))
 			}
 		}
 	})

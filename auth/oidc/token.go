@@ -17,10 +17,10 @@ import (
 const (
 	// The limit is the same as in AWS STS:
 	// https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html
-	maxToken   = 20_000
-	maxSubject = 255 // OpenID Connect Core 1.0, 2
-	maxStrings = 256 // claims in Claims.Strings
-	maxName    = 256 // bytes of a name in Claims.Strings
+	maxToken        = 20_000
+	maxSubject      = 255 // OpenID Connect Core 1.0, 2
+	maxStringClaims = 256 // claims in Claims.Strings
+	maxClaimName    = 256 // bytes of a name in Claims.Strings
 )
 
 // Claims holds the claims of a verified token.
@@ -225,7 +225,7 @@ func flatten(to map[string][]string, name string, value any) bool {
 	if !ok || len(list) == 0 {
 		return true
 	}
-	if _, twice := to[name]; twice || len(to) == maxStrings || len(name) > maxName {
+	if _, twice := to[name]; twice || len(to) == maxStringClaims || len(name) > maxClaimName {
 		return false
 	}
 	to[name] = list

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	leeway   = 5 * time.Minute // leeway is the allowed clock skew after exp, as in AWS STS, and before nbf and iat.
-	maxTries = 16              // keys to try for one token
+	leeway       = 5 * time.Minute // leeway is the allowed clock skew after exp, as in AWS STS, and before nbf and iat.
+	maxKeysTried = 16              // keys to try for one token
 )
 
 // Config configures a Verifier. The zero value is ready for production.
@@ -54,8 +54,8 @@ type Verifier struct {
 	timeout           time.Duration // timeout of one fetch
 
 	mu      sync.Mutex
-	sources map[sourceKey]*source // guarded by mu, at most maxSources
-	lookups uint64                // guarded by mu; counts lookups, for LRU eviction
+	issuers map[issuerKey]*issuerState // guarded by mu, at most maxCachedIssuers
+	lookups uint64                     // guarded by mu; counts lookups, for LRU eviction
 }
 
 // New returns a Verifier with an empty key cache.
@@ -63,13 +63,13 @@ func New(c Config) *Verifier {
 	v := &Verifier{
 		now:               c.Now,
 		transport:         c.Transport,
-		signInLimiter:     fetchLimiter{free: map[string]time.Time{}},
+		signInLimiter:     fetchLimiter{fullAt: map[string]time.Time{}},
 		reach:             c.Reach,
-		keyLimiter:        fetchLimiter{free: map[string]time.Time{}},
+		keyLimiter:        fetchLimiter{fullAt: map[string]time.Time{}},
 		allowLoopbackHTTP: c.AllowLoopbackHTTP,
 		log:               c.Logger,
 		timeout:           fetchTimeout,
-		sources:           make(map[sourceKey]*source),
+		issuers:           make(map[issuerKey]*issuerState),
 	}
 	if v.now == nil {
 		v.now = time.Now
@@ -178,7 +178,7 @@ func (t *token) verify(jws *jose.JSONWebSignature, keys []key) Failure {
 			continue
 		}
 		named = t.keyID != ""
-		if !k.supports(t.algorithm) || tried == maxTries {
+		if !k.supports(t.algorithm) || tried == maxKeysTried {
 			continue
 		}
 		tried++

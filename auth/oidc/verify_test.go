@@ -259,7 +259,7 @@ func TestVerifyClaimBounds(t *testing.T) {
 	}
 	w.accepts(t, w.Token(with("sub", strings.Repeat("s", maxSubject))))
 	w.accepts(t, w.Token(with("sub", "repo:org/r\u00e9po:ref:refs/heads/\u4e3b")))
-	w.accepts(t, w.Token(with(strings.Repeat("n", maxName), "v")))
+	w.accepts(t, w.Token(with(strings.Repeat("n", maxClaimName), "v")))
 	for name, claims := range map[string]map[string]any{
 		"no sub":         with("sub", nil),
 		"empty sub":      with("sub", ""),
@@ -274,7 +274,7 @@ func TestVerifyClaimBounds(t *testing.T) {
 		"number amr":     with("amr", 1),
 		"long iss":       with("iss", "https://"+strings.Repeat("i", maxIssuer)),
 		"no iss":         with("iss", nil),
-		"long name":      with(strings.Repeat("n", maxName+1), "v"),
+		"long name":      with(strings.Repeat("n", maxClaimName+1), "v"),
 		"too deep":       with("deep", deep),
 		"joined name":    {"sub": "s", "aud": audience, "a/b": "1", "a": map[string]any{"b": "2"}},
 	} {
@@ -286,13 +286,13 @@ func TestVerifyClaimBounds(t *testing.T) {
 		t.Errorf("100 claims: %v", err)
 	}
 	to := make(map[string][]string)
-	for i := range maxStrings {
+	for i := range maxStringClaims {
 		if !flatten(to, strings.Repeat("x", i+1), "v") {
 			t.Fatalf("claim %d was refused", i)
 		}
 	}
 	if flatten(to, "one more", "v") {
-		t.Errorf("more than %d claims were accepted", maxStrings)
+		t.Errorf("more than %d claims were accepted", maxStringClaims)
 	}
 }
 

@@ -6,7 +6,7 @@ import "strings"
 type quantifier uint8
 
 const (
-	single quantifier = iota // no set operator; any value of the key may match
+	noQuantifier quantifier = iota // no set operator; any value of the key may match
 	forAll
 	forAny
 )
@@ -25,9 +25,9 @@ type condition struct {
 	ifExists   bool
 	null       bool // the operator is Null, which tests only whether the key is present
 	// for the Null operator: the key must be absent rather than present
-	absent    bool
-	numValues int // number of values in the policy
-	matcher   valueMatcher
+	wantAbsent bool
+	numValues  int // number of values in the policy
+	matcher    valueMatcher
 }
 
 // holds reports whether the request satisfies the condition. deny says that the condition is in a Deny statement. This
@@ -37,15 +37,15 @@ func (c *condition) holds(e *evaluation, deny bool) bool {
 	values, present := e.lookUp(c.name, c.sub)
 	switch {
 	case c.null:
-		return present != c.absent
+		return present != c.wantAbsent
 	case !present && c.ifExists:
 		return true
 	}
 	// every says whether all of the request's values must pass, rather than at least one. ForAllValues requires this.
 	// So does a plain negated operator such as StringNotEquals, which means "no value matches". Both hold if there are
 	// no values.
-	every := c.quantifier == forAll || c.quantifier == single && c.negated
-	if !present || c.quantifier != single && values.Len() == 1 && values.At(0) == "" {
+	every := c.quantifier == forAll || c.quantifier == noQuantifier && c.negated
+	if !present || c.quantifier != noQuantifier && values.Len() == 1 && values.At(0) == "" {
 		return every // A set operator treats a single empty string as an empty set.
 	}
 	for i := range values.Len() {
@@ -132,7 +132,7 @@ func findOperator(written string) (op operator, quantified quantifier, ifExists,
 	}
 	for _, op := range operators {
 		if strings.EqualFold(op.name, rest) {
-			return op, quantified, ifExists, !op.null || quantified == single && !ifExists
+			return op, quantified, ifExists, !op.null || quantified == noQuantifier && !ifExists
 		}
 	}
 	return op, 0, false, false

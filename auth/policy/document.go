@@ -50,11 +50,11 @@ func (e *SyntaxError) Error() string {
 // Document is a compiled policy. It is immutable and safe for concurrent use. The zero Document stands for an
 // unreadable policy: any evaluation that includes it denies.
 type Document struct {
-	kind       Kind
-	text       string
-	variables  bool // the document's Version supports policy variables
-	statements []statement
-	denies     bool // at least one statement has the effect Deny
+	kind            Kind
+	text            string
+	allowsVariables bool // the document's Version supports policy variables
+	statements      []statement
+	hasDeny         bool // at least one statement has the effect Deny
 }
 
 // Statement describes a statement for explanations.

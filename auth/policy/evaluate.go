@@ -41,7 +41,7 @@ type Query struct {
 	// Work is the budget for the evaluation, and is reduced by the work done. nil means MaxWork.
 	Work *Work
 
-	run evaluation
+	eval evaluation
 }
 
 // Evaluate decides on a query. It is pure, apart from the calls to Context and Grants, and does not allocate. It checks
@@ -49,19 +49,19 @@ type Query struct {
 // reference_policies_evaluation-logic_policy-eval-denyallow.html in the IAM User Guide. A query is denied if it is
 // incomplete, includes an unreadable policy, or exceeds its work budget.
 func Evaluate(q *Query) Decision {
-	q.run.begin(q.Context, q.Work)
+	q.eval.begin(q.Context, q.Work)
 	d := q.decide()
 	if q.Work != nil {
-		*q.Work = q.run.left
+		*q.Work = q.eval.workLeft
 	}
-	if q.run.exhausted() { // The evaluation was cut short and may have missed a Deny.
+	if q.eval.exhausted() { // The evaluation was cut short and may have missed a Deny.
 		return implicitDeny(FromNothing, TooMuchWork)
 	}
 	return d
 }
 
 func (q *Query) decide() Decision {
-	if q.Action == "" || q.Resource == "" || !q.Caller.complete() {
+	if q.Action == "" || q.Resource == "" || !q.Caller.isComplete() {
 		return implicitDeny(FromNothing, MalformedQuery)
 	}
 	if d, found := q.findExplicitDeny(); found {
@@ -97,9 +97,9 @@ func (q *Query) findGrant() (id string, via Via, ok bool) {
 	if q.Work == nil {
 		return q.Grants.Granted(&q.Request)
 	}
-	*q.Work = q.run.left
+	*q.Work = q.eval.workLeft
 	id, via, ok = q.Grants.Granted(&q.Request)
-	q.run.left = *q.Work
+	q.eval.workLeft = *q.Work
 	return id, via, ok
 }
 
@@ -210,7 +210,7 @@ func (q *Query) decisionForVia(via Via, source Source) Decision {
 // decideByIdentity allows the request only if the identity policies, the boundary and the session policies all allow
 // it.
 func (q *Query) decideByIdentity(reason, silent Reason) Decision {
-	given := &q.run.identityResult
+	given := &q.eval.identityResult
 	if !given.asked {
 		given.asked = true
 		given.document, given.statement = findIn(q.Identity, q, false)
@@ -223,7 +223,7 @@ func (q *Query) decideByIdentity(reason, silent Reason) Decision {
 
 // applyLimits returns d if the boundary and the session policies allow the request, and an implicit deny otherwise.
 func (q *Query) applyLimits(d Decision) Decision {
-	limit := &q.run.limitResult
+	limit := &q.eval.limitResult
 	if !limit.asked {
 		limit.asked = true
 		limit.source, limit.reason = q.findLimit()
@@ -260,7 +260,7 @@ func (d *Document) bestAllow(q *Query) (index int, best Via) {
 			continue
 		}
 		via := s.matchCaller(q)
-		if via > best && s.holds(&q.run) {
+		if via > best && s.holds(&q.eval) {
 			index, best = i, via
 			if best == ViaDirect {
 				break
@@ -274,13 +274,13 @@ func (d *Document) bestAllow(q *Query) (index int, best Via) {
 // request, or -1. The statements of an identity policy have no principal, and apply to the identity that the policy is
 // attached to.
 func (d *Document) find(q *Query, deny bool) int {
-	if d == nil || deny && !d.denies {
+	if d == nil || deny && !d.hasDeny {
 		return -1
 	}
 	for i := range d.statements {
 		s := &d.statements[i]
 		if s.deny == deny && s.covers(q) && (d.kind == IdentityPolicy || s.matchCaller(q) != ViaNone) &&
-			s.holds(&q.run) {
+			s.holds(&q.eval) {
 			return i
 		}
 	}
@@ -289,7 +289,7 @@ func (d *Document) find(q *Query, deny bool) int {
 
 func findIn(docs []*Document, q *Query, deny bool) (*Document, int) {
 	for _, d := range docs {
-		if q.run.exhausted() {
+		if q.eval.exhausted() {
 			break
 		}
 		if i := d.find(q, deny); i >= 0 {

@@ -59,9 +59,9 @@ type parseError struct {
 
 // decoder parses a document into nodes and enforces the limits. It panics with a parseError, which Parse recovers.
 type decoder struct {
-	text   string
-	json   *jsontext.Decoder
-	values int
+	text      string
+	json      *jsontext.Decoder
+	numValues int
 }
 
 func decode(text string) node {
@@ -83,8 +83,8 @@ func decode(text string) node {
 	return root
 }
 
-// start returns the offset of the next token.
-func (d *decoder) start() int {
+// nextOffset returns the offset of the next token.
+func (d *decoder) nextOffset() int {
 	at := int(d.json.InputOffset())
 	for at < len(d.text) && strings.IndexByte(" \t\r\n,:", d.text[at]) >= 0 {
 		at++
@@ -94,7 +94,7 @@ func (d *decoder) start() int {
 
 // next reads a token and returns it with its offset.
 func (d *decoder) next() (jsontext.Token, int) {
-	start := d.start()
+	start := d.nextOffset()
 	token, err := d.json.ReadToken()
 	if err == nil {
 		return token, start
@@ -111,7 +111,7 @@ func (d *decoder) next() (jsontext.Token, int) {
 
 func (d *decoder) value(depth int) node {
 	token, start := d.next()
-	if d.values++; d.values > maxValues {
+	if d.numValues++; d.numValues > maxValues {
 		panic(parseError{start, "A policy document can have at most 1000 values."})
 	}
 	n := node{kind: byte(token.Kind()), offset: start}

@@ -153,7 +153,7 @@ func (l *linter) checkResources(m *jsonField) {
 
 // checkVariables warns about policy variables in a document whose Version does not support them.
 func (l *linter) checkVariables(v *node) {
-	if strings.Contains(v.text, "${") && !l.doc.variables {
+	if strings.Contains(v.text, "${") && !l.doc.allowsVariables {
 		l.warn(v.offset, "Policy variables need \"Version\": \"2012-10-17\": this is compared as it stands.")
 	}
 }

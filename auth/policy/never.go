@@ -100,14 +100,14 @@ func canMatchType(resource, on string) bool {
 		return resource == "*"
 	}
 	parts := strings.SplitN(resource, ":", 6)
-	if len(parts) > 2 && !mayBegin(parts[2], "kms") {
+	if len(parts) > 2 && !canMatchPrefix(parts[2], "kms") {
 		return false
 	}
-	return len(parts) < 6 || mayBegin(parts[5], on)
+	return len(parts) < 6 || canMatchPrefix(parts[5], on)
 }
 
-// mayBegin reports whether a pattern can match a string that begins with prefix.
-func mayBegin(pattern, prefix string) bool {
+// canMatchPrefix reports whether a pattern can match a string that begins with prefix.
+func canMatchPrefix(pattern, prefix string) bool {
 	at := strings.IndexAny(pattern, "*?$")
 	if at < 0 {
 		return strings.HasPrefix(pattern, prefix)
@@ -123,7 +123,7 @@ func invalidARNReason(arn string) string {
 		return ""
 	case parts[3] == "" || parts[4] == "":
 		return " is not the ARN of a key: ARNs of keys and aliases have region and account, or \"*\" in their place."
-	case !mayBegin(parts[5], OnKeys) && !mayBegin(parts[5], OnAliases):
+	case !canMatchPrefix(parts[5], OnKeys) && !canMatchPrefix(parts[5], OnAliases):
 		return " names no key: the ARN of a key ends in \":key/\" and its id."
 	}
 	return ""
@@ -131,7 +131,7 @@ func invalidARNReason(arn string) string {
 
 // warnAbsentKey warns about a condition on a key that no request has.
 func (l *linter) warnAbsentKey(op operator, quantified quantifier, ifExists bool, key *jsonField) {
-	always := ifExists || quantified == forAll || quantified == single && op.negated
+	always := ifExists || quantified == forAll || quantified == noQuantifier && op.negated
 	if op.null {
 		always = key.value.list()[0].text == "true"
 	}
@@ -163,7 +163,7 @@ func (l *linter) checkImpossibleValues(op operator, key *jsonField) {
 		switch {
 		case strings.Contains(v.text, "${"):
 			continue
-		case aliases && !mayBegin(v.text, OnAliases):
+		case aliases && !canMatchPrefix(v.text, OnAliases):
 			l.warn(v.offset, never+"names of aliases begin with \"alias/\".")
 		case callers && strings.Contains(v.text, ":assumed-role/"):
 			l.warn(v.offset, never+"of a session it is the ARN of its role, arn:aws:iam::ACCOUNT:role/NAME.")

@@ -29,17 +29,17 @@ func Parse(kind Kind, text string) (doc *Document, err error) {
 	}
 	root := decode(text)
 	doc = &Document{kind: kind, text: text, statements: c.document(&root)}
-	doc.variables = c.variables
-	doc.denies = slices.ContainsFunc(doc.statements, func(s statement) bool { return s.deny })
+	doc.allowsVariables = c.allowsVariables
+	doc.hasDeny = slices.ContainsFunc(doc.statements, func(s statement) bool { return s.deny })
 	return doc, nil
 }
 
 // compiler turns nodes into statements. It panics with a parseError, which Parse recovers.
 type compiler struct {
-	kind      Kind
-	variables bool            // the document's Version supports policy variables
-	sids      map[string]bool // statement ids seen so far
-	wildcards int             // number of wildcards seen so far
+	kind            Kind
+	allowsVariables bool            // the document's Version supports policy variables
+	sids            map[string]bool // statement ids seen so far
+	wildcards       int             // number of wildcards seen so far
 }
 
 func (c *compiler) fail(offset int, message string) { panic(parseError{offset, message}) }
@@ -74,7 +74,7 @@ func (c *compiler) document(root *node) []statement {
 		case "Version":
 			switch v := c.stringValue(m); v {
 			case "2012-10-17":
-				c.variables = true
+				c.allowsVariables = true
 			case "2008-10-17":
 			default:
 				c.fail(m.value.offset, quote(v)+" is not a version of the policy language: use \"2012-10-17\".")
@@ -160,7 +160,7 @@ func (c *compiler) statement(n *node) statement {
 		c.fail(n.offset, "The statement has no Effect: it is \"Allow\" or \"Deny\".")
 	}
 	c.principalElement(&s, n)
-	if m, not := c.either(n, "Action", "NotAction"); m != nil {
+	if m, not := c.elementOrNegation(n, "Action", "NotAction"); m != nil {
 		s.notAction = not
 		for _, v := range c.stringValues(m) {
 			s.actions = append(s.actions, c.action(&v))
@@ -173,9 +173,9 @@ func (c *compiler) statement(n *node) statement {
 	return s
 }
 
-// either returns the statement's element named is or isNot, such as Action or NotAction, and reports whether it found
-// isNot. The statement must have exactly one of the two.
-func (c *compiler) either(n *node, is, isNot string) (*jsonField, bool) {
+// elementOrNegation returns the statement's element named is or isNot, such as Action or NotAction, and reports whether
+// it found isNot. The statement must have exactly one of the two.
+func (c *compiler) elementOrNegation(n *node, is, isNot string) (*jsonField, bool) {
 	m, not := n.field(is), n.field(isNot)
 	switch {
 	case m != nil && not != nil:
@@ -255,13 +255,14 @@ func (c *compiler) resourceElement(s *statement, n *node) {
 		}
 		return
 	}
-	m, not := c.either(n, "Resource", "NotResource")
+	m, not := c.elementOrNegation(n, "Resource", "NotResource")
 	s.notResource = not
 	for _, v := range c.stringValues(m) {
 		if v.text != "*" {
 			c.checkResource(&v)
 		}
-		s.resources = append(s.resources, c.pattern(&v, syntax{wildcards: true, arn: true, variables: c.variables, lateVariables: true}))
+		s.resources = append(s.resources, c.pattern(&v,
+			syntax{wildcards: true, arn: true, variables: c.allowsVariables, variablesInLastPartOnly: true}))
 	}
 }
 
@@ -307,7 +308,7 @@ func (c *compiler) operator(m *jsonField) []condition {
 			if len(values) != 1 {
 				c.fail(key.value.offset, "Null has one value, \"true\" or \"false\".")
 			}
-			cond.absent = c.boolean(&values[0])
+			cond.wantAbsent = c.boolean(&values[0])
 		} else {
 			cond.matcher = op.compile(c, values)
 		}

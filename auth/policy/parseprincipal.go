@@ -17,7 +17,7 @@ func (c *compiler) principalElement(s *statement, n *node) {
 	case not != nil && !s.deny:
 		c.fail(not.offset, "NotPrincipal with Allow would let in everyone else: use Principal, or Deny.")
 	}
-	m, isNot := c.either(n, "Principal", "NotPrincipal")
+	m, isNot := c.elementOrNegation(n, "Principal", "NotPrincipal")
 	s.notPrincipal = isNot
 	s.principals = c.principals(m)
 }

@@ -44,9 +44,9 @@ const maxVariables = 16
 // pattern is a compiled policy value, made of literal text, wildcards and policy variables. Two literals are never
 // adjacent.
 type pattern struct {
-	elements  []element
-	variables int
-	head      int // index of the first star, or len(elements) if there is none
+	elements     []element
+	numVariables int
+	firstStar    int // index of the first star, or len(elements) if there is none
 	// fold makes the comparison case-insensitive. It is set for action names, which are stored in lower case, and for
 	// the IgnoreCase operators, which have no wildcards.
 	fold bool
@@ -66,7 +66,7 @@ func (p *pattern) wildcards() int {
 // match compares text with p. Only wildcards written in the policy act as wildcards. The value of a variable is always
 // literal, whatever it contains.
 func (p *pattern) match(text string, e *evaluation) matchResult {
-	if p.variables == 0 {
+	if p.numVariables == 0 {
 		if len(p.elements) == 1 {
 			switch one := &p.elements[0]; one.kind {
 			case star:
@@ -116,12 +116,12 @@ func (v *element) resolve(e *evaluation) (string, bool) {
 // because the next star can match any text that an early match leaves over. This also holds for stars that cannot match
 // a colon: they come before all other stars, and a part between two of them always matches the same number of colons.
 func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation) bool {
-	n := p.matchPrefix(p.elements[:p.head], text, values, e)
-	if n < 0 || p.head == len(p.elements) {
+	n := p.matchPrefix(p.elements[:p.firstStar], text, values, e)
+	if n < 0 || p.firstStar == len(p.elements) {
 		return n == len(text)
 	}
 	text = text[n:]
-	for at := p.head; ; {
+	for at := p.firstStar; ; {
 		s := &p.elements[at]
 		part, last := p.elements[at+1:s.end], s.end == len(p.elements)
 		from, size := len(text), 0
@@ -142,8 +142,8 @@ func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation)
 	}
 }
 
-// fixed returns the text of an element that is a literal or a variable.
-func (v *element) fixed(values *[maxVariables]string) string {
+// literalText returns the text of an element that is a literal or a variable.
+func (v *element) literalText(values *[maxVariables]string) string {
 	if v.kind == variable {
 		return values[v.slot]
 	}
@@ -163,11 +163,11 @@ func (p *pattern) matchPrefix(part []element, text string, values *[maxVariables
 			pos += size
 			continue
 		}
-		want := v.fixed(values)
-		e.spend(len(want) / equalWork)
+		want := v.literalText(values)
+		e.spend(len(want) / equalBytesPerUnit)
 		switch {
 		case p.fold:
-			e.spend(len(want) / searchWork)
+			e.spend(len(want) / searchBytesPerUnit)
 			n := foldPrefix(rest, want)
 			if n < 0 {
 				return -1
@@ -195,11 +195,11 @@ func (p *pattern) matchSuffix(part []element, text string, values *[maxVariables
 			end -= size
 			continue
 		}
-		want := v.fixed(values)
-		e.spend(len(want) / equalWork)
+		want := v.literalText(values)
+		e.spend(len(want) / equalBytesPerUnit)
 		switch {
 		case p.fold:
-			e.spend(len(want) / searchWork)
+			e.spend(len(want) / searchBytesPerUnit)
 			n := foldSuffix(rest, want)
 			if n < 0 {
 				return -1
@@ -214,15 +214,15 @@ func (p *pattern) matchSuffix(part []element, text string, values *[maxVariables
 	return len(text) - end
 }
 
-// joined returns the text of a part that has no wildcards, with its variables substituted.
-func joined(part []element, size int, values *[maxVariables]string) string {
+// joinLiterals returns the text of a part that has no wildcards, with its variables substituted.
+func joinLiterals(part []element, size int, values *[maxVariables]string) string {
 	if len(part) == 1 {
-		return part[0].fixed(values)
+		return part[0].literalText(values)
 	}
 	var b strings.Builder
 	b.Grow(size)
 	for i := range part {
-		b.WriteString(part[i].fixed(values))
+		b.WriteString(part[i].literalText(values))
 	}
 	return b.String()
 }
@@ -237,16 +237,16 @@ func (p *pattern) search(part []element, hasQuestion bool, text string, values *
 	}
 	if !hasQuestion && !p.fold {
 		for i := range part {
-			size += len(part[i].fixed(values))
+			size += len(part[i].literalText(values))
 		}
 		if size > len(text) {
 			return 0, -1
 		}
-		if from = strings.Index(text, joined(part, size, values)); from < 0 {
-			e.spend(1 + len(text)/searchWork)
+		if from = strings.Index(text, joinLiterals(part, size, values)); from < 0 {
+			e.spend(1 + len(text)/searchBytesPerUnit)
 			return 0, -1
 		}
-		e.spend(1 + (from+size)/searchWork)
+		e.spend(1 + (from+size)/searchBytesPerUnit)
 		return from, size
 	}
 	for !e.exhausted() {
@@ -328,7 +328,7 @@ type syntax struct {
 	arn       bool // wildcards in the first five parts of an ARN do not match a colon
 	fold      bool
 
-	lateVariables bool // variables are allowed only after the fifth colon, as in a resource
+	variablesInLastPartOnly bool // variables are allowed only after the fifth colon, as in a resource
 }
 
 // compilePattern compiles a policy value. If one of its policy variables is invalid, complaint describes the problem.
@@ -350,7 +350,7 @@ func compilePattern(value string, s syntax) (p pattern, complaint string) {
 			if complaint != "" {
 				return p, complaint
 			}
-			if s.lateVariables && colons < 5 {
+			if s.variablesInLastPartOnly && colons < 5 {
 				return p, "A policy variable in a resource stands after the fifth colon of the ARN."
 			}
 			i += size
@@ -358,12 +358,12 @@ func compilePattern(value string, s syntax) (p pattern, complaint string) {
 				text.WriteString(e.text)
 				continue
 			}
-			if p.variables == maxVariables {
+			if p.numVariables == maxVariables {
 				return p, "A value can have at most 16 policy variables."
 			}
 			flush()
-			e.slot = p.variables
-			p.variables++
+			e.slot = p.numVariables
+			p.numVariables++
 			p.elements = append(p.elements, e)
 			continue
 		case s.wildcards && (c == '*' || c == '?'):
@@ -383,17 +383,17 @@ func compilePattern(value string, s syntax) (p pattern, complaint string) {
 	return p, ""
 }
 
-// indexStars sets p.head, and the fields end and hasQuestion of each star.
+// indexStars sets p.firstStar, and the fields end and hasQuestion of each star.
 func (p *pattern) indexStars() {
-	p.head = len(p.elements)
-	end, moving := p.head, false
+	p.firstStar = len(p.elements)
+	end, moving := p.firstStar, false
 	for i := len(p.elements) - 1; i >= 0; i-- {
 		switch e := &p.elements[i]; e.kind {
 		case question, questionSegment:
 			moving = true
 		case star, starSegment:
 			e.end, e.hasQuestion = end, moving
-			p.head, end, moving = i, i, false
+			p.firstStar, end, moving = i, i, false
 		}
 	}
 }
@@ -447,13 +447,15 @@ func parseVariable(text string) (element, int, string) {
 	return e, end + 1, ""
 }
 
-// families lists the prefixes of condition keys that end in a name chosen by the policy's author, such as a tag name.
-var families = [...]string{"aws:principaltag/", "aws:resourcetag/", "aws:requesttag/", "kms:encryptioncontext:"}
+// keyFamilyPrefixes lists the prefixes of condition keys that end in a name chosen by the policy's author, such as a
+// tag name.
+var keyFamilyPrefixes = [...]string{"aws:principaltag/", "aws:resourcetag/", "aws:requesttag/",
+	"kms:encryptioncontext:"}
 
 // splitKey splits a condition key into the name to look up in a Context and, for a key in families, the part after the
 // '/' or ':'.
 func splitKey(key string) (name, sub string) {
-	for _, family := range families {
+	for _, family := range keyFamilyPrefixes {
 		if n := len(family); len(key) > n && strings.EqualFold(key[:n], family) {
 			return family[:n-1], key[n:]
 		}

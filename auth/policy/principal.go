@@ -24,8 +24,8 @@ type Caller struct {
 	Federated string // for Federated: the ARN of the provider
 }
 
-// complete reports whether c has all the fields that identify a caller of its kind.
-func (c *Caller) complete() bool {
+// isComplete reports whether c has all the fields that identify a caller of its kind.
+func (c *Caller) isComplete() bool {
 	switch c.Kind {
 	case Root, User:
 		return c.Account != "" && c.ARN != ""

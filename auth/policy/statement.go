@@ -2,14 +2,14 @@ package policy
 
 // covers reports whether the statement applies to the query's action and resource.
 func (s *statement) covers(q *Query) bool {
-	q.run.spend(len(s.actions) + len(s.resources))
-	if (matchAny(s.actions, q.Action, &q.run) == yes) == s.notAction {
+	q.eval.spend(len(s.actions) + len(s.resources))
+	if (matchAny(s.actions, q.Action, &q.eval) == yes) == s.notAction {
 		return false
 	}
 	if len(s.resources) == 0 {
 		return true
 	}
-	switch matchAny(s.resources, q.Resource, &q.run) {
+	switch matchAny(s.resources, q.Resource, &q.eval) {
 	case yes:
 		return !s.notResource
 	case unresolved:
@@ -28,13 +28,13 @@ func (s *statement) matchCaller(q *Query) Via {
 		best = max(best, s.principals[i].matchCaller(&q.Caller, s.deny))
 	}
 	if best == ViaDirect && q.hasSessionPolicies() && (q.Caller.Kind == User || q.Caller.Kind == Root) &&
-		!s.everyone() {
+		!s.namesEveryone() {
 		return ViaRole // Session policies must limit a user or root too, and ViaDirect would bypass them.
 	}
 	return best
 }
 
-func (s *statement) everyone() bool {
+func (s *statement) namesEveryone() bool {
 	for i := range s.principals {
 		if s.principals[i].kind == principalEveryone {
 			return true

@@ -2,11 +2,11 @@ package policy
 
 // Names reports whether some statement of a trust policy would allow the caller the action if conditions were ignored.
 func Names(d *Document, r *Request) bool {
-	if d == nil || d.kind != TrustPolicy || !r.Caller.complete() {
+	if d == nil || d.kind != TrustPolicy || !r.Caller.isComplete() {
 		return false
 	}
 	q := Query{Request: *r}
-	q.run.begin(r.Context, nil)
+	q.eval.begin(r.Context, nil)
 	for i := range d.statements {
 		if s := &d.statements[i]; !s.deny && s.covers(&q) && s.matchCaller(&q) != ViaNone {
 			return true
@@ -22,21 +22,21 @@ func Names(d *Document, r *Request) bool {
 // the role in two cases: if Via is ViaAccount, and if the caller is a user or session of another account. To check both
 // policies, call Evaluate with the trust policy as the query's KeyPolicy.
 func EvaluateTrust(d *Document, r *Request) Decision {
-	if r.Action == "" || !r.Caller.complete() {
+	if r.Action == "" || !r.Caller.isComplete() {
 		return implicitDeny(FromNothing, MalformedQuery)
 	}
 	if d == nil || d.kind != TrustPolicy {
 		return implicitDeny(FromTrustPolicy, UnreadablePolicy)
 	}
 	q := Query{Request: *r}
-	q.run.begin(r.Context, nil)
+	q.eval.begin(r.Context, nil)
 	deny := d.find(&q, true)
 	i, via := -1, ViaNone
 	if deny < 0 {
 		i, via = d.bestAllow(&q)
 	}
 	switch {
-	case q.run.exhausted():
+	case q.eval.exhausted():
 		return implicitDeny(FromNothing, TooMuchWork)
 	case deny >= 0:
 		return explicitDeny(FromTrustPolicy, d, deny)

@@ -25,7 +25,7 @@ func (t textTest) match(value string, e *evaluation) matchResult { return matchA
 func compileTexts(s syntax) func(*compiler, []node) valueMatcher {
 	return func(c *compiler, values []node) valueMatcher {
 		s := s
-		s.variables = c.variables
+		s.variables = c.allowsVariables
 		t := make(textTest, len(values))
 		for i := range values {
 			t[i] = c.pattern(&values[i], s)
@@ -36,14 +36,14 @@ func compileTexts(s syntax) func(*compiler, []node) valueMatcher {
 
 // number is a decimal number. Integers are compared exactly, and other numbers as floats.
 type number struct {
-	whole int64
-	float float64
-	exact bool
+	whole     int64
+	float     float64
+	isInteger bool
 }
 
 func parseNumber(text string) (number, bool) {
 	if i, err := strconv.ParseInt(text, 10, 64); err == nil {
-		return number{whole: i, float: float64(i), exact: true}, true
+		return number{whole: i, float: float64(i), isInteger: true}, true
 	}
 	// ParseFloat also accepts hexadecimal, underscores, infinities and NaN, which are not decimal numbers.
 	if text == "" || strings.Trim(text, "0123456789+-.eE") != "" {
@@ -54,7 +54,7 @@ func parseNumber(text string) (number, bool) {
 }
 
 func (n number) compare(m number) int {
-	if n.exact && m.exact {
+	if n.isInteger && m.isInteger {
 		switch {
 		case n.whole < m.whole:
 			return -1
@@ -93,8 +93,9 @@ func (t *orderedTest[T]) match(value string, _ *evaluation) matchResult {
 	return no
 }
 
-// ordered returns a function that compiles an orderedTest. problem is the error text for a value that does not parse.
-func ordered[T any](parse func(string) (T, bool), compare func(a, b T) int, wanted comparison,
+// compileOrdered returns a function that compiles an orderedTest. problem is the error text for a value that does not
+// parse.
+func compileOrdered[T any](parse func(string) (T, bool), compare func(a, b T) int, wanted comparison,
 	problem string) func(*compiler, []node) valueMatcher {
 	return func(c *compiler, values []node) valueMatcher {
 		t := &orderedTest[T]{parse: parse, compare: compare, wanted: wanted}
@@ -110,7 +111,7 @@ func ordered[T any](parse func(string) (T, bool), compare func(a, b T) int, want
 }
 
 func compileNumbers(wanted comparison) func(*compiler, []node) valueMatcher {
-	return ordered(parseNumber, number.compare, wanted, " is not a number, which this operator compares.")
+	return compileOrdered(parseNumber, number.compare, wanted, " is not a number, which this operator compares.")
 }
 
 // parseDate parses epoch seconds or the W3C profile of ISO 8601: a year, a month, a day, or a day with a time and a
@@ -133,7 +134,7 @@ func parseDate(text string) (time.Time, bool) {
 }
 
 func compileDates(wanted comparison) func(*compiler, []node) valueMatcher {
-	return ordered(parseDate, time.Time.Compare, wanted,
+	return compileOrdered(parseDate, time.Time.Compare, wanted,
 		" is not a time: write it as 2026-01-31T12:00:00Z or in seconds since 1970.")
 }
 

@@ -10,16 +10,16 @@ type Work int
 
 // Costs of the operations that are more expensive than a comparison.
 const (
-	lookupWork = 8  // base cost of a condition key lookup; each byte of a tag or context name in it adds 1
-	nameWork   = 8  // one unit pays for this many bytes of a condition key's name
-	searchWork = 2  // one unit pays for searching this many bytes, or for comparing them ignoring case
-	equalWork  = 64 // one unit pays for comparing this many bytes exactly
+	lookupWork         = 8  // base cost of a condition key lookup; each byte of a tag or context name in it adds 1
+	nameBytesPerUnit   = 8  // one unit pays for this many bytes of a condition key's name
+	searchBytesPerUnit = 2  // one unit pays for searching this many bytes, or for comparing them ignoring case
+	equalBytesPerUnit  = 64 // one unit pays for comparing this many bytes exactly
 )
 
 // evaluation holds the working state for evaluating one query.
 type evaluation struct {
-	context Context
-	left    Work
+	context  Context
+	workLeft Work
 
 	// The following fields cache the results of the caller's own policies. Both the key policy and a grant may depend
 	// on those results, and each document is evaluated only once.
@@ -37,15 +37,15 @@ type evaluation struct {
 
 // begin resets e for a query with the given context and budget. A nil budget means MaxWork.
 func (e *evaluation) begin(ctx Context, work *Work) {
-	*e = evaluation{context: ctx, left: MaxWork}
+	*e = evaluation{context: ctx, workLeft: MaxWork}
 	if work != nil {
-		e.left = *work
+		e.workLeft = *work
 	}
 }
 
 // lookUp returns the values of a condition key, and reports whether it has any.
 func (e *evaluation) lookUp(name, sub string) (Values, bool) {
-	e.spend(lookupWork + len(sub) + len(name)/nameWork)
+	e.spend(lookupWork + len(sub) + len(name)/nameBytesPerUnit)
 	if e.context == nil {
 		return Values{}, false
 	}
@@ -53,7 +53,7 @@ func (e *evaluation) lookUp(name, sub string) (Values, bool) {
 	return v, ok && v.Len() > 0
 }
 
-func (e *evaluation) spend(n int) { e.left -= Work(n) }
+func (e *evaluation) spend(n int) { e.workLeft -= Work(n) }
 
 // exhausted reports whether the budget is used up. If it is, all results so far must be discarded.
-func (e *evaluation) exhausted() bool { return e.left < 0 }
+func (e *evaluation) exhausted() bool { return e.workLeft < 0 }

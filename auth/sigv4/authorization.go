@@ -142,8 +142,8 @@ func decodeHex(dst *[32]byte, s string) bool {
 		return false
 	}
 	for i := range dst {
-		high, ok1 := lowerDigit(s[2*i])
-		low, ok2 := lowerDigit(s[2*i+1])
+		high, ok1 := parseLowerHexDigit(s[2*i])
+		low, ok2 := parseLowerHexDigit(s[2*i+1])
 		if !ok1 || !ok2 {
 			return false
 		}
@@ -152,7 +152,7 @@ func decodeHex(dst *[32]byte, s string) bool {
 	return true
 }
 
-func lowerDigit(c byte) (byte, bool) {
+func parseLowerHexDigit(c byte) (byte, bool) {
 	switch {
 	case '0' <= c && c <= '9':
 		return c - '0', true

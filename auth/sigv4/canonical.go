@@ -117,13 +117,13 @@ func appendPath(dst []byte, raw string) []byte {
 	return dst
 }
 
-// hasSecondForm reports whether Verify must also try the path exactly as it was sent. AWS clients escape the path once
-// more before signing, but curl signs it as sent. The result is false if escaping would not change the path.
+// mayBeSignedAsSent reports whether Verify must also try the path exactly as it was sent. AWS clients escape the path
+// once more before signing, but curl signs it as sent. The result is false if escaping would not change the path.
 //
 // The result is also false for a path that contains "%25", an escaped percent sign. This keeps different paths from
 // sharing a signature. Suppose that path q, as sent, equals path p escaped once more. Since q has no "%25", p has no
 // percent sign, so p and q unescape to the same path.
-func hasSecondForm(raw string) bool {
+func mayBeSignedAsSent(raw string) bool {
 	if strings.Contains(raw, "%25") {
 		return false
 	}

@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// shards is the number of shards in the cache. Each shard has its own lock.
-const shards = 16
+// numShards is the number of shards in the cache. Each shard has its own lock.
+const numShards = 16
 
 // keyID identifies a signing key.
 type keyID struct{ accessKeyID, date, region, service string }
@@ -23,7 +23,7 @@ type keyID struct{ accessKeyID, date, region, service string }
 type Keys struct {
 	hashKey [32]byte // key for hashing secrets; immutable after NewKeys
 	seed    maphash.Seed
-	shards  [shards]shard
+	shards  [numShards]shard
 }
 
 // shard is one part of the cache. It evicts with the clock (second-chance) algorithm: a cursor, the field hand, cycles
@@ -40,17 +40,17 @@ type shard struct {
 }
 
 type entry struct {
-	id     keyID
-	secret [32]byte // the keyed hash of the secret
-	key    [32]byte
-	used   bool
+	id         keyID
+	secretHash [32]byte // the keyed hash of the secret
+	key        [32]byte
+	used       bool
 }
 
-// ticket carries data from get to put: the keyed hash of the secret, and the shard's wipe count at the time of the
+// lookupState carries data from get to put: the keyed hash of the secret, and the shard's wipe count at the time of the
 // lookup.
-type ticket struct {
-	secret [32]byte
-	wipes  uint64
+type lookupState struct {
+	secretHash [32]byte
+	wipes      uint64
 }
 
 // NewKeys returns a cache for about capacity keys, with at least one key in each of its 16 shards. A cache of 4096 keys
@@ -60,7 +60,7 @@ func NewKeys(capacity int) *Keys {
 	rand.Read(k.hashKey[:]) // rand.Read is documented never to fail.
 	for i := range k.shards {
 		k.shards[i].index = map[keyID]int{}
-		k.shards[i].size = max(1, capacity/shards)
+		k.shards[i].size = max(1, capacity/numShards)
 	}
 	return k
 }
@@ -81,17 +81,17 @@ func (k *Keys) Wipe() {
 }
 
 // get returns the key for id if it is cached and was derived from secret.
-func (k *Keys) get(id keyID, secret []byte) (key [32]byte, t ticket, ok bool) {
+func (k *Keys) get(id keyID, secret []byte) (key [32]byte, t lookupState, ok bool) {
 	if k == nil {
 		return key, t, false
 	}
-	t.secret = k.hashSecret(secret)
+	t.secretHash = k.hashSecret(secret)
 	s := k.shard(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.wipes = s.wipes
 	i, found := s.index[id]
-	if !found || subtle.ConstantTimeCompare(s.entries[i].secret[:], t.secret[:]) == 0 {
+	if !found || subtle.ConstantTimeCompare(s.entries[i].secretHash[:], t.secretHash[:]) == 0 {
 		return key, t, false
 	}
 	s.entries[i].used = true
@@ -108,7 +108,7 @@ func (k *Keys) hashSecret(secret []byte) [32]byte {
 }
 
 // put adds a key that get did not find and that has verified a request.
-func (k *Keys) put(id keyID, t ticket, key [32]byte) {
+func (k *Keys) put(id keyID, t lookupState, key [32]byte) {
 	if k == nil {
 		return
 	}
@@ -122,16 +122,16 @@ func (k *Keys) put(id keyID, t ticket, key [32]byte) {
 	if !found {
 		// Clone the strings, because they point into the request's whole header, which must not stay in memory.
 		id = keyID{strings.Clone(id.accessKeyID), strings.Clone(id.date), strings.Clone(id.region), strings.Clone(id.service)}
-		i = s.free()
+		i = s.allocEntry()
 		s.index[id] = i
 		s.entries[i].id = id
 	}
 	e := &s.entries[i]
-	e.secret, e.key, e.used = t.secret, key, false // An entry counts as used only after get has found it.
+	e.secretHash, e.key, e.used = t.secretHash, key, false // An entry counts as used only after get has found it.
 }
 
-// free returns the index of an unused entry, evicting an entry if the shard is full.
-func (s *shard) free() int {
+// allocEntry returns the index of an unused entry, evicting an entry if the shard is full.
+func (s *shard) allocEntry() int {
 	if s.entries == nil {
 		s.entries = make([]entry, 0, s.size)
 	}
@@ -151,5 +151,5 @@ func (s *shard) free() int {
 }
 
 func (k *Keys) shard(id keyID) *shard {
-	return &k.shards[maphash.String(k.seed, id.accessKeyID)%shards]
+	return &k.shards[maphash.String(k.seed, id.accessKeyID)%numShards]
 }

@@ -42,7 +42,7 @@ func TestKeysAreBounded(t *testing.T) {
 }
 
 func TestKeysKeepWhatIsUsed(t *testing.T) {
-	k := NewKeys(shards * 4)
+	k := NewKeys(numShards * 4)
 	secret := []byte(testSecret)
 	_, ticket, _ := k.get(idOf(0), secret)
 	k.put(idOf(0), ticket, [32]byte{7})
@@ -156,7 +156,7 @@ func TestKeysConcurrently(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := k.count(); n > shards {
-		t.Fatalf("%d keys in %d places", n, shards)
+	if n := k.count(); n > numShards {
+		t.Fatalf("%d keys in %d places", n, numShards)
 	}
 }

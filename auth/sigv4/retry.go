@@ -27,7 +27,8 @@ func RetryID(h http.Header) string {
 	// Use the invocation id only if it looks like a UUID. Spaces, for example, are normalized before signing, so a
 	// replay could change them and get a new RetryID with the same signature.
 	id := h[headerInvocation]
-	if len(id) == 1 && isInvocation(id[0]) && slices.Contains(strings.Split(a.signedHeaders, ";"), strings.ToLower(headerInvocation)) {
+	if len(id) == 1 && isInvocationID(id[0]) &&
+		slices.Contains(strings.Split(a.signedHeaders, ";"), strings.ToLower(headerInvocation)) {
 		return "sigv4:id:" + id[0]
 	}
 	return "sigv4:" + hex.EncodeToString(a.signature[:])
@@ -39,14 +40,14 @@ func RetryID(h http.Header) string {
 // replay with a changed id counts as a new request. AWS does not prevent such replays either.
 func InvocationID(h http.Header) string {
 	of := RetryID(h)
-	if id := h[headerInvocation]; of != "" && len(id) == 1 && isInvocation(id[0]) {
+	if id := h[headerInvocation]; of != "" && len(id) == 1 && isInvocationID(id[0]) {
 		return "sigv4:id:" + id[0]
 	}
 	return of
 }
 
-// isInvocation reports whether s resembles the UUIDs that SDKs send as invocation ids.
-func isInvocation(s string) bool {
+// isInvocationID reports whether s resembles the UUIDs that SDKs send as invocation ids.
+func isInvocationID(s string) bool {
 	return s != "" && len(s) <= maxHeaderName && !slices.ContainsFunc([]byte(s), func(c byte) bool { return !isAlphanumeric(c) && c != '-' })
 }
 

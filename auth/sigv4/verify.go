@@ -47,7 +47,7 @@ func (s *Signature) matches(r *Request, body *[32]byte, key []byte) int {
 	canonical := s.appendCanonical(buf[:0], r, body, false)
 	want := s.sign(canonical, key)
 	ok := subtle.ConstantTimeCompare(want[:], s.Signature[:])
-	if hasSecondForm(r.RawPath) {
+	if mayBeSignedAsSent(r.RawPath) {
 		canonical = s.appendCanonical(canonical[:0], r, body, true)
 		want = s.sign(canonical, key)
 		ok |= subtle.ConstantTimeCompare(want[:], s.Signature[:])

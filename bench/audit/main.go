@@ -79,7 +79,7 @@ func run(ctx context.Context, dir string, rounds, basePort int, compression bool
 	if err := launch.Build(ctx, dir, "bench/load", "cmd/lockstep"); err != nil {
 		return err
 	}
-	fsync, err := lab.Fsync(dir, 200)
+	fsync, err := lab.MeasureFsync(dir, 200)
 	if err != nil {
 		return err
 	}
@@ -102,12 +102,12 @@ func run(ctx context.Context, dir string, rounds, basePort int, compression bool
 				return fmt.Errorf("round %d, %s: %w", round+1, w.name, err)
 			}
 			w.rounds = append(w.rounds, r)
-			fmt.Printf("round %d  %s\n", round+1, row(w.name, r))
+			fmt.Printf("round %d  %s\n", round+1, formatRow(w.name, r))
 		}
 	}
 	fmt.Println()
 	for _, w := range all {
-		fmt.Println("median  ", row(w.name, medians(w.rounds)))
+		fmt.Println("median  ", formatRow(w.name, medians(w.rounds)))
 	}
 	fmt.Println()
 	for _, w := range all[1:] {
@@ -142,7 +142,7 @@ func (w *variant) start(ctx context.Context, dir string, port int) (err error) {
 		return err
 	}
 	w.url = node.URL + "/v1/keys/" + key + "/encrypt"
-	return w.cluster.Serve(ctx, env...)
+	return w.cluster.RestartWithSettings(ctx, env...)
 }
 
 // load runs bench/load against the variant's node.
@@ -164,7 +164,7 @@ func (w *variant) load(ctx context.Context, dir string, args []string) (r lab.Re
 	return r, nil
 }
 
-func row(name string, r lab.Result) string {
+func formatRow(name string, r lab.Result) string {
 	return fmt.Sprintf("%-17s %6.1f us CPU/request  %7.0f requests/s  p50 %7.0f us  p99 %7.0f us", name, r.CPU, r.PerSecond, r.P50, r.P99)
 }
 

@@ -17,12 +17,12 @@ import (
 )
 
 type options struct {
-	schedules, workers int
-	seed               uint64
-	limit, shorten     time.Duration
-	ledger, out        string
-	repeat, plant      string
-	real, careless     bool
+	schedules, workers        int
+	seed                      uint64
+	timeLimit, shortenTimeout time.Duration
+	ledger, out               string
+	repeat, plant             string
+	real, careless            bool
 }
 
 // player runs schedules one at a time. An error means that a schedule could not be run, not that the cluster
@@ -41,18 +41,18 @@ type outcome struct {
 var errViolated = errors.New("a promise was broken")
 
 func main() {
-	if os.Getenv(workerVariable) != "" {
-		work()
+	if os.Getenv(workerEnvVar) != "" {
+		workerMain()
 	}
 	var o options
 	flag.IntVar(&o.schedules, "schedules", 0, "how many to run (default 200, or as many as -for allows)")
-	flag.DurationVar(&o.limit, "for", 0, "stop after this long, such as 8h")
+	flag.DurationVar(&o.timeLimit, "for", 0, "stop after this long, such as 8h")
 	flag.Uint64Var(&o.seed, "seed", 0, "the first seed (default 1, or the next one by the ledger)")
 	flag.IntVar(&o.workers, "workers", runtime.NumCPU(), "schedules at a time")
 	flag.StringVar(&o.ledger, "ledger", "", "`file` in which runs of the same code add up")
 	flag.StringVar(&o.out, "out", "chaos-failures", "`directory` for schedules that fail, and their traces")
 	flag.StringVar(&o.repeat, "repeat", "", "run the schedule in this `file` until it fails")
-	flag.DurationVar(&o.shorten, "shorten", 2*time.Minute, "time for shortening the first failure of each rule")
+	flag.DurationVar(&o.shortenTimeout, "shorten", 2*time.Minute, "time for shortening the first failure of each rule")
 	flag.BoolVar(&o.real, "real", false, "run real processes in network namespaces, in real time; needs root on Linux")
 	flag.BoolVar(&o.careless, "careless", false, "play only schedules in which the operator slips")
 	flag.StringVar(&o.plant, "plant", "", "plant the bug of this `name`, or all in turn, and run until it is caught")
@@ -88,7 +88,7 @@ func run(ctx context.Context, o options) error {
 	s := search{options: o, schedule: scheduleGenerator(o.careless), newPlayer: func() player {
 		return &worker{binary: self}
 	}}
-	if o.schedules == 0 && o.limit == 0 {
+	if o.schedules == 0 && o.timeLimit == 0 {
 		s.schedules = 200
 	}
 	if o.repeat != "" {

@@ -22,22 +22,22 @@ const (
 	controlSchedules = 3    // schedules that must pass with no bug enabled
 )
 
-// hunt tests the checks themselves. It enables deliberately planted bugs, one at a time, and runs the schedules of a
-// normal search until a check catches the bug.
-type hunt struct {
+// plantedBugSearch tests the checks themselves. It enables deliberately planted bugs, one at a time, and runs the
+// schedules of a normal search until a check catches the bug.
+type plantedBugSearch struct {
 	options
 	newPlayer func(bug string) player // "" enables no bug
 }
 
-// catch records the violation and the seed that exposed a planted bug. Its Rule is empty if no schedule exposed the
+// detection records the violation and the seed that exposed a planted bug. Its Rule is empty if no schedule exposed the
 // bug.
-type catch struct {
+type detection struct {
 	check.Violation
 	seed uint64
 }
 
 func runPlanted(ctx context.Context, o options) error {
-	if o.real || o.repeat != "" || o.ledger != "" || o.limit != 0 {
+	if o.real || o.repeat != "" || o.ledger != "" || o.timeLimit != 0 {
 		return errors.New("-plant does not go with -real, -repeat, -ledger or -for")
 	}
 	var bugs []plant.Bug
@@ -61,18 +61,21 @@ func runPlanted(ctx context.Context, o options) error {
 		return err
 	}
 	o.seed, o.schedules = cmp.Or(o.seed, 1), cmp.Or(o.schedules, plantLimit)
-	h := hunt{o, func(bug string) player { return &worker{binary: binary, env: []string{plant.Variable + "=" + bug}} }}
+	h := plantedBugSearch{o, func(bug string) player {
+		return &worker{binary: binary,
+			env: []string{plant.EnvVar + "=" + bug}}
+	}}
 	return h.run(ctx, os.Stdout, bugs)
 }
 
-func (h hunt) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
+func (h plantedBugSearch) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 	for seed := h.seed; seed < h.seed+controlSchedules; seed++ {
 		if broken, err := h.playWithoutBug(ctx, scheduleGenerator(h.careless)(seed)); err != nil || len(broken) > 0 {
 			return cmp.Or(err, fmt.Errorf("seed %d fails with no bug on: %v", seed, broken))
 		}
 	}
 	fmt.Fprintf(out, "%d schedules pass with no bug on\n\n", controlSchedules)
-	catches := make([]catch, len(bugs))
+	catches := make([]detection, len(bugs))
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(h.workers)
 	for i, bug := range bugs {
@@ -103,29 +106,29 @@ func (h hunt) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 
 // find returns the first seed whose schedule exposes the bug. With the bug enabled, the schedule must violate one of
 // bug.Rules. With the bug disabled, it must pass.
-func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
+func (h plantedBugSearch) find(ctx context.Context, bug plant.Bug) (detection, error) {
 	p := h.newPlayer(bug.Name)
 	defer p.close()
 	for seed := h.seed; seed < h.seed+uint64(h.schedules); seed++ {
 		schedule := scheduleGenerator(h.careless || bug.Careless)(seed)
 		o, err := p.play(ctx, schedule)
 		if err != nil {
-			return catch{}, err
+			return detection{}, err
 		}
 		i := slices.IndexFunc(o.Violations, func(v check.Violation) bool { return slices.Contains(bug.Rules, v.Rule) })
-		if i < 0 || !strings.Contains(o.Trace, bug.Sign) {
+		if i < 0 || !strings.Contains(o.Trace, bug.TraceText) {
 			continue
 		}
 		broken, err := h.playWithoutBug(ctx, schedule)
 		if err != nil || len(broken) == 0 {
-			return catch{o.Violations[i], seed}, err
+			return detection{o.Violations[i], seed}, err
 		}
 		fmt.Fprintf(os.Stderr, "seed %d does not count, since it fails with no bug on: %v\n", seed, broken[0])
 	}
-	return catch{}, nil
+	return detection{}, nil
 }
 
-func (h hunt) playWithoutBug(ctx context.Context, s chaos.Schedule) ([]check.Violation, error) {
+func (h plantedBugSearch) playWithoutBug(ctx context.Context, s chaos.Schedule) ([]check.Violation, error) {
 	p := h.newPlayer("")
 	defer p.close()
 	o, err := p.play(ctx, s)

@@ -37,9 +37,10 @@ func TestWhatCountsAsACatch(t *testing.T) {
 			fails: true},
 	} {
 		players := map[string]player{"bug": c.with, "": c.without}
-		h := hunt{options{seed: 1, schedules: 9, workers: 1}, func(bug string) player { return players[bug] }}
+		h := plantedBugSearch{options{seed: 1, schedules: 9, workers: 1},
+			func(bug string) player { return players[bug] }}
 		var out strings.Builder
-		err := h.run(t.Context(), &out, []plant.Bug{{Name: "bug", Rules: []check.Rule{check.Level}, Sign: c.sign}})
+		err := h.run(t.Context(), &out, []plant.Bug{{Name: "bug", Rules: []check.Rule{check.Level}, TraceText: c.sign}})
 		if (err != nil) != c.fails || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), c.prints) {
 			t.Errorf("%s: %v\n%s", name, err, &out)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/processes"
 )
 
-const earlierVariable = "LOCKSTEP_CHAOS_EARLIER" // list of paths to the binaries of earlier releases
+const earlierBinariesEnvVar = "LOCKSTEP_CHAOS_EARLIER" // list of paths to the binaries of earlier releases
 
 // prepareReal builds the binaries and returns the environment that makes a worker run them.
 func prepareReal() (env []string, remove func() error, err error) {
@@ -33,12 +33,14 @@ func prepareReal() (env []string, remove func() error, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, remove())
 	}
-	earlier := earlierVariable + "=" + strings.Join(p.Earlier, ":")
-	return []string{realVariable + "=" + p.Current, earlier, "TMPDIR=" + dir, "GOMAXPROCS=", "GODEBUG="}, remove, nil
+	earlier := earlierBinariesEnvVar + "=" + strings.Join(p.Earlier, ":")
+	return []string{realBinaryEnvVar + "=" + p.Current, earlier, "TMPDIR=" + dir, "GOMAXPROCS=", "GODEBUG="}, remove,
+		nil
 }
 
 func playReal(s chaos.Schedule, trace io.Writer) chaos.Result {
-	p := processes.Programs{Current: os.Getenv(realVariable), Earlier: strings.Split(os.Getenv(earlierVariable), ":")}
+	p := processes.Programs{Current: os.Getenv(realBinaryEnvVar),
+		Earlier: strings.Split(os.Getenv(earlierBinariesEnvVar), ":")}
 	result, err := processes.Run(p, s, trace)
 	if err != nil {
 		panic("the world failed, and not the cluster: " + err.Error())

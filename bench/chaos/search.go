@@ -23,14 +23,14 @@ type search struct {
 	newPlayer func() player
 	firstOnly bool // stop at the first failure
 
-	mu                  sync.Mutex
-	begun, lastProgress time.Time // guarded by mu
-	done                runRecord // guarded by mu
+	mu                      sync.Mutex
+	startedAt, lastProgress time.Time // guarded by mu
+	summary                 runRecord // guarded by mu
 }
 
 func (s *search) run(ctx context.Context) (runRecord, error) {
-	s.begun, s.lastProgress = time.Now(), time.Now()
-	s.done = runRecord{First: s.seed, Next: s.seed, Counts: map[string]int{}}
+	s.startedAt, s.lastProgress = time.Now(), time.Now()
+	s.summary = runRecord{First: s.seed, Next: s.seed, Counts: map[string]int{}}
 	workers, ctx := errgroup.WithContext(ctx)
 	for range s.workers {
 		workers.Go(func() error {
@@ -45,8 +45,8 @@ func (s *search) run(ctx context.Context) (runRecord, error) {
 		})
 	}
 	err := workers.Wait()
-	s.done.Seconds = int(time.Since(s.begun).Seconds())
-	return s.done, err
+	s.summary.Seconds = int(time.Since(s.startedAt).Seconds())
+	return s.summary, err
 }
 
 func (s *search) next() (seed uint64, ok bool) {
@@ -54,13 +54,15 @@ func (s *search) next() (seed uint64, ok bool) {
 	defer s.mu.Unlock()
 	if time.Since(s.lastProgress) > time.Minute {
 		s.lastProgress = time.Now()
-		fmt.Fprintf(os.Stderr, "%v: %d schedules, %d failed\n", time.Since(s.begun).Round(time.Second), s.done.Schedules, len(s.done.Failed))
+		fmt.Fprintf(os.Stderr, "%v: %d schedules, %d failed\n", time.Since(s.startedAt).Round(time.Second),
+			s.summary.Schedules, len(s.summary.Failed))
 	}
-	if s.schedules > 0 && s.done.Next-s.seed >= uint64(s.schedules) || s.limit > 0 && time.Since(s.begun) > s.limit || s.firstOnly && len(s.done.Failed) > 0 {
+	if s.schedules > 0 && s.summary.Next-s.seed >= uint64(s.schedules) || s.timeLimit > 0 &&
+		time.Since(s.startedAt) > s.timeLimit || s.firstOnly && len(s.summary.Failed) > 0 {
 		return 0, false
 	}
-	s.done.Next++
-	return s.done.Next - 1, true
+	s.summary.Next++
+	return s.summary.Next - 1, true
 }
 
 func (s *search) try(ctx context.Context, p player, schedule chaos.Schedule) error {
@@ -72,15 +74,16 @@ func (s *search) try(ctx context.Context, p player, schedule chaos.Schedule) err
 		return fmt.Errorf("seed %d: %w", schedule.Seed, err)
 	}
 	s.mu.Lock()
-	news := s.done.add(schedule, o.Result)
+	news := s.summary.add(schedule, o.Result)
 	s.mu.Unlock()
 	if len(o.Violations) == 0 {
 		return nil
 	}
-	if err := s.saveFailure(fmt.Sprint("seed-", schedule.Seed), schedule, o); err != nil || !news || s.shorten == 0 {
+	if err := s.saveFailure(fmt.Sprint("seed-", schedule.Seed), schedule, o); err != nil || !news ||
+		s.shortenTimeout == 0 {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.shorten)
+	ctx, cancel := context.WithTimeout(ctx, s.shortenTimeout)
 	defer cancel()
 	rule := o.Violations[0].Rule
 	short := schedule.Shorten(func(shorter chaos.Schedule) bool {

@@ -36,7 +36,8 @@ func TestPortionsOfTheSameCodeAddUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := search{options: options{schedules: 5, workers: 2, out: dir, shorten: time.Minute}, schedule: chaos.Random, newPlayer: func() player { return fragile{} }}
+		s := search{options: options{schedules: 5, workers: 2, out: dir, shortenTimeout: time.Minute},
+			schedule: chaos.Random, newPlayer: func() player { return fragile{} }}
 		s.seed, _ = book.firstSeed(0)
 		done, err := s.run(t.Context())
 		if err != nil || book.add(done) != nil {

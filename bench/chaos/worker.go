@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	workerVariable = "LOCKSTEP_CHAOS_WORKER" // set in a worker process, to its scratch directory
-	realVariable   = "LOCKSTEP_CHAOS_REAL"   // path of the lockstep binary to run; unset to simulate
-	traceFile      = "trace"                 // name of the trace's file, which outlives a worker's panic
-	stallTimeout   = 3 * time.Minute         // real-time limit for a schedule, which normally takes a second
+	workerEnvVar     = "LOCKSTEP_CHAOS_WORKER" // set in a worker process, to its scratch directory
+	realBinaryEnvVar = "LOCKSTEP_CHAOS_REAL"   // path of the lockstep binary to run; unset to simulate
+	traceFile        = "trace"                 // name of the trace's file, which outlives a worker's panic
+	stallTimeout     = 3 * time.Minute         // real-time limit for a schedule, which normally takes a second
 	// A worker process is restarted after this many schedules, because goroutines that Raft leaks keep their clusters
 	// in memory.
 	schedulesPerProcess = 100
@@ -49,10 +49,11 @@ func (w *worker) start() (err error) {
 		return err
 	}
 	cmd := exec.Command(w.binary)
-	cmd.Env = slices.Concat(os.Environ(), []string{workerVariable + "=" + w.scratch, "TMPDIR=" + w.scratch, "GOTRACEBACK=all", "GOMAXPROCS=1", "GOGC=400",
-		// randseednop=0 makes rand.Seed work. The other two save time: they keep freed pages mapped, and turn off the
-		// post-quantum key exchange in TLS.
-		"GODEBUG=randseednop=0,madvdontneed=0,tlsmlkem=0"}, w.env)
+	cmd.Env = slices.Concat(os.Environ(),
+		[]string{workerEnvVar + "=" + w.scratch, "TMPDIR=" + w.scratch, "GOTRACEBACK=all", "GOMAXPROCS=1", "GOGC=400",
+			// randseednop=0 makes rand.Seed work. The other two save time: they keep freed pages mapped, and turn off
+			// the post-quantum key exchange in TLS.
+			"GODEBUG=randseednop=0,madvdontneed=0,tlsmlkem=0"}, w.env)
 	w.stderr.Reset()
 	cmd.Stderr = &w.stderr
 	platform.DetachChild(cmd) // Shield the worker from Ctrl-C.
@@ -103,8 +104,8 @@ func (w *worker) close() {
 	os.RemoveAll(w.scratch)
 }
 
-// work is the main function of a worker process. It runs as a test, because only tests can use simulated time.
-func work() {
+// workerMain is the main function of a worker process. It runs as a test, because only tests can use simulated time.
+func workerMain() {
 	schedules, outcomes := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	os.Stdout, _ = os.OpenFile(os.DevNull, os.O_WRONLY, 0) // Discard the output of package testing.
 	all := func(_, _ string) (bool, error) { return true, nil }
@@ -119,12 +120,12 @@ func work() {
 }
 
 func playHere(t *testing.T, s chaos.Schedule) chaos.Result {
-	trace, err := os.Create(filepath.Join(os.Getenv(workerVariable), traceFile))
+	trace, err := os.Create(filepath.Join(os.Getenv(workerEnvVar), traceFile))
 	if err != nil {
 		panic(err)
 	}
 	defer trace.Close()
-	if os.Getenv(realVariable) != "" {
+	if os.Getenv(realBinaryEnvVar) != "" {
 		return playReal(s, trace)
 	}
 	defer time.AfterFunc(stallTimeout, func() {

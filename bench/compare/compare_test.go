@@ -94,11 +94,11 @@ func TestPrepare(t *testing.T) {
 	if s.follower != (lab.Node{URL: follower.URL, PID: 12}) || s.key != "the-key" {
 		t.Errorf("follower %v, key %q", s.follower, s.key)
 	}
-	if err := s.stillFollower(context.Background()); err != nil {
+	if err := s.checkStillFollower(context.Background()); err != nil {
 		t.Error(err)
 	}
 	no = true
-	if err := s.stillFollower(context.Background()); err == nil {
+	if err := s.checkStillFollower(context.Background()); err == nil {
 		t.Error("a measured node that leads was accepted")
 	}
 	no = false
@@ -109,7 +109,7 @@ func TestPrepare(t *testing.T) {
 }
 
 func TestTable(t *testing.T) {
-	all := newTable([]target{{name: minimal}, {name: "lockstep"}})
+	all := newTable([]target{{name: baselineTarget}, {name: "lockstep"}})
 	for round, cpu := range []float64{50, 100, 60} {
 		all.add(0, measurement{Requests: 1, CPU: cpu})
 		all.add(1, measurement{Requests: 1, CPU: cpu * []float64{1.1, 1.3, 1.2}[round]})

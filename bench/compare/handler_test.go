@@ -40,12 +40,12 @@ func BenchmarkEncryptHandler(b *testing.B) {
 	w, text := &discard{h: http.Header{}}, strings.NewReader("")
 	b.ReportAllocs()
 	for b.Loop() {
-		text.Reset(body)
+		text.Reset(defaultBody)
 		q, err := http.NewRequest(http.MethodPost, url, io.NopCloser(text))
 		if err != nil {
 			b.Fatal(err)
 		}
-		q.Header, q.ContentLength, q.RemoteAddr = header, int64(len(body)), "127.0.0.1:49152"
+		q.Header, q.ContentLength, q.RemoteAddr = header, int64(len(defaultBody)), "127.0.0.1:49152"
 		clear(w.h)
 		if h.ServeHTTP(w, q); w.status != http.StatusOK {
 			b.Fatal(w.status)

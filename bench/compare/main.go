@@ -43,7 +43,7 @@ import (
 const (
 	plaintext         = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	encryptionContext = `"encryption_context":{"purpose":"bench"}`
-	body              = `{"plaintext":"` + plaintext + `",` + encryptionContext + `}`
+	defaultBody       = `{"plaintext":"` + plaintext + `",` + encryptionContext + `}`
 )
 
 // options are the command's flags.
@@ -98,31 +98,36 @@ func run(ctx context.Context, dir string, o options) error {
 	root := cluster.Root()
 	targets := []target{
 		{name: "echo", url: "http://" + address + "/v1/keys/k/echo", pid: floor.PID()},
-		{name: minimal, url: "http://" + address + "/v1/keys/k/encrypt", pid: floor.PID()},
+		{name: baselineTarget, url: "http://" + address + "/v1/keys/k/encrypt", pid: floor.PID()},
 		{name: "lockstep", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt", pid: s.follower.PID, credential: &root},
 		{name: "sigv4", url: s.follower.URL + "/v1/keys/" + s.policyKey + "/encrypt", pid: s.follower.PID,
 			credential: &s.user, signed: true},
 		{name: "aws door", url: s.follower.URL + "/", pid: s.follower.PID, credential: &root, signed: true, operation: "TrentService.Encrypt",
 			body: `{"KeyId":"` + s.key + `","Plaintext":"` + plaintext + `","EncryptionContext":{"purpose":"bench"}}`},
-		{name: "batch", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(1)},
-		{name: "contexts", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(100)},
-		{name: "decrypts", url: s.follower.URL + "/v1/decrypt-batch", pid: s.follower.PID, credential: &root, body: s.decrypts},
-		{name: "data keys", url: s.follower.URL + "/v1/keys/" + s.key + "/generate-data-key-batch", pid: s.follower.PID, credential: &root, body: dataKeys},
+		{name: "batch", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID,
+			credential: &root, body: encryptBatchBody(1)},
+		{name: "contexts", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID,
+			credential: &root, body: encryptBatchBody(100)},
+		{name: "decrypts", url: s.follower.URL + "/v1/decrypt-batch", pid: s.follower.PID, credential: &root,
+			body: s.decryptBatchBody},
+		{name: "data keys", url: s.follower.URL + "/v1/keys/" + s.key + "/generate-data-key-batch", pid: s.follower.PID,
+			credential: &root, body: dataKeyBatchBody},
 	}
 	if o.envFile == "" {
-		plain, t, err := variant(ctx, dir, "no lean", o.basePort+10, launch.LeanHTTP+"=false")
+		plain, t, err := startVariantCluster(ctx, dir, "no lean", o.basePort+10, launch.LeanHTTP+"=false")
 		if err != nil {
 			return err
 		}
 		defer plain.Close()
 		targets = append(targets, t)
 	}
-	return compare(ctx, o, s, targets, func(t target) (measurement, error) { return load(ctx, dir, o, t) })
+	return compare(ctx, o, s, targets, func(t target) (measurement, error) { return runLoad(ctx, dir, o, t) })
 }
 
-// variant starts a second cluster whose nodes have one extra environment variable, given as NAME=value. It returns
-// the cluster and a target that sends REST encrypt requests to one of its followers.
-func variant(ctx context.Context, dir, name string, basePort int, variable string) (*lab.Cluster, target, error) {
+// startVariantCluster starts a second cluster whose nodes have one extra environment variable, given as NAME=value. It
+// returns the cluster and a target that sends REST encrypt requests to one of its followers.
+func startVariantCluster(ctx context.Context, dir, name string, basePort int, variable string) (*lab.Cluster, target,
+	error) {
 	home := filepath.Join(dir, name)
 	err := errors.Join(os.Mkdir(home, 0o700), os.Link(filepath.Join(dir, "lockstep"), filepath.Join(home, "lockstep")))
 	if err != nil {
@@ -141,13 +146,15 @@ func variant(ctx context.Context, dir, name string, basePort int, variable strin
 	return cluster, target{name: name, url: url, pid: s.follower.PID, credential: &root}, nil
 }
 
-var dataKeys = repeated(`{"key_spec":"AES_256",` + encryptionContext + `}`)
+var dataKeyBatchBody = repeatedBatchBody(`{"key_spec":"AES_256",` + encryptionContext + `}`)
 
-// repeated returns a batch that contains item 100 times.
-func repeated(item string) string { return `{"items":[` + strings.Repeat(item+",", 99) + item + `]}` }
+// repeatedBatchBody returns a batch that contains item 100 times.
+func repeatedBatchBody(item string) string {
+	return `{"items":[` + strings.Repeat(item+",", 99) + item + `]}`
+}
 
-// batchOf returns a batch of 100 items with the given number of distinct encryption contexts.
-func batchOf(contexts int) string {
+// encryptBatchBody returns a batch of 100 items with the given number of distinct encryption contexts.
+func encryptBatchBody(contexts int) string {
 	items := make([]string, 100)
 	for i := range items {
 		items[i] = fmt.Sprintf(`{"plaintext":%q,"encryption_context":{"purpose":"bench-%d"}}`, plaintext, i%contexts)
@@ -164,10 +171,10 @@ func openCluster(ctx context.Context, dir string, o options) (*lab.Cluster, erro
 
 // fixture holds the node, keys and user that the measurements use.
 type fixture struct {
-	cluster  *lab.Cluster
-	follower lab.Node
-	key      string // ID of a key created for this run
-	decrypts string // request body of a decrypt batch, with ciphertexts under the key above
+	cluster          *lab.Cluster
+	follower         lab.Node
+	key              string // ID of a key created for this run
+	decryptBatchBody string // request body of a decrypt batch, with ciphertexts under the key above
 
 	policyKey string         // ID of a key with a policy of 10 statements
 	user      lab.Credential // access key of a user who may encrypt with policyKey
@@ -191,7 +198,8 @@ func prepare(ctx context.Context, c *lab.Cluster) (*fixture, error) {
 	var encrypted struct {
 		Ciphertext string `json:"ciphertext"`
 	}
-	if err := c.Call(ctx, http.MethodPost, s.follower.URL+"/v1/keys/"+s.key+"/encrypt", body, &encrypted); err != nil {
+	if err := c.Call(ctx, http.MethodPost, s.follower.URL+"/v1/keys/"+s.key+"/encrypt", defaultBody,
+		&encrypted); err != nil {
 		return nil, err
 	}
 	var decrypted struct {
@@ -203,8 +211,9 @@ func prepare(ctx context.Context, c *lab.Cluster) (*fixture, error) {
 	if decrypted.Plaintext != plaintext {
 		return nil, errors.New("what the follower encrypted came back changed from another node")
 	}
-	s.decrypts = repeated(`{"ciphertext":"` + encrypted.Ciphertext + `",` + encryptionContext + `}`)
-	for path, items := range map[string]string{"keys/" + s.key + "/encrypt-batch": batchOf(100), "decrypt-batch": s.decrypts, "keys/" + s.key + "/generate-data-key-batch": dataKeys} {
+	s.decryptBatchBody = repeatedBatchBody(`{"ciphertext":"` + encrypted.Ciphertext + `",` + encryptionContext + `}`)
+	for path, items := range map[string]string{"keys/" + s.key + "/encrypt-batch": encryptBatchBody(100),
+		"decrypt-batch": s.decryptBatchBody, "keys/" + s.key + "/generate-data-key-batch": dataKeyBatchBody} {
 		var batch struct {
 			Results []struct{ Ciphertext, Plaintext string }
 		} // Check the results, because a batch's status says nothing about its items.
@@ -257,8 +266,9 @@ func (s *fixture) createPolicyKey(ctx context.Context) error {
 		`{"policy":`+fmt.Sprintf(policy, name)+`}`, &ignored)
 }
 
-// stillFollower returns an error if the measured node has become the leader, which would make the results inconsistent.
-func (s *fixture) stillFollower(ctx context.Context) error {
+// checkStillFollower returns an error if the measured node has become the leader, which would make the results
+// inconsistent.
+func (s *fixture) checkStillFollower(ctx context.Context) error {
 	h, err := s.cluster.Health(ctx, s.follower)
 	if err == nil && h.Leader {
 		err = errors.New("the measured follower became the leader; run again")
@@ -266,8 +276,8 @@ func (s *fixture) stillFollower(ctx context.Context) error {
 	return err
 }
 
-// minimal names the target with which all others are compared: the bare encrypt endpoint of bench/floor.
-const minimal = "minimal"
+// baselineTarget names the target with which all others are compared: the bare encrypt endpoint of bench/floor.
+const baselineTarget = "minimal"
 
 // compare measures every target in every round.
 func compare(ctx context.Context, o options, s *fixture, targets []target,
@@ -282,9 +292,9 @@ func compare(ctx context.Context, o options, s *fixture, targets []target,
 				return fmt.Errorf("round %d, %s: %w", round+1, targets[at].name, err)
 			}
 			all.add(at, m)
-			fmt.Printf("round %d  %s\n", round+1, row(targets[at].name, m))
+			fmt.Printf("round %d  %s\n", round+1, formatRow(targets[at].name, m))
 		}
-		if err := s.stillFollower(ctx); err != nil {
+		if err := s.checkStillFollower(ctx); err != nil {
 			return err
 		}
 	}
@@ -292,10 +302,10 @@ func compare(ctx context.Context, o options, s *fixture, targets []target,
 	return nil
 }
 
-// load runs bench/load against a target.
-func load(ctx context.Context, dir string, o options, t target) (measurement, error) {
+// runLoad runs bench/load against a target.
+func runLoad(ctx context.Context, dir string, o options, t target) (measurement, error) {
 	args := []string{"-url", t.url, "-pid", strconv.Itoa(t.pid), "-connections", strconv.Itoa(o.connections),
-		"-warm-up", o.warmUp.String(), "-duration", o.duration.String(), "-body", cmp.Or(t.body, body)}
+		"-warm-up", o.warmUp.String(), "-duration", o.duration.String(), "-body", cmp.Or(t.body, defaultBody)}
 	cmd := exec.CommandContext(ctx, filepath.Join(dir, "load"))
 	cmd.Env = os.Environ()
 	if t.credential != nil {

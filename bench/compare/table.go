@@ -50,9 +50,9 @@ func (t *table) add(target int, m measurement) { t.rounds[target] = append(t.rou
 // String formats the medians, followed by each target's CPU time relative to the baseline target.
 func (t *table) String() string {
 	var b strings.Builder
-	base := slices.IndexFunc(t.targets, func(t target) bool { return t.name == minimal })
+	base := slices.IndexFunc(t.targets, func(t target) bool { return t.name == baselineTarget })
 	for i, target := range t.targets {
-		fmt.Fprintf(&b, "median   %s\n", row(target.name, medians(t.rounds[i])))
+		fmt.Fprintf(&b, "median   %s\n", formatRow(target.name, medians(t.rounds[i])))
 	}
 	b.WriteString("\n")
 	for i, target := range t.targets {
@@ -63,12 +63,13 @@ func (t *table) String() string {
 		for round, m := range t.rounds[i] {
 			ratios[round] = m.CPU / t.rounds[base][round].CPU
 		}
-		fmt.Fprintf(&b, "CPU of %s / %s: %.2f (rounds %.2f to %.2f)\n", target.name, minimal, lab.Median(ratios), slices.Min(ratios), slices.Max(ratios))
+		fmt.Fprintf(&b, "CPU of %s / %s: %.2f (rounds %.2f to %.2f)\n", target.name, baselineTarget, lab.Median(ratios),
+			slices.Min(ratios), slices.Max(ratios))
 	}
 	return b.String()
 }
 
-func row(name string, m measurement) string {
+func formatRow(name string, m measurement) string {
 	return fmt.Sprintf("%-9s %7.1f us CPU/request  %7.0f requests/s  p50 %7.0f us  p99 %7.0f us", name, m.CPU, m.PerSecond, m.P50, m.P99)
 }
 

@@ -35,13 +35,13 @@ import (
 
 // options are the command's flags.
 type options struct {
-	rounds   int
-	clients  string
-	warmUp   time.Duration
-	duration time.Duration
-	size     int
-	uses     int
-	basePort int
+	rounds       int
+	clients      string
+	warmUp       time.Duration
+	duration     time.Duration
+	commandBytes int
+	firstUseKeys int
+	basePort     int
 }
 
 func main() {
@@ -50,8 +50,8 @@ func main() {
 	flag.StringVar(&o.clients, "clients", "32,256", "numbers of clients, comma-separated")
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "load before each measurement")
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "each measurement")
-	flag.IntVar(&o.size, "size", lab.CreationBytes, "bytes of a command that raft alone replicates")
-	flag.IntVar(&o.uses, "uses", 1000, "keys created on one node and used on another")
+	flag.IntVar(&o.commandBytes, "size", lab.CreationBytes, "bytes of a command that raft alone replicates")
+	flag.IntVar(&o.firstUseKeys, "uses", 1000, "keys created on one node and used on another")
 	flag.IntVar(&o.basePort, "base-port", 28200, "API port of the cluster's first node")
 	flag.Parse()
 	lab.Main("create", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
@@ -83,7 +83,7 @@ func run(ctx context.Context, dir string, o options) error {
 		}
 	}
 	fmt.Print("\n", all, "\n")
-	return measureFirstUse(ctx, cluster, o.uses)
+	return measureFirstUse(ctx, cluster, o.firstUseKeys)
 }
 
 func parseClients(list string) (counts []int, err error) {
@@ -130,13 +130,13 @@ func measureRound(ctx context.Context, o options, dir string, c *lab.Cluster, al
 	return nil
 }
 
-// attempts is the number of times that a measurement is tried before the benchmark gives up.
-const attempts = 3
+// maxAttempts is the number of times that a measurement is tried before the benchmark gives up.
+const maxAttempts = 3
 
 // retryMeasurement runs step, and runs it again if it fails. A measurement fails if the leader changes while it runs,
 // which can happen on a busy machine.
 func retryMeasurement(ctx context.Context, step func() error) (err error) {
-	for range attempts {
+	for range maxAttempts {
 		if err = step(); err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -147,7 +147,8 @@ func retryMeasurement(ctx context.Context, step func() error) (err error) {
 
 // measureRaft runs bench/raft.
 func measureRaft(ctx context.Context, o options, dir string, clients int) (raftResult, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(dir, "raft"), "-dir", dir, "-clients", strconv.Itoa(clients), "-size", strconv.Itoa(o.size),
+	cmd := exec.CommandContext(ctx, filepath.Join(dir, "raft"), "-dir", dir, "-clients", strconv.Itoa(clients), "-size",
+		strconv.Itoa(o.commandBytes),
 		"-warm-up", o.warmUp.String(), "-duration", o.duration.String())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -200,5 +201,6 @@ func measureCluster(ctx context.Context, o options, c *lab.Cluster, clients int)
 		return measurement{}, errors.Join(errors.New("the leader changed meanwhile; run again"), err)
 	}
 	perEntry := float64(r.Sent-r.Failed) / float64(max(after.AppliedIndex-before.AppliedIndex, 1))
-	return measurement{Result: *r, perEntry: perEntry, leader: r.CPUOf[l.PIDs[0]], follower: r.CPUOf[l.PIDs[1]], other: r.CPUOf[l.PIDs[2]]}, nil
+	return measurement{Result: *r, keysPerEntry: perEntry, leaderCPU: r.CPUOf[l.PIDs[0]],
+		followerCPU: r.CPUOf[l.PIDs[1]], otherCPU: r.CPUOf[l.PIDs[2]]}, nil
 }

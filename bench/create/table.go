@@ -28,14 +28,15 @@ func (b raftResult) String() string {
 type measurement struct {
 	lab.Result
 	// CPU time of the leader, of the follower that takes the requests, and of the third node
-	leader, follower, other float64
-	perEntry                float64 // keys created per log entry, including the warm-up
+	leaderCPU, followerCPU, otherCPU float64
+	keysPerEntry                     float64 // keys created per log entry, including the warm-up
 }
 
 // String formats the measurement, with latencies in milliseconds.
 func (m measurement) String() string {
 	return fmt.Sprintf("%6.0f/s  p50 %6.1f ms  p99 %6.1f ms  %5.1f creations/entry  CPU us/creation: follower %.0f, leader %.0f, other %.0f  failed %d (conflicts %d)",
-		m.PerSecond, m.P50/1e3, m.P99/1e3, m.perEntry, m.follower, m.leader, m.other, m.Failed, m.Refused[http.StatusConflict])
+		m.PerSecond, m.P50/1e3, m.P99/1e3, m.keysPerEntry, m.followerCPU, m.leaderCPU, m.otherCPU, m.Failed,
+		m.Refused[http.StatusConflict])
 }
 
 // table collects the rounds by number of clients.
@@ -63,10 +64,10 @@ func (t *table) String() string {
 			PerEntry: medianOf(raft, func(b raftResult) float64 { return b.PerEntry }),
 			FsyncP50: medianOf(raft, func(b raftResult) float64 { return b.FsyncP50 }),
 			FsyncP99: medianOf(raft, func(b raftResult) float64 { return b.FsyncP99 })}
-		m := measurement{leader: medianOf(lockstep, func(m measurement) float64 { return m.leader }),
-			follower: medianOf(lockstep, func(m measurement) float64 { return m.follower }),
-			other:    medianOf(lockstep, func(m measurement) float64 { return m.other })}
-		m.perEntry = medianOf(lockstep, func(m measurement) float64 { return m.perEntry })
+		m := measurement{leaderCPU: medianOf(lockstep, func(m measurement) float64 { return m.leaderCPU }),
+			followerCPU: medianOf(lockstep, func(m measurement) float64 { return m.followerCPU }),
+			otherCPU:    medianOf(lockstep, func(m measurement) float64 { return m.otherCPU })}
+		m.keysPerEntry = medianOf(lockstep, func(m measurement) float64 { return m.keysPerEntry })
 		m.PerSecond = medianOf(lockstep, func(m measurement) float64 { return m.PerSecond })
 		m.P50, m.P99 = medianOf(lockstep, func(m measurement) float64 { return m.P50 }), medianOf(lockstep, func(m measurement) float64 { return m.P99 })
 		m.Refused = map[int]int{}

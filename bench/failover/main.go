@@ -73,16 +73,16 @@ type round struct {
 	operations               int           // crypto operations on the survivors
 	failed                   int
 	firstError               string
-	refused                  int           // failed writes before the first success
+	refusedWrites            int           // failed writes before the first success
 	slowest                  time.Duration // latency of the slowest crypto operation
-	restart                  time.Duration // time from 'lockstep dev restart' until the node serves
+	restartTime              time.Duration // time from 'lockstep dev restart' until the node serves
 }
 
 // String formats the round, with times in milliseconds.
 func (r round) String() string {
 	text := fmt.Sprintf("next write after %6.0f ms (on both %6.0f ms, %d refused before)  crypto on survivors: %d, failed %d, slowest %.0f ms  restart %.0f ms",
-		milliseconds(r.firstWrite), milliseconds(r.writesOnBoth), r.refused, r.operations, r.failed,
-		milliseconds(r.slowest), milliseconds(r.restart))
+		milliseconds(r.firstWrite), milliseconds(r.writesOnBoth), r.refusedWrites, r.operations, r.failed,
+		milliseconds(r.slowest), milliseconds(r.restartTime))
 	if r.firstError != "" {
 		text += "\n          first failure: " + r.firstError
 	}
@@ -118,7 +118,7 @@ func measureRound(ctx context.Context, o options, c *lab.Cluster) (r round, err 
 	}
 	start := time.Now()
 	err = c.Restart(ctx, leader)
-	r.restart = time.Since(start)
+	r.restartTime = time.Since(start)
 	return r, err
 }
 
@@ -136,7 +136,7 @@ func summary(all []round) string {
 	var one, both, restarts []time.Duration
 	operations, failed := 0, 0
 	for _, r := range all {
-		one, both, restarts = append(one, r.firstWrite), append(both, r.writesOnBoth), append(restarts, r.restart)
+		one, both, restarts = append(one, r.firstWrite), append(both, r.writesOnBoth), append(restarts, r.restartTime)
 		operations, failed = operations+r.operations, failed+r.failed
 	}
 	return fmt.Sprintf("next write on a survivor    %v\nnext write on each          %v\nrestart until it serves     %v\ncrypto operations on survivors: %d, failed %d\n",

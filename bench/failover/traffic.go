@@ -23,8 +23,8 @@ type cryptoLoad struct {
 	stopping atomic.Bool
 	wg       sync.WaitGroup
 
-	mu sync.Mutex
-	r  round // guarded by mu; only operations, failed, firstError and slowest are used
+	mu       sync.Mutex
+	counters round // guarded by mu; only operations, failed, firstError and slowest are used
 }
 
 // startCrypto creates a key. It then opens connections to every surviving node, which encrypt and decrypt with the
@@ -101,11 +101,11 @@ func (l *cryptoLoad) do(conn *lab.Conn, r lab.Request) (body []byte, err error) 
 func (l *cryptoLoad) count(took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.r.operations++
-	l.r.slowest = max(l.r.slowest, took)
+	l.counters.operations++
+	l.counters.slowest = max(l.counters.slowest, took)
 	if err != nil {
-		if l.r.failed++; l.r.firstError == "" {
-			l.r.firstError = err.Error()
+		if l.counters.failed++; l.counters.firstError == "" {
+			l.counters.firstError = err.Error()
 		}
 	}
 }
@@ -114,7 +114,8 @@ func (l *cryptoLoad) count(took time.Duration, err error) {
 func (l *cryptoLoad) stop(r *round) {
 	l.stopping.Store(true)
 	l.wg.Wait()
-	r.operations, r.failed, r.firstError, r.slowest = l.r.operations, l.r.failed, l.r.firstError, l.r.slowest
+	r.operations, r.failed, r.firstError, r.slowest = l.counters.operations, l.counters.failed, l.counters.firstError,
+		l.counters.slowest
 }
 
 // awaitWrites tries to create a key on every surviving node until each node has succeeded. It records in r how long
@@ -148,7 +149,7 @@ func (r *round) awaitWrites(ctx context.Context, c *lab.Cluster, survivors []lab
 			return fmt.Errorf("no write in %v: %w", writeTimeout, err)
 		}
 	}
-	r.firstWrite, r.writesOnBoth, r.refused = took[0], took[0], int(refused.Load())
+	r.firstWrite, r.writesOnBoth, r.refusedWrites = took[0], took[0], int(refused.Load())
 	for _, t := range took {
 		r.firstWrite, r.writesOnBoth = min(r.firstWrite, t), max(r.writesOnBoth, t)
 	}

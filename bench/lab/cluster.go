@@ -36,22 +36,22 @@ func (n Node) Address() string { return strings.TrimPrefix(n.URL, "http://") }
 type Cluster struct {
 	Nodes []Node
 
-	env      map[string]string
-	envFile  string
-	dev      *launch.Process   // the 'lockstep dev' process; nil if the cluster runs without one that we started
-	servers  []*launch.Process // the node processes, after LoseDisks or Move
-	hosts    []Host            // the nodes' hosts, after Move
-	client   http.Client
-	program  string // path of the lockstep binary
-	dataDir  string // the data directory
-	basePort int
+	env        map[string]string
+	envFile    string
+	devProcess *launch.Process   // the 'lockstep dev' process; nil if the cluster runs without one that we started
+	servers    []*launch.Process // the node processes, after RestartWithEmptyDisks or Move
+	hosts      []Host            // the nodes' hosts, after Move
+	client     http.Client
+	program    string // path of the lockstep binary
+	dataDir    string // the data directory
+	basePort   int
 }
 
 // DevOptions configures StartDev.
 type DevOptions struct {
 	Dir      string // contains the lockstep binary and receives the data
 	BasePort int
-	Kept     string   // data directory that outlives the cluster; default is a directory in Dir
+	DataDir  string   // data directory that outlives the cluster; default is a directory in Dir
 	Nodes    int      // default 3
 	Replicas int      // additional nodes without a vote
 	Env      []string // NAME=value entries added to this process's environment for the nodes
@@ -60,24 +60,26 @@ type DevOptions struct {
 // StartDev runs 'lockstep dev' and waits until the cluster is ready, which 'lockstep dev' signals by writing its env
 // file.
 func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
-	if o.Kept == "" {
-		o.Kept = filepath.Join(o.Dir, "data")
+	if o.DataDir == "" {
+		o.DataDir = filepath.Join(o.Dir, "data")
 	}
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
-	c := &Cluster{envFile: filepath.Join(o.Dir, "dev.env"), program: filepath.Join(o.Dir, "lockstep"), dataDir: o.Kept,
+	c := &Cluster{envFile: filepath.Join(o.Dir, "dev.env"), program: filepath.Join(o.Dir, "lockstep"),
+		dataDir:  o.DataDir,
 		basePort: o.BasePort}
 	err := os.RemoveAll(c.envFile) // Remove the env file of an earlier cluster.
 	if err != nil {
 		return nil, err
 	}
-	c.dev, err = launch.Start(command(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data",
-		o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)))
+	c.devProcess, err = launch.Start(command(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort),
+		"--data",
+		o.DataDir, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)))
 	if err != nil {
 		return nil, err
 	}
-	err = c.dev.Await(ctx, startTimeout, func() bool {
+	err = c.devProcess.Await(ctx, startTimeout, func() bool {
 		_, err := os.Stat(c.envFile)
 		return err == nil
 	})
@@ -91,31 +93,31 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	return c, nil
 }
 
-// Serve restarts the cluster's only node with extra settings of the form LOCKSTEP_NAME=value. It runs 'lockstep
-// server' directly, because 'lockstep dev' passes only a few such variables on to its nodes.
-func (c *Cluster) Serve(ctx context.Context, settings ...string) error {
-	if len(c.Nodes) != 1 || c.dev == nil {
+// RestartWithSettings restarts the cluster's only node with extra settings of the form LOCKSTEP_NAME=value. It runs
+// 'lockstep server' directly, because 'lockstep dev' passes only a few such variables on to its nodes.
+func (c *Cluster) RestartWithSettings(ctx context.Context, settings ...string) error {
+	if len(c.Nodes) != 1 || c.devProcess == nil {
 		return errors.New("only a cluster of one node that was started here is started again")
 	}
-	Stop(c.dev)
+	Stop(c.devProcess)
 	var err error
-	if c.dev, err = launch.Start(command(ctx, settings, c.program, "server", "--config",
+	if c.devProcess, err = launch.Start(command(ctx, settings, c.program, "server", "--config",
 		filepath.Join(c.dataDir, "node-0", "config.yaml"))); err != nil {
 		return err
 	}
-	c.Nodes[0].PID = c.dev.PID()
-	err = c.dev.Await(ctx, startTimeout, func() bool { return c.Command(ctx, "operator", "unseal") == nil })
+	c.Nodes[0].PID = c.devProcess.PID()
+	err = c.devProcess.Await(ctx, startTimeout, func() bool { return c.RunCLI(ctx, "operator", "unseal") == nil })
 	if err != nil {
 		return err
 	}
 	return c.AwaitReady(ctx)
 }
 
-// LoseDisks stops a cluster that StartDev started, and restarts its nodes with empty data directories. It returns once
-// a node is the leader.
-func (c *Cluster) LoseDisks(ctx context.Context) error {
-	Stop(c.dev)
-	c.dev = nil
+// RestartWithEmptyDisks stops a cluster that StartDev started, and restarts its nodes with empty data directories. It
+// returns once a node is the leader.
+func (c *Cluster) RestartWithEmptyDisks(ctx context.Context) error {
+	Stop(c.devProcess)
+	c.devProcess = nil
 	for i := range c.Nodes {
 		dir := filepath.Join(c.dataDir, fmt.Sprint("node-", i))
 		if err := os.RemoveAll(filepath.Join(dir, "data")); err != nil {
@@ -136,8 +138,8 @@ func (c *Cluster) LoseDisks(ctx context.Context) error {
 	})
 }
 
-// Command runs the lockstep CLI as root against a cluster that StartDev started, with the key shares on standard input.
-func (c *Cluster) Command(ctx context.Context, args ...string) error {
+// RunCLI runs the lockstep CLI as root against a cluster that StartDev started, with the key shares on standard input.
+func (c *Cluster) RunCLI(ctx context.Context, args ...string) error {
 	cmd := exec.CommandContext(ctx, c.program, args...)
 	for name, value := range c.env {
 		cmd.Env = append(cmd.Env, name+"="+value)
@@ -195,8 +197,8 @@ func (c *Cluster) Close() {
 	for _, p := range slices.Backward(c.servers) {
 		Stop(p)
 	}
-	if c.dev != nil {
-		Stop(c.dev)
+	if c.devProcess != nil {
+		Stop(c.devProcess)
 	}
 }
 
@@ -227,7 +229,7 @@ type Health struct {
 func (c *Cluster) Health(ctx context.Context, n Node) (Health, error) {
 	var h Health
 	err := c.Call(ctx, http.MethodGet, n.URL+"/v1/sys/health", "", &h)
-	var refused *Refused
+	var refused *StatusError
 	if errors.As(err, &refused) && json.Unmarshal(refused.Body, &h) == nil {
 		return h, nil
 	}
@@ -305,16 +307,16 @@ func (c *Cluster) Restart(ctx context.Context, i int) error {
 	return c.Reload()
 }
 
-// Refused is the error for a response whose status is not 2xx.
-type Refused struct {
-	What   string
-	Status int
-	Body   []byte
+// StatusError is the error for a response whose status is not 2xx.
+type StatusError struct {
+	Request string
+	Status  int
+	Body    []byte
 }
 
 // Error implements error.
-func (e *Refused) Error() string {
-	return fmt.Sprintf("%s: %d: %s", e.What, e.Status, bytes.TrimSpace(e.Body))
+func (e *StatusError) Error() string {
+	return fmt.Sprintf("%s: %d: %s", e.Request, e.Status, bytes.TrimSpace(e.Body))
 }
 
 // Call makes one request as root and decodes the response.
@@ -336,7 +338,7 @@ func (c *Cluster) Call(ctx context.Context, method, url, body string, answer any
 		return err
 	}
 	if got.StatusCode/100 != 2 {
-		return &Refused{method + " " + url, got.StatusCode, text}
+		return &StatusError{method + " " + url, got.StatusCode, text}
 	}
 	return json.Unmarshal(text, answer)
 }

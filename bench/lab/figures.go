@@ -50,9 +50,9 @@ func Environment() string {
 		runtime.GOARCH)
 }
 
-// Fsync measures the write latency of the disk that holds dir. It rewrites one page of a file and calls fdatasync(2),
-// n times. bbolt, which stores the Raft log, makes two such calls for each transaction.
-func Fsync(dir string, n int) (_ Summary, err error) {
+// MeasureFsync measures the write latency of the disk that holds dir. It rewrites one page of a file and calls
+// fdatasync(2), n times. bbolt, which stores the Raft log, makes two such calls for each transaction.
+func MeasureFsync(dir string, n int) (_ Summary, err error) {
 	f, err := os.CreateTemp(dir, "fsync-*")
 	if err != nil {
 		return Summary{}, err

@@ -22,12 +22,12 @@ type Host struct {
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Move stops a cluster that StartDev started, and restarts node i on hosts[i]. The nodes reach each other at the
+// MoveToHosts stops a cluster that StartDev started, and restarts node i on hosts[i]. The nodes reach each other at the
 // hosts' addresses. Each node's API still listens on the loopback interface of its host. Call can reach the API
 // there, because it dials through the host. Command and Load cannot.
-func (c *Cluster) Move(ctx context.Context, hosts []Host) error {
-	Stop(c.dev)
-	c.dev, c.hosts = nil, hosts
+func (c *Cluster) MoveToHosts(ctx context.Context, hosts []Host) error {
+	Stop(c.devProcess)
+	c.devProcess, c.hosts = nil, hosts
 	c.client.Transport = &http.Transport{DialContext: c.dialOnHost(slices.Clone(c.Nodes))}
 	var moves []string
 	for i, h := range hosts {

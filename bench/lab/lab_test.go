@@ -124,7 +124,7 @@ func TestFigures(t *testing.T) {
 	if got := Summarize(nil); got != (Summary{}) {
 		t.Errorf("%+v", got)
 	}
-	if got, err := Fsync(t.TempDir(), 3); err != nil || got.N != 3 || got.P50 <= 0 {
+	if got, err := MeasureFsync(t.TempDir(), 3); err != nil || got.N != 3 || got.P50 <= 0 {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

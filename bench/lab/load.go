@@ -50,11 +50,11 @@ const (
 
 // worker drives one connection. Its goroutine owns the fields until it exits.
 type worker struct {
-	sent      int
-	latencies []time.Duration // latencies of successful requests during the measurement
-	refused   map[int]int
-	failed    int
-	err       error // the first failure
+	sent            int
+	latencies       []time.Duration // latencies of successful requests during the measurement
+	refusedByStatus map[int]int
+	failed          int
+	err             error // the first failure
 }
 
 // requestTimeout is how long a connection waits for a response.
@@ -141,10 +141,10 @@ func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
 			return
 		}
 		if status != l.Status {
-			if w.refused == nil {
-				w.refused = map[int]int{}
+			if w.refusedByStatus == nil {
+				w.refusedByStatus = map[int]int{}
 			}
-			w.refused[status]++
+			w.refusedByStatus[status]++
 			w.fail(fmt.Errorf("status %d: %.1024s", status, body))
 			continue
 		}
@@ -171,7 +171,7 @@ func summarize(workers []worker, took time.Duration) *Result {
 		if w.err != nil && r.FirstError == "" {
 			r.FirstError = w.err.Error()
 		}
-		for status, n := range w.refused {
+		for status, n := range w.refusedByStatus {
 			if r.Refused == nil {
 				r.Refused = map[int]int{}
 			}

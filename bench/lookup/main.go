@@ -31,12 +31,12 @@ import (
 
 // options are the command's flags.
 type options struct {
-	records  int
-	fileSize int64
-	dir      string
-	combined int
-	repeat   int
-	cold     bool
+	records         int
+	fileSize        int64
+	dir             string
+	combinedQueries int
+	repetitions     int
+	coldCache       bool
 }
 
 const pageSize = 100
@@ -46,16 +46,16 @@ func main() {
 	flag.IntVar(&o.records, "records", 1_000_000, "records of the trail")
 	flag.Int64Var(&o.fileSize, "file-size", 256<<20, "bytes at which the file is rotated")
 	flag.StringVar(&o.dir, "dir", "", "where the trail is made, and removed afterwards: about 1 KB a record; default: the system's temporary directory")
-	flag.IntVar(&o.combined, "combined", 300, "random combinations of filters that are measured")
-	flag.IntVar(&o.repeat, "repeat", 5, "times that each search is made")
-	flag.BoolVar(&o.cold, "cold", false, "also search after dropping the page cache (root, Linux)")
+	flag.IntVar(&o.combinedQueries, "combined", 300, "random combinations of filters that are measured")
+	flag.IntVar(&o.repetitions, "repeat", 5, "times that each search is made")
+	flag.BoolVar(&o.coldCache, "cold", false, "also search after dropping the page cache (root, Linux)")
 	flag.Parse()
 	lab.Main("lookup", o.dir, func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
 // run writes the trail in dir, measures the searches and prints the results.
-func run(ctx context.Context, dir string, o options) error {
-	if o.records < 1 || o.repeat < 1 || o.fileSize < 1<<20 {
+func run(ctx context.Context, dir string, o options) (err error) {
+	if o.records < 1 || o.repetitions < 1 || o.fileSize < 1<<20 {
 		return errors.New("-records and -repeat are at least 1, -file-size is at least 1 MiB")
 	}
 	path := filepath.Join(dir, "audit.jsonl")
@@ -75,7 +75,7 @@ func run(ctx context.Context, dir string, o options) error {
 	if err := measureSearches(ctx, x, o, "alone", singleFilterQueries()); err != nil {
 		return err
 	}
-	return measureSearches(ctx, x, o, "combined", combinations(o.combined))
+	return measureSearches(ctx, x, o, "combined", combinedFilterQueries(o.combinedQueries))
 }
 
 // buildIndex builds the index and prints its cost.
@@ -146,7 +146,7 @@ func measureSearches(ctx context.Context, x *index.Index, o options, title strin
 		q.query.Limit, q.query.Bytes, q.query.All = pageSize, 2<<20, q.query.Visible == ""
 		r := result{namedQuery: q}
 		var took, cpu []time.Duration
-		for range o.repeat + 1 { // The first run is a warm-up.
+		for range o.repetitions + 1 { // The first run is a warm-up.
 			start, spent := time.Now(), cpuTime()
 			page, err := x.Search(ctx, q.query)
 			if err != nil {
@@ -170,7 +170,7 @@ func measureSearches(ctx context.Context, x *index.Index, o options, title strin
 	}
 	for i := range shown {
 		r := &shown[i]
-		if o.cold {
+		if o.coldCache {
 			if err := dropCache(); err != nil {
 				return err
 			}
@@ -246,7 +246,7 @@ func singleFilterQueries() []namedQuery {
 	all := []namedQuery{{name: "nothing"}, {"request id, none", index.Query{RequestID: "none"}},
 		{"event id, none", index.Query{EventID: "none"}},
 		{"event id, the first of all", index.Query{EventID: eventID(0)}}, {"request id, the first of all", index.Query{RequestID: requestID(0)}},
-		{"time, the oldest hour", index.Query{From: epoch.UnixMilli(), To: epoch.Add(time.Hour).UnixMilli()}}}
+		{"time, the oldest hour", index.Query{From: trailStart.UnixMilli(), To: trailStart.Add(time.Hour).UnixMilli()}}}
 	for _, filter := range []string{"principal", "key", "event", "source", "error", "account"} {
 		for i, value := range filterValues[filter] {
 			q := namedQuery{name: filter + ", " + valueKinds[i]}
@@ -257,9 +257,9 @@ func singleFilterQueries() []namedQuery {
 	return all
 }
 
-// combinations returns n queries. The first few combine filters that each match many records but together match none.
-// The rest are random.
-func combinations(n int) []namedQuery {
+// combinedFilterQueries returns n queries. The first few combine filters that each match many records but together
+// match none. The rest are random.
+func combinedFilterQueries(n int) []namedQuery {
 	many := func(but string, filters ...string) namedQuery {
 		var q namedQuery
 		for _, f := range filters {

@@ -25,7 +25,7 @@ const (
 	accounts   = 20
 )
 
-var epoch = time.Date(2026, 10, 1, 0, 0, 0, 0, time.UTC)
+var trailStart = time.Date(2026, 10, 1, 0, 0, 0, 0, time.UTC)
 
 func account(i int) string { return fmt.Sprintf("%012d", 100000000000+i) }
 func principal(i int) string {
@@ -39,19 +39,19 @@ func requestID(i int) string {
 	return fmt.Sprintf("5c1e0c9a-3d0e-4a5f-9f57-%012x", i)
 }
 
-func eventBytes(i int) (id [16]byte) {
+func eventIDBytes(i int) (id [16]byte) {
 	binary.BigEndian.PutUint64(id[:], 0x9f8e7d6c5b4a8876)
 	binary.BigEndian.PutUint64(id[8:], 0x8000000000000000|uint64(i))
 	return id
 }
 
 func eventID(i int) string {
-	b := eventBytes(i)
+	b := eventIDBytes(i)
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// skewed returns a random number below n, with a strong bias towards small numbers.
-func skewed(r *rand.Rand, n int) int {
+// skewedRandom returns a random number below n, with a strong bias towards small numbers.
+func skewedRandom(r *rand.Rand, n int) int {
 	f := r.Float64()
 	return int(f * f * f * f * float64(n))
 }
@@ -63,10 +63,10 @@ var operations = []struct {
 	readOnly bool
 }{{"Decrypt", 600, true}, {"GenerateDataKey", 250, true}, {"Encrypt", 100, true}, {"DescribeKey", 30, true}, {"ReEncrypt", 15, true}, {"CreateGrant", 4, false}, {"ScheduleKeyDeletion", 1, false}}
 
-// record generates record i of n.
-func record(r *rand.Rand, i, n int) audit.Record {
-	k := skewed(r, keys)
-	who := 3*accounts*skewed(r, principals/(3*accounts)) + k%(3*accounts)
+// generateRecord generates record i of n.
+func generateRecord(r *rand.Rand, i, n int) audit.Record {
+	k := skewedRandom(r, keys)
+	who := 3*accounts*skewedRandom(r, principals/(3*accounts)) + k%(3*accounts)
 	if r.IntN(50) == 0 {
 		who += accounts/2 - accounts*(k%accounts/(accounts/2))
 	}
@@ -76,8 +76,11 @@ func record(r *rand.Rand, i, n int) audit.Record {
 			break
 		}
 	}
-	rec := audit.Record{Time: epoch.Add(time.Duration(float64(i) / float64(n) * float64(30*24*time.Hour))), EventID: eventBytes(i), RequestID: requestID(i), Source: "kms.amazonaws.com",
-		Name: op.name, ReadOnly: op.readOnly, Region: "us-east-1", SourceIP: source(skewed(r, sources)), UserAgent: "aws-sdk-go-v2/1.47.7 ua/2.1 os/linux lang/go#1.26.8 md/GOOS#linux md/GOARCH#amd64 api/kms#1.38.0",
+	rec := audit.Record{Time: trailStart.Add(time.Duration(float64(i) / float64(n) * float64(30*24*time.Hour))),
+		EventID: eventIDBytes(i), RequestID: requestID(i), Source: "kms.amazonaws.com",
+		Name: op.name, ReadOnly: op.readOnly, Region: "us-east-1", SourceIP: source(skewedRandom(r, sources)),
+		UserAgent: "aws-sdk-go-v2/1.47.7 ua/2.1 os/linux lang/go#1.26.8 md/GOOS#linux md/GOARCH#amd64 " +
+			"api/kms#1.38.0",
 		Identity:   audit.Identity{Type: "IAMUser", PrincipalID: fmt.Sprintf("AIDA%016d", who), ARN: principal(who), AccountID: account(who % accounts), AccessKeyID: fmt.Sprintf("AKIA%016d", who), UserName: fmt.Sprintf("service-%04d", who)},
 		Parameters: []audit.Pair{{Key: "keyId", Value: key(k)}, {Key: "encryptionAlgorithm", Value: "SYMMETRIC_DEFAULT"}, {Key: "encryptionContext", Object: map[string]string{"tenant": "customer-0815", "purpose": "orders"}}},
 		Resources:  []audit.Resource{{ARN: key(k), AccountID: account(k % accounts), Type: "AWS::KMS::Key"}},
@@ -115,7 +118,7 @@ func writeTrail(ctx context.Context, path string, n int, fileSize int64) (files 
 			out = bufio.NewWriterSize(file, 1<<20)
 			files, written = files+1, 0
 		}
-		rec := record(random, i, n)
+		rec := generateRecord(random, i, n)
 		// Remove the two closing braces. chain.AppendLink adds the hash chain's fields to the innermost object and
 		// then closes the record.
 		line = bytes.TrimSuffix(rec.AppendJSON(line[:0]), []byte("}}"))

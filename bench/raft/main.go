@@ -36,17 +36,17 @@ const (
 	commitTimeout     = 5 * time.Millisecond
 	entriesPerAppend  = 64
 	cachedEntries     = 256
-	entryBytes        = 256 << 10
+	maxEntryBytes     = 256 << 10
 	maxPendingEntries = 8
 )
 
 // options are the command's flags.
 type options struct {
-	dir      string
-	clients  int
-	size     int
-	warmUp   time.Duration
-	duration time.Duration
+	dir          string
+	clients      int
+	commandBytes int
+	warmUp       time.Duration
+	duration     time.Duration
 }
 
 // result is the output of the command. Latencies are in microseconds.
@@ -63,7 +63,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "folder on the disk to measure")
 	flag.IntVar(&o.clients, "clients", 32, "clients, each waiting for its command")
-	flag.IntVar(&o.size, "size", lab.CreationBytes, "bytes of a command")
+	flag.IntVar(&o.commandBytes, "size", lab.CreationBytes, "bytes of a command")
 	flag.DurationVar(&o.warmUp, "warm-up", time.Second, "load before the measurement")
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "measurement")
 	flag.Parse()
@@ -83,7 +83,7 @@ func run(o options) (_ *result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	fsync, err := lab.Fsync(dir, 200)
+	fsync, err := lab.MeasureFsync(dir, 200)
 	if err != nil {
 		return nil, err
 	}
@@ -201,13 +201,13 @@ type pendingEntry struct {
 func measure(node *raft.Raft, o options) (*result, error) {
 	waiting, flights := make(chan *command, o.clients), make(chan pendingEntry, maxPendingEntries)
 	var entries, measuring, stopping atomic.Int64
-	go pack(node, waiting, flights, &entries)
+	go submitBatches(node, waiting, flights, &entries)
 	go deliverResults(flights)
 	latencies, errs := make([][]time.Duration, o.clients), make([]error, o.clients)
 	var clients sync.WaitGroup
 	for i := range o.clients {
 		clients.Go(func() {
-			c := &command{data: make([]byte, o.size), done: make(chan error, 1)}
+			c := &command{data: make([]byte, o.commandBytes), done: make(chan error, 1)}
 			for stopping.Load() == 0 && errs[i] == nil {
 				start := time.Now()
 				waiting <- c
@@ -241,8 +241,8 @@ func measure(node *raft.Raft, o options) (*result, error) {
 		PerEntry: float64(s.N) / float64(max(written, 1))}, nil
 }
 
-// pack submits the waiting commands to Raft, with many commands in each entry.
-func pack(node *raft.Raft, waiting <-chan *command, flights chan<- pendingEntry, entries *atomic.Int64) {
+// submitBatches submits the waiting commands to Raft, with many commands in each entry.
+func submitBatches(node *raft.Raft, waiting <-chan *command, flights chan<- pendingEntry, entries *atomic.Int64) {
 	defer close(flights)
 	for first := range waiting {
 		batch, data := []*command{first}, append([]byte{}, first.data...)
@@ -254,7 +254,7 @@ func pack(node *raft.Raft, waiting <-chan *command, flights chan<- pendingEntry,
 					break fill
 				}
 				batch, data = append(batch, c), append(data, c.data...)
-				if len(data)+len(c.data) > entryBytes {
+				if len(data)+len(c.data) > maxEntryBytes {
 					break fill
 				}
 			default:

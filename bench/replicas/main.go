@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	changes = 200 // changes per measurement
-	clients = 32  // clients that create keys while a replica joins
-	// keys created before a replica joins; too many for the Raft log, so the replica needs a snapshot
-	keys = 70_000
+	changesPerMeasurement = 200 // changes per measurement
+	clients               = 32  // clients that create keys while a replica joins
+	// keysBeforeJoin created before a replica joins; too many for the Raft log, so the replica needs a snapshot
+	keysBeforeJoin = 70_000
 )
 
 func main() {
@@ -48,7 +48,8 @@ func main() {
 				return fmt.Errorf("-nodes: %q is not a number of 3 or more", size)
 			}
 			fmt.Printf("\n%d nodes\n", n)
-			if err := measure(ctx, lab.DevOptions{Dir: dir, Kept: filepath.Join(dir, size), BasePort: *port, Replicas: n - 3}, *idle); err != nil {
+			if err := measure(ctx, lab.DevOptions{Dir: dir, DataDir: filepath.Join(dir, size), BasePort: *port,
+				Replicas: n - 3}, *idle); err != nil {
 				return err
 			}
 		}
@@ -59,7 +60,7 @@ func main() {
 // measuredCluster is the cluster under measurement.
 type measuredCluster struct {
 	*lab.Cluster
-	leader, last lab.Node // last is the highest-numbered node other than the leader
+	leader, follower lab.Node // last is the highest-numbered node other than the leader
 }
 
 func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
@@ -77,7 +78,7 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 		return err
 	}
 	defer c.Close()
-	if err := c.Move(ctx, hosts); err != nil {
+	if err := c.MoveToHosts(ctx, hosts); err != nil {
 		return err
 	}
 	at, err := c.Leader(ctx)
@@ -88,10 +89,11 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 	for _, way := range []struct {
 		name   string
 		change func(context.Context) error
-	}{{"acknowledged", s.create("none")}, {"seen everywhere", s.changeEverywhere}, {"wait=all", s.create("all")}} {
+	}{{"acknowledged", s.keyCreator("none")}, {"seen everywhere", s.changeEverywhere},
+		{"wait=all", s.keyCreator("all")}} {
 		var took []time.Duration
 		leader, last, err := s.cpuCost(func() (err error) {
-			for len(took) < changes && err == nil {
+			for len(took) < changesPerMeasurement && err == nil {
 				begun := time.Now()
 				err = way.change(ctx)
 				took = append(took, time.Since(begun))
@@ -101,7 +103,8 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", way.name, err)
 		}
-		fmt.Printf("  a change, %-16s %v; CPU of the leader %v, of another node %v\n", way.name, lab.Summarize(took), leader/changes, last/changes)
+		fmt.Printf("  a change, %-16s %v; CPU of the leader %v, of another node %v\n", way.name, lab.Summarize(took),
+			leader/changesPerMeasurement, last/changesPerMeasurement)
 	}
 	leader, last, err := s.cpuCost(func() error { return pause(ctx, idle) })
 	if err != nil {
@@ -114,26 +117,26 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 	if o.Replicas == 0 {
 		return nil
 	}
-	return s.join(ctx, o.Kept)
+	return s.measureRejoin(ctx, o.DataDir)
 }
 
-// cpuCost returns the CPU time that the nodes s.leader and s.last use while f runs.
+// cpuCost returns the CPU time that the nodes s.leader and s.follower use while f runs.
 func (s measuredCluster) cpuCost(f func() error) (leader, last time.Duration, err error) {
 	read := func(n lab.Node) time.Duration {
 		spent, e := lab.CPUTime(n.PID)
 		err = errors.Join(err, e)
 		return spent
 	}
-	leader, last = read(s.leader), read(s.last)
+	leader, last = read(s.leader), read(s.follower)
 	if err := f(); err != nil {
 		return 0, 0, err
 	}
-	leader, last = read(s.leader)-leader, read(s.last)-last
+	leader, last = read(s.leader)-leader, read(s.follower)-last
 	return leader, last, err
 }
 
-// create returns a function that creates one key on the leader. wait is the value of the request's wait parameter.
-func (s measuredCluster) create(wait string) func(context.Context) error {
+// keyCreator returns a function that creates one key on the leader. wait is the value of the request's wait parameter.
+func (s measuredCluster) keyCreator(wait string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		return s.Call(ctx, http.MethodPost, s.leader.URL+"/v1/keys?wait="+wait, "{}", new(struct{}))
 	}
@@ -141,7 +144,7 @@ func (s measuredCluster) create(wait string) func(context.Context) error {
 
 // changeEverywhere makes a change and polls each node in turn until it has applied the change.
 func (s measuredCluster) changeEverywhere(ctx context.Context) error {
-	if err := s.create("none")(ctx); err != nil {
+	if err := s.keyCreator("none")(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -155,10 +158,13 @@ func (s measuredCluster) changeEverywhere(ctx context.Context) error {
 	return err
 }
 
-// join wipes the last replica and measures how long it takes to rejoin while clients create keys at full speed.
-func (s measuredCluster) join(ctx context.Context, kept string) error {
+// measureRejoin wipes the last replica and measures how long it takes to rejoin while clients create keys at full
+// speed.
+func (s measuredCluster) measureRejoin(ctx context.Context, kept string) error {
 	const contact = 6 * time.Second // The leader refuses to replace a node that it has heard from recently.
-	fmt.Printf("  before a replica joins: %s\n", s.load(ctx, func(made int64) bool { return made < keys }))
+	fmt.Printf("  before a replica joins: %s\n", s.createKeysWhile(ctx, func(made int64) bool {
+		return made < keysBeforeJoin
+	}))
 	i := len(s.Nodes) - 1
 	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
 		return err
@@ -166,7 +172,7 @@ func (s measuredCluster) join(ctx context.Context, kept string) error {
 	var load string
 	var joined atomic.Bool
 	var loading sync.WaitGroup
-	loading.Go(func() { load = s.load(ctx, func(int64) bool { return !joined.Load() }) })
+	loading.Go(func() { load = s.createKeysWhile(ctx, func(int64) bool { return !joined.Load() }) })
 	begun := time.Now()
 	err := s.Restart(ctx, i)
 	took := time.Since(begun)
@@ -178,15 +184,16 @@ func (s measuredCluster) join(ctx context.Context, kept string) error {
 	return nil
 }
 
-// load creates keys from many goroutines for as long as more returns true, and returns a summary for printing.
-func (s measuredCluster) load(ctx context.Context, more func(made int64) bool) string {
+// createKeysWhile creates keys from many goroutines for as long as more returns true, and returns a summary for
+// printing.
+func (s measuredCluster) createKeysWhile(ctx context.Context, more func(made int64) bool) string {
 	var all, failed atomic.Int64
 	var first error
 	var running sync.WaitGroup
 	for range clients {
 		running.Go(func() {
 			for ; ctx.Err() == nil && more(all.Load()); all.Add(1) {
-				if err := s.create("none")(ctx); err != nil && failed.Add(1) == 1 {
+				if err := s.keyCreator("none")(ctx); err != nil && failed.Add(1) == 1 {
 					first = err
 				}
 			}

@@ -23,19 +23,19 @@ import (
 
 // options are the command's flags.
 type options struct {
-	keys        int
-	connections int
-	round       time.Duration
-	quiet       int
-	basePort    int
+	keys          int
+	connections   int
+	roundDuration time.Duration
+	idleRounds    int
+	basePort      int
 }
 
 func main() {
 	var o options
 	flag.IntVar(&o.keys, "keys", 20_000, "keys, of two records each")
 	flag.IntVar(&o.connections, "connections", 4, "connections that encrypt")
-	flag.DurationVar(&o.round, "round", 3*time.Second, "each round")
-	flag.IntVar(&o.quiet, "quiet", 10, "rounds after the last record")
+	flag.DurationVar(&o.roundDuration, "round", 3*time.Second, "each round")
+	flag.IntVar(&o.idleRounds, "quiet", 10, "rounds after the last record")
 	flag.IntVar(&o.basePort, "base-port", 28700, "API port of the cluster's first node")
 	flag.Parse()
 	lab.Main("reseal", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
@@ -102,7 +102,8 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		return err
 	}
 	round := func() (float64, error) {
-		r, err := lab.Load{Address: through.Address(), Request: request, Status: http.StatusOK, Connections: o.connections, WarmUp: o.round / 6, Duration: o.round}.Run()
+		r, err := lab.Load{Address: through.Address(), Request: request, Status: http.StatusOK,
+			Connections: o.connections, WarmUp: o.roundDuration / 6, Duration: o.roundDuration}.Run()
 		switch {
 		case err != nil:
 			return 0, err
@@ -135,14 +136,14 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 			}
 		}
 		if began.IsZero() && now < all {
-			began = time.Now().Add(-o.round)
+			began = time.Now().Add(-o.roundDuration)
 		}
 		before = now
 	}
 	took := time.Since(began)
 	// Measure the idle cluster after the rekey, not before. Before the rekey the nodes are still slow from creating
 	// the keys, which would make the cost of re-encryption look smaller than it is.
-	for range o.quiet {
+	for range o.idleRounds {
 		p99, err := round()
 		if err != nil {
 			return err
@@ -154,6 +155,7 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 	}
 	fmt.Printf("%s\n%d records sealed anew in about %v\n", lab.Environment(), all, took.Round(time.Second))
 	fmt.Printf("p99 of encrypt, %d connections, rounds of %v: quiet %.2f ms (%d rounds), meanwhile %.2f ms (%d rounds), ratio %.2f\n",
-		o.connections, o.round, lab.Median(quiet), len(quiet), lab.Median(busy), len(busy), lab.Median(busy)/lab.Median(quiet))
+		o.connections, o.roundDuration, lab.Median(quiet), len(quiet), lab.Median(busy), len(busy),
+		lab.Median(busy)/lab.Median(quiet))
 	return nil
 }

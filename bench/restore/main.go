@@ -41,7 +41,7 @@ func run(ctx context.Context, dir string, keys, basePort int) error {
 	file := filepath.Join(dir, "lockstep.backup")
 	var ciphertext string
 	operator := func(args ...string) func() error {
-		return func() error { return c.Command(ctx, append([]string{"operator"}, args...)...) }
+		return func() error { return c.RunCLI(ctx, append([]string{"operator"}, args...)...) }
 	}
 	for _, step := range []struct {
 		name string
@@ -51,7 +51,7 @@ func run(ctx context.Context, dir string, keys, basePort int) error {
 		{"encrypt with the last", func() (err error) { ciphertext, err = encrypt(ctx, c); return err }},
 		{"snapshot save", operator("snapshot", "save", file)},
 		{"snapshot verify", operator("snapshot", "verify", file)},
-		{"start empty nodes", func() error { return c.LoseDisks(ctx) }},
+		{"start empty nodes", func() error { return c.RestartWithEmptyDisks(ctx) }},
 		{"snapshot restore", operator("snapshot", "restore", file)},
 		{"unseal --cluster", operator("unseal", "--cluster")},
 		{"every node decrypts", func() error { return decrypt(ctx, c, ciphertext) }},

@@ -29,17 +29,19 @@ import (
 
 // options are the command's flags.
 type options struct {
-	keys     string
-	settle   time.Duration
-	restarts int
-	changes  int
-	basePort int
+	keys       string
+	settleTime time.Duration
+	restarts   int
+	changes    int
+	basePort   int
 }
 
 func main() {
 	var o options
 	flag.StringVar(&o.keys, "keys", "10000,100000", "numbers of keys, comma-separated")
-	flag.DurationVar(&o.settle, "settle", 140*time.Second, "how long a node is left alone before its memory is read; the runtime collects garbage every 2 minutes. 0: memory is not measured")
+	flag.DurationVar(&o.settleTime, "settle", 140*time.Second,
+		"how long a node is left alone before its memory is read; the runtime collects garbage every 2 minutes. 0: "+
+			"memory is not measured")
 	flag.IntVar(&o.restarts, "restarts", 5, "restarts measured for every number of keys")
 	flag.IntVar(&o.changes, "changes", 0, "changes of a description, each alone in its log entry, that follow the keys; a restart is measured after each tenth of them")
 	flag.IntVar(&o.basePort, "base-port", 28600, "API port of the cluster's first node")
@@ -53,7 +55,7 @@ func run(ctx context.Context, dir string, o options) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
 	}
-	fmt.Printf("%s, settling %v\n", lab.Environment(), o.settle)
+	fmt.Printf("%s, settling %v\n", lab.Environment(), o.settleTime)
 	for _, text := range strings.Split(o.keys, ",") {
 		keys, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil || keys < 1 {
@@ -69,7 +71,7 @@ func run(ctx context.Context, dir string, o options) error {
 // measureSize runs the measurements for one key count, in a new cluster.
 func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	data := filepath.Join(dir, fmt.Sprint("data-", keys))
-	c, err := lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: o.basePort, Kept: data,
+	c, err := lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: o.basePort, DataDir: data,
 		Env: []string{"GODEBUG=gctrace=1"}}) // The trace goes to the nodes' logs.
 	if err != nil {
 		return err
@@ -94,29 +96,29 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	row := func(what string, before, after int64) {
 		fmt.Printf("  %-21s %7.1f MiB: %6d bytes a key\n", what, mib(after), (after-before)/int64(keys))
 	}
-	row("log file", 0, n.largestFile("*.db"))
-	row("snapshot", 0, n.largestFile("snapshots/*.snap"))
+	row("log file", 0, n.largestFileSize("*.db"))
+	row("snapshot", 0, n.largestFileSize("snapshots/*.snap"))
 	if err := restarted.measureRestarts(ctx, o.restarts); err != nil {
 		return err
 	}
 	for made := 0; made < o.changes; {
 		portion := max(o.changes/10, 1)
-		if err := n.change(ctx, portion); err != nil {
+		if err := n.updateKeyRepeatedly(ctx, portion); err != nil {
 			return err
 		}
 		made, created = made+portion, time.Now()
-		fmt.Printf("after %d changes the log file has %.1f MiB\n", made, mib(n.largestFile("*.db")))
+		fmt.Printf("after %d changes the log file has %.1f MiB\n", made, mib(n.largestFileSize("*.db")))
 		if err := restarted.measureRestarts(ctx, 1); err != nil {
 			return err
 		}
 	}
-	if o.settle == 0 {
+	if o.settleTime == 0 {
 		return nil
 	}
 	if err := n.expireTxns(ctx, keys+o.changes, created); err != nil {
 		return err
 	}
-	if err := pause(ctx, o.settle); err != nil {
+	if err := pause(ctx, o.settleTime); err != nil {
 		return err
 	}
 	after, err := n.memory()

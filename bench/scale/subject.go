@@ -23,7 +23,7 @@ const txnRetention = 125 * time.Second
 type measuredNode struct {
 	cluster *lab.Cluster
 	index   int
-	data    string // data directory of the whole cluster
+	dataDir string // data directory of the whole cluster
 }
 
 // memoryUsage is a node's memory use, in bytes.
@@ -42,7 +42,7 @@ func pause(ctx context.Context, d time.Duration) error {
 }
 
 func (s measuredNode) path(name string) string {
-	return filepath.Join(s.data, fmt.Sprint("node-", s.index), name)
+	return filepath.Join(s.dataDir, fmt.Sprint("node-", s.index), name)
 }
 
 func (s measuredNode) memory() (r memoryUsage, err error) {
@@ -56,8 +56,8 @@ func (s measuredNode) memory() (r memoryUsage, err error) {
 	return r, err
 }
 
-// largestFile returns the size of the largest Raft file that matches pattern, or 0 if no file matches.
-func (s measuredNode) largestFile(pattern string) (size int64) {
+// largestFileSize returns the size of the largest Raft file that matches pattern, or 0 if no file matches.
+func (s measuredNode) largestFileSize(pattern string) (size int64) {
 	files, _ := filepath.Glob(s.path("data/raft/" + pattern))
 	for _, file := range files {
 		if info, err := os.Stat(file); err == nil {
@@ -98,8 +98,8 @@ func (s measuredNode) expireTxns(ctx context.Context, keys int, created time.Tim
 	return nil
 }
 
-// change creates a key and updates it n times in sequence.
-func (s measuredNode) change(ctx context.Context, n int) error {
+// updateKeyRepeatedly creates a key and updates it n times in sequence.
+func (s measuredNode) updateKeyRepeatedly(ctx context.Context, n int) error {
 	through := s.cluster.Nodes[s.index]
 	key, err := s.cluster.CreateKey(ctx, through)
 	for i := 0; i < n && err == nil; i++ {
@@ -118,13 +118,13 @@ func (s measuredNode) measureRestarts(ctx context.Context, n int) error {
 		if err := s.cluster.Kill(s.index); err != nil {
 			return err
 		}
-		if err := s.waitGone(ctx); err != nil {
+		if err := s.waitForExit(ctx); err != nil {
 			return err
 		}
 		start := time.Now()
 		up := make(chan time.Duration, 1)
 		go func(address string) {
-			for !accepts(address) && pause(ctx, 2*time.Millisecond) == nil {
+			for !acceptsConnections(address) && pause(ctx, 2*time.Millisecond) == nil {
 			}
 			up <- time.Since(start)
 		}(s.cluster.Nodes[s.index].Address())
@@ -143,9 +143,9 @@ func (s measuredNode) measureRestarts(ctx context.Context, n int) error {
 	return nil
 }
 
-// waitGone waits until the killed node's port is free and 'lockstep dev' has noticed the exit.
-func (s measuredNode) waitGone(ctx context.Context) error {
-	for accepts(s.cluster.Nodes[s.index].Address()) {
+// waitForExit waits until the killed node's port is free and 'lockstep dev' has noticed the exit.
+func (s measuredNode) waitForExit(ctx context.Context) error {
+	for acceptsConnections(s.cluster.Nodes[s.index].Address()) {
 		if err := pause(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (s measuredNode) waitGone(ctx context.Context) error {
 	return pause(ctx, 200*time.Millisecond)
 }
 
-func accepts(address string) bool {
+func acceptsConnections(address string) bool {
 	conn, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {
 		return false

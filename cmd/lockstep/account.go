@@ -24,11 +24,11 @@ func (a commands) accountAlias() *cobra.Command {
 			Long:    "Gives your account an alias of 3 to 63 lower-case letters, digits and single hyphens.",
 			Example: "  lockstep account alias create shop-production"},
 			cli.NewEmptyOperation(kms.OpCreateAccountAlias, (*client.Client).CreateAccountAlias), set,
-			cli.Into(&set.AccountAlias),
-			cli.Say(func() string { return "The account's alias is " + cli.Cell(set.AccountAlias) + "." })),
+			cli.ArgsInto(&set.AccountAlias),
+			cli.PrintSentence(func() string { return "The account's alias is " + cli.Cell(set.AccountAlias) + "." })),
 		cli.Command(a.App, &cobra.Command{Use: "list", Short: "Show the alias of your account", Args: cobra.NoArgs, Example: "  lockstep account alias list"},
 			cli.NewOperation(kms.OpListAccountAliases, cli.NoRequest((*client.Client).ListAccountAliases)),
-			&kms.Empty{}, cli.Into(),
+			&kms.Empty{}, cli.ArgsInto(),
 			func(w io.Writer, answer *kms.ListAccountAliasesAnswer) {
 				cli.Row(w, "ALIAS")
 				for _, alias := range answer.AccountAliases {
@@ -37,8 +37,8 @@ func (a commands) accountAlias() *cobra.Command {
 			}),
 		cli.Command(a.App, &cobra.Command{Use: "delete ALIAS", Short: "Remove your account's alias", Example: "  lockstep account alias delete shop-production"},
 			cli.NewEmptyOperation(kms.OpDeleteAccountAlias, (*client.Client).DeleteAccountAlias), drop,
-			cli.Into(&drop.AccountAlias),
-			cli.Say(func() string { return "The account has no alias any more." })))
+			cli.ArgsInto(&drop.AccountAlias),
+			cli.PrintSentence(func() string { return "The account has no alias any more." })))
 }
 
 func (a commands) accountCreate() *cobra.Command {
@@ -47,7 +47,8 @@ func (a commands) accountCreate() *cobra.Command {
 		Example: "  lockstep account create --name shop\n  lockstep account create --id 111122223333 --name shop -o json"}
 	cmd.Flags().StringVar(&r.AccountID, "id", "", "12-digit id (default: a random one)")
 	cmd.Flags().StringVar(&r.Name, "name", "", "display name")
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAccount, (*client.Client).CreateAccount), r, cli.Into(),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAccount, (*client.Client).CreateAccount), r,
+		cli.ArgsInto(),
 		func(w io.Writer, answer *kms.CreateAccountAnswer) {
 			cli.Pairs(w, "ACCOUNT", answer.Account.AccountID, "NAME", answer.Account.Name,
 				"ACCESS KEY ID", answer.AccessKeyID, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
@@ -57,8 +58,8 @@ func (a commands) accountCreate() *cobra.Command {
 func (a commands) accountList() *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List accounts", Args: cobra.NoArgs, Example: "  lockstep account list"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListAccounts, (*client.Client).ListAccounts), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListAccounts, (*client.Client).ListAccounts), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(),
 		func(all *kms.ListAccountsAnswer) (*[]kms.AccountEntry, *string) {
 			return &all.Accounts, &all.NextMarker
 		},
@@ -75,7 +76,7 @@ func (a commands) accountDisable() *cobra.Command {
 	cmd := &cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account and all of its access keys",
 		Example: "  lockstep account disable 111122223333 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableAccount, (*client.Client).DisableAccount), r,
-		cli.Into(&r.AccountID), func(w io.Writer, answer *kms.AccountAnswer) {
+		cli.ArgsInto(&r.AccountID), func(w io.Writer, answer *kms.AccountAnswer) {
 			cli.Pairs(w, "ACCOUNT", answer.Account.AccountID, "NAME", answer.Account.Name, "DISABLED", answer.Account.Disabled)
 		})
 }
@@ -92,20 +93,20 @@ func (a commands) settingGet() *cobra.Command {
 	r := &kms.SettingRequest{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Show a setting", Example: "  lockstep setting get revocation_bound"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetSetting, (*client.Client).GetSetting), r,
-		cli.Into(&r.Name), describeSetting)
+		cli.ArgsInto(&r.Name), describeSetting)
 }
 
 func (a commands) settingPut() *cobra.Command {
 	r := &kms.PutSettingRequest{}
 	cmd := &cobra.Command{Use: "put NAME VALUE", Short: "Change a setting", Example: "  lockstep setting put revocation_bound 30s"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSetting, (*client.Client).PutSetting), r,
-		cli.Into(&r.Name, &r.Value), describeSetting)
+		cli.ArgsInto(&r.Name, &r.Value), describeSetting)
 }
 
 func (a commands) whoami() *cobra.Command {
 	cmd := &cobra.Command{Use: "whoami", Short: "Show the identity you are logged in as", Args: cobra.NoArgs, Example: "  lockstep whoami"}
 	return a.ClientFlags(cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetCallerIdentity,
-		cli.NoRequest((*client.Client).GetCallerIdentity)), &kms.Empty{}, cli.Into(),
+		cli.NoRequest((*client.Client).GetCallerIdentity)), &kms.Empty{}, cli.ArgsInto(),
 		func(w io.Writer, answer *kms.CallerIdentityAnswer) {
 			cli.Pairs(w, "ACCOUNT", answer.Account, "ARN", answer.ARN, "USER ID", answer.UserID)
 		}))

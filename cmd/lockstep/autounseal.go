@@ -28,14 +28,14 @@ unseal after 'lockstep operator seal'. 'lockstep status' shows whether each node
 			if err != nil {
 				return err
 			}
-			return a.Print(s, func(w io.Writer) { autoUnsealRows(w, s) })
+			return a.Print(s, func(w io.Writer) { printAutoUnseal(w, s) })
 		},
 	}
 	cmd.AddCommand(a.autoUnsealAdd(), a.autoUnsealRemove(), a.autoUnsealKeyFile())
 	return cli.Calls(cmd, "GetAutoUnseal")
 }
 
-func autoUnsealRows(w io.Writer, s *ceremony.AutoUnsealAnswer) {
+func printAutoUnseal(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 	if len(s.Keys) == 0 {
 		fmt.Fprintln(w, "Only key shares unseal the nodes.")
 		return
@@ -53,7 +53,8 @@ func autoUnsealRows(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 func (a commands) autoUnsealAdd() *cobra.Command {
 	g := &shareCollector{commands: a}
 	cmd := &cobra.Command{
-		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node", Args: someShares,
+		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node",
+		Args: shareArgs,
 		Long: `Enables auto-unseal with the provider (auto_unseal) of the node at the first address. This requires a
 threshold of key shares, because anyone who can use the provider and has a data directory or backup can then
 read everything. Shares are read from hidden prompts, standard input (one per line), or arguments, which other
@@ -65,10 +66,10 @@ users of this machine can see while the command runs.`,
 				return err
 			}
 			r, q := ceremony.AddAutoUnsealRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindAutoUnsealAdd}
-			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
+			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, thresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
-			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, autoUnsealRows)
+			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, printAutoUnseal)
 		},
 	}
 	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus"))
@@ -83,7 +84,7 @@ backups and copies of data directories. If it may have leaked, run 'lockstep ope
 		Example: "  lockstep operator auto-unseal remove file:0f8a4c2be1d36975",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRemoveAutoUnseal, (*client.Client).RemoveAutoUnseal), &r,
-		cli.Into(&r.Name), autoUnsealRows)
+		cli.ArgsInto(&r.Name), printAutoUnseal)
 }
 
 func (a commands) autoUnsealKeyFile() *cobra.Command {

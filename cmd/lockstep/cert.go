@@ -15,9 +15,9 @@ import (
 
 // certOptions are the flags of the cert commands.
 type certOptions struct {
-	ca, out string
-	hosts   []string
-	days    int
+	caDir, outDir string
+	hosts         []string
+	days          int
 }
 
 func (o *certOptions) validity() (transport.Validity, error) {
@@ -57,14 +57,15 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 			if err != nil {
 				return err
 			}
-			if err := ca.Save(o.out); err != nil {
+			if err := ca.Save(o.outDir); err != nil {
 				return err
 			}
-			printWritten(cmd, filepath.Join(o.out, transport.CACertFile), filepath.Join(o.out, transport.CAKeyFile))
+			printWritten(cmd, filepath.Join(o.outDir, transport.CACertFile),
+				filepath.Join(o.outDir, transport.CAKeyFile))
 			if before == "" {
 				return nil
 			}
-			both := filepath.Join(o.out, "both.pem")
+			both := filepath.Join(o.outDir, "both.pem")
 			if err := cli.WriteFile(both, append(ca.CertPEM(), old...), 0o644); err != nil {
 				return err
 			}
@@ -73,7 +74,7 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 		},
 	}
 	cmd.Flags().StringVar(&name, "name", "Lockstep CA", "name that shows in the certificates")
-	cmd.Flags().StringVar(&o.out, "out", ".", "folder to write to")
+	cmd.Flags().StringVar(&o.outDir, "out", ".", "folder to write to")
 	cmd.Flags().StringVar(&before, "beside", "", "folder of the CA to replace")
 	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default ten years)")
 	return cmd
@@ -127,7 +128,7 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 			if err != nil {
 				return err
 			}
-			ca, err := transport.LoadCA(o.ca)
+			ca, err := transport.LoadCA(o.caDir)
 			if err != nil {
 				return err
 			}
@@ -135,10 +136,10 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 			if err != nil {
 				return err
 			}
-			if err := os.MkdirAll(o.out, 0o700); err != nil {
+			if err := os.MkdirAll(o.outDir, 0o700); err != nil {
 				return err
 			}
-			certFile, keyFile := filepath.Join(o.out, args[0]+".pem"), filepath.Join(o.out, args[0]+"-key.pem")
+			certFile, keyFile := filepath.Join(o.outDir, args[0]+".pem"), filepath.Join(o.outDir, args[0]+"-key.pem")
 			if err := pair.Save(certFile, keyFile); err != nil {
 				return err
 			}
@@ -147,8 +148,8 @@ func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Com
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.ca, "ca", ".", "folder with ca.pem and ca-key.pem")
-	f.StringVar(&o.out, "out", ".", "folder to write to")
+	f.StringVar(&o.caDir, "ca", ".", "folder with ca.pem and ca-key.pem")
+	f.StringVar(&o.outDir, "out", ".", "folder to write to")
 	f.IntVar(&o.days, "days", 0, "days until it expires (default 825)")
 	if hosts {
 		f.StringArrayVar(&o.hosts, "host", nil, "DNS name or IP address it is valid for, repeatable")

@@ -32,7 +32,7 @@ see 'lockstep cert ca --beside'.`,
 			if err != nil {
 				return err
 			}
-			ca, err := transport.LoadCA(o.ca)
+			ca, err := transport.LoadCA(o.caDir)
 			if err != nil {
 				return err
 			}
@@ -58,7 +58,7 @@ see 'lockstep cert ca --beside'.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&o.ca, "ca", ".", "folder with ca.pem and ca-key.pem")
+	cmd.Flags().StringVar(&o.caDir, "ca", ".", "folder with ca.pem and ca-key.pem")
 	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default 825, or ten years for a CA)")
 	return cmd
 }

@@ -29,7 +29,7 @@ node. The last share completes the ceremony, and its holder gets the result.`
 type shareCollector struct {
 	commands
 	collect, preview bool
-	yes              *bool // the command's --yes flag; nil if it has none
+	skipConfirmation *bool // the command's --yes flag; nil if it has none
 	hasTicket        bool  // whether the cluster has collected enough shares and returned a ticket in their place
 }
 
@@ -45,7 +45,7 @@ func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 		g.collect = g.collect || g.preview
 		err := run(cmd, args)
 		switch {
-		case errors.Is(err, errCollecting):
+		case errors.Is(err, errMoreSharesNeeded):
 			return nil
 		case err != nil && g.hasTicket && kms.CodeOf(err) != kms.CodeNotFound:
 			return fmt.Errorf("%w. The shares are kept for an hour: any holder can run the command again", err)
@@ -55,15 +55,15 @@ func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// errCollecting makes a command exit successfully while its ceremony is still waiting for more shares.
-var errCollecting = errors.New("more shares are needed")
+// errMoreSharesNeeded makes a command exit successfully while its ceremony is still waiting for more shares.
+var errMoreSharesNeeded = errors.New("more shares are needed")
 
 // shares returns the key shares for a ceremony's request. Without --collect, it prompts for as many shares as need
 // returns.
 //
 // With --collect, it submits one share to the cluster. If that share reaches the threshold, it returns a ticket,
 // which the request sends in place of the collected shares. Otherwise it prints the progress and returns
-// errCollecting.
+// errMoreSharesNeeded.
 func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	need func() (int, error)) (shares []kms.SensitiveString, err error) {
 	if !g.collect {
@@ -71,17 +71,17 @@ func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []st
 		if err != nil {
 			return nil, err
 		}
-		return g.keyShares(args, n)
+		return g.readKeyShares(args, n)
 	}
 	if _, _, err := g.WriteOptions(); err != nil { // Validate the options before the share is submitted.
 		return nil, err
 	}
-	if q.KeyShares, err = g.keyShares(args, 1); err != nil {
+	if q.KeyShares, err = g.readKeyShares(args, 1); err != nil {
 		return nil, err
 	}
 	_, asks := g.terminal()
-	if asks = asks && (g.yes == nil || !*g.yes); asks && !g.preview {
-		if q.AgreedTerms, err = g.agree(ctx, c, q); err != nil {
+	if asks = asks && (g.skipConfirmation == nil || !*g.skipConfirmation); asks && !g.preview {
+		if q.AgreedTerms, err = g.confirmTerms(ctx, c, q); err != nil {
 			return nil, err
 		}
 	}
@@ -91,10 +91,10 @@ func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []st
 		return nil, err
 	}
 	if answer.Ticket == "" {
-		if err := g.Print(answer, func(w io.Writer) { g.progressRows(w, answer) }); err != nil {
+		if err := g.Print(answer, func(w io.Writer) { g.printProgress(w, answer) }); err != nil {
 			return nil, err
 		}
-		return nil, errCollecting
+		return nil, errMoreSharesNeeded
 	}
 	if !asks {
 		g.showTerms(answer)
@@ -115,8 +115,8 @@ func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, arg
 	return g.shares(ctx, c, args, q, func() (int, error) { return need, nil })
 }
 
-// threshold returns a function that asks the cluster how many of its current key shares a ceremony needs.
-func threshold(ctx context.Context, c *client.Client) func() (int, error) {
+// thresholdFunc returns a function that asks the cluster how many of its current key shares a ceremony needs.
+func thresholdFunc(ctx context.Context, c *client.Client) func() (int, error) {
 	return func() (int, error) {
 		now, err := c.SealStatus(ctx)
 		if err != nil {
@@ -126,9 +126,9 @@ func threshold(ctx context.Context, c *client.Client) func() (int, error) {
 	}
 }
 
-// agree shows a share holder the terms of the ceremony, meaning its parameters, and asks for confirmation on the
+// confirmTerms shows a share holder the terms of the ceremony, meaning its parameters, and asks for confirmation on the
 // terminal. It returns the confirmed terms, or an error if the holder declines.
-func (g *shareCollector) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) (
+func (g *shareCollector) confirmTerms(ctx context.Context, c *client.Client, q ceremony.CollectRequest) (
 	[]ceremony.Term, error) {
 	q.Preview = true
 	answer, err := c.CollectKeyShares(ctx, q)
@@ -151,7 +151,7 @@ func (g *shareCollector) agree(ctx context.Context, c *client.Client, q ceremony
 // reserved for the ceremony's result.
 func (g *shareCollector) showTerms(answer *ceremony.CollectAnswer) {
 	w := tabwriter.NewWriter(g.Err, 0, 0, 2, ' ', 0)
-	collectionRows(w, &answer.Collection)
+	printCollection(w, &answer.Collection)
 	if answer.Warning != "" {
 		cli.Row(w, "WARNING", answer.Warning)
 	}
@@ -159,8 +159,8 @@ func (g *shareCollector) showTerms(answer *ceremony.CollectAnswer) {
 	fmt.Fprintln(g.Err)
 }
 
-func (g *shareCollector) progressRows(w io.Writer, answer *ceremony.CollectAnswer) {
-	collectionRows(w, &answer.Collection)
+func (g *shareCollector) printProgress(w io.Writer, answer *ceremony.CollectAnswer) {
+	printCollection(w, &answer.Collection)
 	if answer.ID != "" {
 		cli.Row(w, "COLLECTION ID", answer.ID)
 	}
@@ -174,7 +174,7 @@ func (g *shareCollector) progressRows(w io.Writer, answer *ceremony.CollectAnswe
 	}
 }
 
-func collectionRows(w io.Writer, c *ceremony.Collection) {
+func printCollection(w io.Writer, c *ceremony.Collection) {
 	cli.Row(w, "CEREMONY", string(c.Ceremony))
 	for _, term := range c.Terms {
 		cli.Row(w, strings.ToUpper(term.Name), term.Value)

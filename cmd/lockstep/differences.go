@@ -49,8 +49,8 @@ func summarizeDifferences(all []ceremony.Difference, others int) string {
 	return strings.Join(words, "; ")
 }
 
-// agreeTo shows the changes on the terminal and asks for confirmation. Without a terminal, it returns false.
-func (a commands) agreeTo(changes func(io.Writer), question string) (bool, error) {
+// confirmChanges shows the changes on the terminal and asks for confirmation. Without a terminal, it returns false.
+func (a commands) confirmChanges(changes func(io.Writer), question string) (bool, error) {
 	if !a.CanAsk() {
 		return false, nil
 	}
@@ -60,7 +60,7 @@ func (a commands) agreeTo(changes func(io.Writer), question string) (bool, error
 }
 
 // announceBackup describes the backup and the key shares it needs, if the command is running on a terminal.
-func (a commands) announceBackup(s *snapshotAnswer) {
+func (a commands) announceBackup(s *backupSummary) {
 	if a.CanAsk() {
 		fmt.Fprintf(a.Err, "%s has the state of %s with %s.\n"+
 			"It opens with %d of the %d key shares that begin with\n%s.\n",

@@ -40,7 +40,7 @@ Exit status 1 if it finds a problem.`,
 			if err != nil {
 				return err
 			}
-			if err := a.Print(d, func(w io.Writer) { diagnosisTable(w, d) }); err != nil {
+			if err := a.Print(d, func(w io.Writer) { printDiagnosis(w, d) }); err != nil {
 				return err
 			}
 			if n := len(d.Findings); n > 0 {
@@ -66,9 +66,9 @@ func (a commands) diagnose(ctx context.Context, dir, config, token string) (*sta
 		if err != nil {
 			return nil, err
 		}
-		return d, errors.Join(examineData(d, cfg.DataDir), examineFiles(d, cfg))
+		return d, errors.Join(checkDataDir(d, cfg.DataDir), checkConfiguredFiles(d, cfg))
 	case dir != "":
-		return d, examineData(d, dir)
+		return d, checkDataDir(d, dir)
 	}
 	return statuscmd.Diagnose(ctx, a.App, token)
 }
@@ -77,8 +77,8 @@ func addFinding(d *statuscmd.Diagnosis, check, text string) {
 	d.Findings = append(d.Findings, kms.Finding{Check: check, Text: text, Advice: status.Advice[check]})
 }
 
-// examineData checks the data directory of a stopped node.
-func examineData(d *statuscmd.Diagnosis, dir string) error {
+// checkDataDir checks the data directory of a stopped node.
+func checkDataDir(d *statuscmd.Diagnosis, dir string) error {
 	r, err := offline.Fsck(dir)
 	if err != nil {
 		return err
@@ -93,8 +93,8 @@ func examineData(d *statuscmd.Diagnosis, dir string) error {
 	return err
 }
 
-// examineFiles checks the certificates and the audit trail that a stopped node's configuration refers to.
-func examineFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
+// checkConfiguredFiles checks the certificates and the audit trail that a stopped node's configuration refers to.
+func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
 	warnings, err := server.Check(cfg)
 	if err != nil {
 		warnings = append(warnings, err.Error())
@@ -109,14 +109,14 @@ func examineFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
 	if cfg.Audit.File == "" {
 		return nil
 	}
-	damage, err := auditcmd.Damage(cfg.Audit.File)
+	damage, err := auditcmd.FindDamage(cfg.Audit.File)
 	for _, text := range damage {
 		addFinding(d, "audit_damage", text)
 	}
 	return err
 }
 
-func diagnosisTable(w io.Writer, d *statuscmd.Diagnosis) {
+func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	switch {
 	case len(d.Findings) > 0:
 	case len(d.Hidden) > 0:

@@ -91,7 +91,7 @@ func TestDoctor(t *testing.T) {
 func TestDoctorSaysWhenItCouldNotLook(t *testing.T) {
 	for _, hidden := range [][]string{nil, {"votes"}} {
 		var out strings.Builder
-		diagnosisTable(&out, &statuscmd.Diagnosis{Hidden: hidden})
+		printDiagnosis(&out, &statuscmd.Diagnosis{Hidden: hidden})
 		if strings.Contains(out.String(), "Nothing needs doing") != (hidden == nil) {
 			t.Errorf("with %q hidden: %s", hidden, &out)
 		}

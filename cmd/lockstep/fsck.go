@@ -41,7 +41,7 @@ quarantined: what only one has, and which has the newer ones.`,
   lockstep operator fsck /var/lib/lockstep/data.kept --compare /var/lib/lockstep/data`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if compare != "" {
-				return a.compare(args[0], compare)
+				return a.compareDataDirs(args[0], compare)
 			}
 			r, err := offline.Fsck(args[0])
 			if err != nil {
@@ -85,7 +85,7 @@ type compareDifferences struct {
 	Contradicting int    `json:"contradicting"`
 }
 
-func (a commands) compare(dir, other string) error {
+func (a commands) compareDataDirs(dir, other string) error {
 	here, err := offline.ReadState(dir)
 	if err != nil {
 		return err

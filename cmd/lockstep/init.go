@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	formingWait = 2 * time.Minute        // how long to wait for a new cluster to form
-	formingTick = 200 * time.Millisecond // polling interval during that wait
+	clusterFormationTimeout = 2 * time.Minute        // how long to wait for a new cluster to form
+	formationPollInterval   = 200 * time.Millisecond // polling interval during that wait
 )
 
 func (a commands) operatorInit() *cobra.Command {
@@ -56,7 +56,7 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 				return err
 			}
 			return a.Print(answer, func(w io.Writer) {
-				shareRows(w, answer.Shares, holders)
+				printShares(w, answer.Shares, holders)
 				cli.Pairs(w, "ACCESS KEY ID", answer.AccessKeyID, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
 				fmt.Fprintf(w, "\nThis is shown once. Any %d of the %d shares unseal; fewer tell nothing. Next: lockstep operator unseal --cluster\n",
 					r.Threshold, r.Shares)
@@ -75,11 +75,11 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 // initialize waits for the cluster to elect a leader and then sends the init request. It resends the request only
 // after a no_quorum error, which means that no keys were created.
 func (a commands) initialize(ctx context.Context, c *client.Client, r client.InitRequest) (*client.InitAnswer, error) {
-	patience, cancel := context.WithTimeout(ctx, formingWait)
+	patience, cancel := context.WithTimeout(ctx, clusterFormationTimeout)
 	defer cancel()
 	told := ""
 	for {
-		missing, err := formingStatus(patience, c)
+		missing, err := notReadyReason(patience, c)
 		if err == nil && missing == "" {
 			answer, err := c.Init(ctx, r)
 			switch {
@@ -100,18 +100,19 @@ func (a commands) initialize(ctx context.Context, c *client.Client, r client.Ini
 			told = missing
 			fmt.Fprintf(a.Err, "lockstep: waiting for the cluster to form: %s\n", cli.OneLine(errors.New(missing)))
 		}
-		if !transport.Pause(patience, formingTick) {
+		if !transport.Pause(patience, formationPollInterval) {
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			return nil, fmt.Errorf("the cluster did not form within %s, and nothing was made: %s", formingWait, told)
+			return nil, fmt.Errorf("the cluster did not form within %s, and nothing was made: %s",
+				clusterFormationTimeout, told)
 		}
 	}
 }
 
-// formingStatus returns the reason why a starting cluster cannot be initialized yet, or "" if it is ready. It returns
+// notReadyReason returns the reason why a starting cluster cannot be initialized yet, or "" if it is ready. It returns
 // an error only for failures that waiting will not fix.
-func formingStatus(ctx context.Context, c *client.Client) (string, error) {
+func notReadyReason(ctx context.Context, c *client.Client) (string, error) {
 	h, err := c.Health(ctx)
 	switch {
 	case err == nil && (h.Initialized || h.LeaderName != ""):

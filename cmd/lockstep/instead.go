@@ -14,26 +14,26 @@ import (
 // previousDirName names the subdirectory of a data directory in which a restore saves the state that it replaces.
 const previousDirName = "before-restore"
 
-// giveInstead returns advice for a user who named a directory or bucket that has no scheduled backup. The advice
-// lists other backup files in that place, or else nearby data directories.
+// suggestBackupSources returns advice for a user who named a directory or bucket that has no scheduled backup. The
+// advice lists other backup files in that place, or else nearby data directories.
 //
 // The choice is left to the user, because the newest file may be the wrong one. After two restores, for example, the
 // keys that the first restore lost are only in the older of the two saved states.
-func giveInstead(at string, files []store.File) string {
+func suggestBackupSources(at string, files []store.File) string {
 	var choices []string
 	for _, f := range files {
 		if strings.HasSuffix(f.Name, archive.Suffix) {
-			choices = append(choices, shellWord(store.Join(at, f.Name)))
+			choices = append(choices, quoteForShell(store.Join(at, f.Name)))
 		}
 	}
 	if len(choices) > 0 {
-		return "name the file: " + firstFew(choices)
+		return "name the file: " + joinFirstFew(choices)
 	}
 	for _, dir := range dataDirsNear(at) {
-		choices = append(choices, "'lockstep operator snapshot merge "+shellWord(dir)+"'")
+		choices = append(choices, "'lockstep operator snapshot merge "+quoteForShell(dir)+"'")
 	}
 	if len(choices) > 0 {
-		return "name the file, or merge the data directory of a stopped node: " + firstFew(choices)
+		return "name the file, or merge the data directory of a stopped node: " + joinFirstFew(choices)
 	}
 	return "name the file"
 }
@@ -57,7 +57,7 @@ func dataDirsNear(at string) (found []string) {
 	return found
 }
 
-func firstFew(all []string) string {
+func joinFirstFew(all []string) string {
 	const shown = 5
 	if len(all) <= shown {
 		return strings.Join(all, ", ")

@@ -29,7 +29,7 @@ setting). Until then, any node can roll back to the previous release.
 			if err != nil {
 				return err
 			}
-			return a.Print(s, func(w io.Writer) { statuscmd.LevelRows(w, s) })
+			return a.Print(s, func(w io.Writer) { statuscmd.PrintLevelRows(w, s) })
 		},
 	}
 	cmd.AddCommand(a.operatorLevelTake(), a.operatorLevelHold())
@@ -45,7 +45,7 @@ or does not answer.`,
 		Example: "  lockstep operator level take",
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest((*client.Client).TakeLevel)),
-		&kms.Empty{}, cli.Into(), statuscmd.LevelRows)
+		&kms.Empty{}, cli.ArgsInto(), statuscmd.PrintLevelRows)
 }
 
 func (a commands) operatorLevelHold() *cobra.Command {
@@ -57,6 +57,6 @@ release. The hold lasts until --off or 'lockstep operator level take'.`,
 		Example: "  lockstep operator level hold\n  lockstep operator level hold --off",
 	}
 	cmd.Flags().BoolVar(&r.Off, "off", false, "let the cluster take the next level by itself again")
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpHoldLevel, (*client.Client).HoldLevel), &r, cli.Into(),
-		statuscmd.LevelRows)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpHoldLevel, (*client.Client).HoldLevel), &r, cli.ArgsInto(),
+		statuscmd.PrintLevelRows)
 }

@@ -64,8 +64,8 @@ status have the whole command.`,
 	}
 	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key to accept again: SHA256:...")
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpAllowMember, (*client.Client).AllowMember), &r,
-		cli.Into(&r.Name),
-		cli.Say(func() string { return r.Name + " may join." }))
+		cli.ArgsInto(&r.Name),
+		cli.PrintSentence(func() string { return r.Name + " may join." }))
 }
 
 func (a commands) operatorRemove() *cobra.Command {
@@ -95,8 +95,8 @@ func (a commands) operatorPromote() *cobra.Command {
 		Example: "  lockstep operator promote node-4",
 	}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpPromoteMember, (*client.Client).PromoteMember), &r,
-		cli.Into(&r.Name),
-		cli.Say(func() string { return r.Name + " has a vote as soon as it has caught up." }))
+		cli.ArgsInto(&r.Name),
+		cli.PrintSentence(func() string { return r.Name + " has a vote as soon as it has caught up." }))
 }
 
 func (a commands) operatorDemote() *cobra.Command {
@@ -150,14 +150,14 @@ where it was. A node whose disk was lost needs none of it: start it with an empt
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), within)
 			defer cancel()
-			return a.replace(ctx, args[0], args[1])
+			return a.replaceMember(ctx, args[0], args[1])
 		},
 	}
 	cmd.Flags().DurationVar(&within, "within", time.Hour, "give up after this long; OLD is not removed")
 	return cli.Calls(cmd, "ReadMembers", "AllowMember", "RemoveMember")
 }
 
-func (a commands) replace(ctx context.Context, old, next string) error {
+func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	c, err := a.Connect()
 	if err != nil {
 		return err

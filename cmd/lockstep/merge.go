@@ -21,7 +21,7 @@ import (
 
 func (a commands) snapshotMerge() *cobra.Command {
 	var r ceremony.MergeSnapshotRequest
-	g := &shareCollector{commands: a, yes: &r.Yes}
+	g := &shareCollector{commands: a, skipConfirmation: &r.Yes}
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
 		Args: cli.AtLeast("FILE"),
@@ -60,7 +60,7 @@ secret that was destroyed on purpose comes back only if you name it.`,
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) { mergedRows(w, answer) })
+			return a.Print(answer, func(w io.Writer) { printMergeResult(w, answer) })
 		},
 	}
 	f := cmd.Flags()
@@ -74,11 +74,11 @@ secret that was destroyed on purpose comes back only if you name it.`,
 
 // openToMerge opens a backup or, if directory is true, makes a temporary backup of a stopped node's data directory.
 func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
-	*archive.File, *snapshotAnswer, func() error, error) {
+	*archive.File, *backupSummary, func() error, error) {
 	if !directory {
 		return a.openSnapshot(ctx, at, true)
 	}
-	c, err := spoolWritten(at, func(w io.Writer) error { return offline.Backup(at, w) })
+	c, err := bufferBackup(at, func(w io.Writer) error { return offline.Backup(at, w) })
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -89,8 +89,8 @@ func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	return f, s, c.Close, nil
 }
 
-// spoolWritten calls write to produce a backup, and buffers the backup in a temporary file or in memory for reading.
-func spoolWritten(name string, write func(io.Writer) error) (store.Content, error) {
+// bufferBackup calls write to produce a backup, and buffers the backup in a temporary file or in memory for reading.
+func bufferBackup(name string, write func(io.Writer) error) (store.Content, error) {
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(write(w)) }()
@@ -104,31 +104,31 @@ func isPreviousState(at string) bool {
 	return named
 }
 
-// fetchPrevious downloads the state that a node saved before a restore. The restore prints that file's path on the
+// fetchPreviousState downloads the state that a node saved before a restore. The restore prints that file's path on the
 // node, and the download lets the user pass the same path to a command on any machine.
-func (a commands) fetchPrevious(ctx context.Context, at string) (store.Content, error) {
+func (a commands) fetchPreviousState(ctx context.Context, at string) (store.Content, error) {
 	c, err := a.Connect()
 	if err != nil {
 		return nil, err
 	}
-	return spoolWritten(at, func(w io.Writer) error { return c.SavePreviousState(ctx, at, w) })
+	return bufferBackup(at, func(w io.Writer) error { return c.SavePreviousState(ctx, at, w) })
 }
 
 // merge uploads a backup and, once the user has confirmed, asks the cluster to merge it.
 func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
 	answer *ceremony.MergeSnapshotAnswer, err error) {
-	if r.Stage, r.Parts, err = a.stage(ctx, c, f, ""); err != nil {
+	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, ""); err != nil {
 		return nil, err
 	}
 	for {
-		done := a.whenSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
+		done := a.printIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
 		answer, err = c.MergeSnapshot(ctx, r, client.WaitAll(0))
 		done()
 		if err != nil || answer.Merged || r.DryRun {
 			return answer, err
 		}
-		changes := func(w io.Writer) { mergeDifferences(w, answer, "WOULD ADD") }
-		agreed, err := a.agreeTo(changes, "Type yes to merge: ")
+		changes := func(w io.Writer) { printMergeDifferences(w, answer, "WOULD ADD") }
+		agreed, err := a.confirmChanges(changes, "Type yes to merge: ")
 		if agreed {
 			r.Agreed = answer.List
 			continue
@@ -144,12 +144,12 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 	}
 }
 
-func mergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
+func printMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
 	listDifferences(w, added, answer.Added, answer.OthersAdded)
 	listDifferences(w, "LEFT IN THE BACKUP", answer.Left, answer.OthersLeft)
 }
 
-func mergedRows(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
+func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	result, added := "nothing was changed: this was a dry run", "WOULD ADD"
 	switch {
 	case len(answer.Added) == 0:
@@ -161,7 +161,7 @@ func mergedRows(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	if answer.Unreadable > 0 {
 		cli.Row(w, "DAMAGED", pluralize(answer.Unreadable, "record")+" of the backup cannot be opened")
 	}
-	mergeDifferences(w, answer, added)
+	printMergeDifferences(w, answer, added)
 	fmt.Fprint(w, "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n")
 	isKey := func(d ceremony.Difference) bool { return d.What == "key" }
 	if answer.Merged && slices.ContainsFunc(answer.Added, isKey) {

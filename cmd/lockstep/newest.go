@@ -13,48 +13,48 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-var errNoScheduled = errors.New("has no backup that a node made by schedule")
+var errNoScheduledBackup = errors.New("has no backup that a node made by schedule")
 
-// maxCompared limits how many backups history.newest opens on each side of the last-dated backup, in its search for
-// the latest state.
-const maxCompared = 16
+// maxBackupsCompared limits how many backups history.newest opens on each side of the last-dated backup, in its search
+// for the latest state.
+const maxBackupsCompared = 16
 
-// history lists the scheduled backups of one cluster in one epoch, latest date first. Every restore or recovery
+// backupSeries lists the scheduled backups of one cluster in one epoch, latest date first. Every restore or recovery
 // starts a new epoch.
-type history []archive.Name
+type backupSeries []archive.Name
 
-// last returns the backup with the latest date that is not in the future. If all dates are in the future, it returns
-// the backup with the earliest date.
-func (h history) last(now time.Time) archive.Name {
+// lastByDate returns the backup with the latest date that is not in the future. If all dates are in the future, it
+// returns the backup with the earliest date.
+func (h backupSeries) lastByDate(now time.Time) archive.Name {
 	if i := slices.IndexFunc(h, func(n archive.Name) bool { return !n.IsFuture(now) }); i >= 0 {
 		return h[i]
 	}
 	return h[len(h)-1]
 }
 
-// follows reports whether h replaced other, an earlier series of backups of the same cluster. That is the case if h
+// supersedes reports whether h replaced other, an earlier series of backups of the same cluster. That is the case if h
 // has a later epoch, and other has no backup from after h began. If other does have such a backup, two copies of the
 // cluster ran at the same time, as when a restore is rehearsed alongside production.
-func (h history) follows(other history, now time.Time) bool {
+func (h backupSeries) supersedes(other backupSeries, now time.Time) bool {
 	first := h[len(h)-1]
 	began := first.Made
 	if at := first.EpochStart(); !at.IsZero() && at.Before(began) {
 		began = at
 	}
-	return first.Epoch > other[0].Epoch && !first.IsFuture(now) && !other.last(now).Made.After(began)
+	return first.Epoch > other[0].Epoch && !first.IsFuture(now) && !other.lastByDate(now).Made.After(began)
 }
 
 // newest returns the backup with the latest state. It compares the Raft indexes in the backups' manifests, because
 // the dates come from clocks that may have been wrong. If the backup with the latest date cannot be read, newest
 // returns it anyway, so that the caller reports the damage.
-func (h history) newest(ctx context.Context, p store.Store, now time.Time) archive.Name {
-	newest := h.last(now)
+func (h backupSeries) newest(ctx context.Context, p store.Store, now time.Time) archive.Name {
+	newest := h.lastByDate(now)
 	best, err := backup.ReadManifest(ctx, p, newest)
 	if err != nil {
 		return newest
 	}
 	at := slices.Index(h, newest)
-	for _, n := range slices.Concat(h[at+1:min(len(h), at+maxCompared)], h[:min(at, maxCompared)]) {
+	for _, n := range slices.Concat(h[at+1:min(len(h), at+maxBackupsCompared)], h[:min(at, maxBackupsCompared)]) {
 		if m, err := backup.ReadManifest(ctx, p, n); err == nil && m.Epoch == best.Epoch && m.Index > best.Index {
 			newest, best = n, m
 		}
@@ -62,9 +62,9 @@ func (h history) newest(ctx context.Context, p store.Store, now time.Time) archi
 	return newest
 }
 
-// historiesIn groups the scheduled backups among files by cluster and epoch. Within a cluster, the highest epoch
+// groupBackups groups the scheduled backups among files by cluster and epoch. Within a cluster, the highest epoch
 // comes first.
-func historiesIn(files []store.File) (all []history) {
+func groupBackups(files []store.File) (all []backupSeries) {
 	var names []archive.Name
 	for _, f := range files {
 		if n, ok := archive.ParseName(f.Name); ok {
@@ -81,26 +81,26 @@ func historiesIn(files []store.File) (all []history) {
 	return all
 }
 
-// newestIn returns the newest scheduled backup in a store, with notes about the backups that it skipped. It returns
-// an error if the choice is ambiguous: the store has backups of several clusters, or of two copies of one cluster
-// that ran at the same time.
-func newestIn(ctx context.Context, p store.Store, at string, now time.Time) (
+// newestBackupIn returns the newest scheduled backup in a store, with notes about the backups that it skipped. It
+// returns an error if the choice is ambiguous: the store has backups of several clusters, or of two copies of one
+// cluster that ran at the same time.
+func newestBackupIn(ctx context.Context, p store.Store, at string, now time.Time) (
 	n archive.Name, notes []string, err error) {
 	files, err := p.List(ctx)
 	if err != nil {
 		return n, nil, err
 	}
-	all := historiesIn(files)
+	all := groupBackups(files)
 	if len(all) == 0 {
-		return n, nil, fmt.Errorf("%s %w: %s", at, errNoScheduled, giveInstead(at, files))
+		return n, nil, fmt.Errorf("%s %w: %s", at, errNoScheduledBackup, suggestBackupSources(at, files))
 	}
 	var rivals []string
-	var latest history // the backups of the highest epoch of h's cluster
+	var latest backupSeries // the backups of the highest epoch of h's cluster
 	for _, h := range all {
 		if latest == nil || latest[0].Cluster != h[0].Cluster {
 			latest = h
 		}
-		if !latest.follows(h, now) {
+		if !latest.supersedes(h, now) {
 			n = h.newest(ctx, p, now)
 			rivals = append(rivals, store.Join(at, n.String()))
 		}
@@ -117,7 +117,7 @@ func newestIn(ctx context.Context, p store.Store, at string, now time.Time) (
 		notes = append(notes, "Passed over, because it has a later date but no later state:\n  "+latest[0].String())
 	}
 	if len(all) > 1 {
-		before := all[1].last(now)
+		before := all[1].lastByDate(now)
 		notes = append(notes, "Passed over, because it is from before a restore or recovery:\n  "+before.String())
 	}
 	return n, notes, nil

@@ -30,7 +30,7 @@ seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
 		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
-		statuscmd.Report(a.App), a.operatorSnapshot(), a.operatorRootKey(),
+		statuscmd.ReportCommand(a.App), a.operatorSnapshot(), a.operatorRootKey(),
 		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
 		a.operatorFsck(), a.operatorRecover()))
 }
@@ -50,22 +50,22 @@ identity the command then names the nodes that are still sealed after a few seco
 			if err != nil {
 				return err
 			}
-			shares, err := a.shares(args)
+			shares, err := a.readShares(args)
 			if err != nil {
 				return err
 			}
 			var result unsealResult
-			done := a.whenSlow("Waiting for the node. After the last share it decrypts every record.")
-			result.UnsealAnswer, err = submit(cmd.Context(), c, r, shares)
+			done := a.printIfSlow("Waiting for the node. After the last share it decrypts every record.")
+			result.UnsealAnswer, err = submitShares(cmd.Context(), c, r, shares)
 			done()
 			if err != nil {
 				return err
 			}
 			if r.Cluster && !result.Sealed && a.HasIdentity() {
-				result.StillSealed = stillSealed(cmd.Context(), c)
+				result.StillSealed = stillSealedMembers(cmd.Context(), c)
 			}
 			return a.Print(result, func(w io.Writer) {
-				sealRows(w, result.SealStatus)
+				printSealStatus(w, result.SealStatus)
 				if result.AttemptID != "" && result.Sealed {
 					cli.Row(w, "ATTEMPT ID", result.AttemptID)
 				}
@@ -81,9 +81,9 @@ identity the command then names the nodes that are still sealed after a few seco
 	return cli.Calls(cmd, "Unseal")
 }
 
-// whenSlow prints text after three seconds, to tell the user why a command is taking long. Calling done earlier
+// printIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling done earlier
 // cancels the message. Without a terminal, nothing is printed.
-func (a commands) whenSlow(text string) (done func()) {
+func (a commands) printIfSlow(text string) (done func()) {
 	if _, ok := a.terminal(); !ok {
 		return func() {}
 	}
@@ -102,9 +102,10 @@ type unsealResult struct {
 	StillSealed []string `json:"still_sealed,omitempty"` // node names; empty if the caller may not list members
 }
 
-// submit sends shares to a node until the node is unsealed. With --cluster it always sends a full threshold of
+// submitShares sends shares to a node until the node is unsealed. With --cluster it always sends a full threshold of
 // shares, because the node passes them on to other nodes that may still be sealed.
-func submit(ctx context.Context, c *client.Client, r client.UnsealRequest, shares []kms.SensitiveString) (*client.UnsealAnswer, error) {
+func submitShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
+	shares []kms.SensitiveString) (*client.UnsealAnswer, error) {
 	var answer *client.UnsealAnswer
 	for i, s := range shares {
 		r.Share = s
@@ -122,8 +123,9 @@ func submit(ctx context.Context, c *client.Client, r client.UnsealRequest, share
 	return answer, nil
 }
 
-// stillSealed returns the members that are still sealed after a few seconds, or nil if the caller may not list members.
-func stillSealed(ctx context.Context, c *client.Client) []string {
+// stillSealedMembers returns the members that are still sealed after a few seconds, or nil if the caller may not list
+// members.
+func stillSealedMembers(ctx context.Context, c *client.Client) []string {
 	ctx, cancel := context.WithTimeout(ctx, stillSealedWait)
 	defer cancel()
 	tick := time.NewTicker(stillSealedWait / 20)
@@ -153,11 +155,11 @@ func stillSealed(ctx context.Context, c *client.Client) []string {
 	}
 }
 
-// shares reads key shares from the arguments, a hidden prompt or standard input. It returns at least one share, without
-// duplicates.
-func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
+// readShares reads key shares from the arguments, a hidden prompt or standard input. It returns at least one share,
+// without duplicates.
+func (a commands) readShares(args []string) ([]kms.SensitiveString, error) {
 	if len(args) > 0 {
-		return sharesIn(strings.Join(args, "\n"))
+		return parseShares(strings.Join(args, "\n"))
 	}
 	var raw []byte
 	var err error
@@ -166,7 +168,7 @@ func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
 		raw, err = term.ReadPassword(int(f.Fd()))
 		fmt.Fprintln(a.Err)
 	} else {
-		raw, err = a.Input("")
+		raw, err = a.ReadInput("")
 	}
 	if err != nil {
 		return nil, err
@@ -177,10 +179,10 @@ func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
 		return nil, fmt.Errorf("standard input %w", err)
 	}
 	defer clear(shares)
-	return sharesIn(string(shares))
+	return parseShares(string(shares))
 }
 
-func sharesIn(given string) (all []kms.SensitiveString, err error) {
+func parseShares(given string) (all []kms.SensitiveString, err error) {
 	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
 		return nil, errors.New("this share is still encrypted: 'age --decrypt --identity KEY FILE' prints it")
 	}
@@ -193,7 +195,7 @@ func sharesIn(given string) (all []kms.SensitiveString, err error) {
 	return all, nil
 }
 
-func sealRows(w io.Writer, s client.SealStatus) {
+func printSealStatus(w io.Writer, s client.SealStatus) {
 	switch {
 	case !s.Initialized:
 		cli.Row(w, "STATE", "not initialized")
@@ -225,7 +227,7 @@ func (a commands) operatorCancel() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Print(s, func(w io.Writer) { sealRows(w, *s) })
+			return a.Print(s, func(w io.Writer) { printSealStatus(w, *s) })
 		},
 	}
 	return cli.Calls(cmd, "CancelUnseal")
@@ -267,11 +269,12 @@ func (a commands) operatorStatus() *cobra.Command {
 		Long:    "Asks every address for its health and seal status. It needs no identity. Exit status 1 when no node answers.",
 		Example: "  lockstep operator status\n  lockstep operator status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := statuscmd.Ask(cmd.Context(), a.App)
+			all, err := statuscmd.QueryNodes(cmd.Context(), a.App)
 			if err != nil {
 				return err
 			}
-			if err := a.Print(map[string]any{"nodes": all}, func(w io.Writer) { statuscmd.Table(w, all) }); err != nil {
+			if err := a.Print(map[string]any{"nodes": all},
+				func(w io.Writer) { statuscmd.PrintNodes(w, all) }); err != nil {
 				return err
 			}
 			for _, n := range all {
@@ -303,7 +306,7 @@ func (a commands) health() *cobra.Command {
 				cli.Pairs(w, "NODE", h.Name, "LEADER", h.LeaderName, "CRYPTO", h.CanServeCrypto, "WRITES", h.CanWrite, "INDEX", h.AppliedIndex,
 					"LAG", fmt.Sprintf("%.1fs", h.LagSeconds), "REASON", h.Reason, "FIPS MODE", h.FIPS, "VERSION", h.Version)
 				if h.Level != nil {
-					statuscmd.LevelRows(w, h.Level)
+					statuscmd.PrintLevelRows(w, h.Level)
 				}
 			}); err != nil {
 				return err

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// maxPiped limits the size of a piped backup, so that an endless stream does not fill the disk or memory.
-const maxPiped = 8 << 30
+// maxPipedBytes limits the size of a piped backup, so that an endless stream does not fill the disk or memory.
+const maxPipedBytes = 8 << 30
 
 // spool buffers a backup that passes through a pipe. A backup cannot be read as a stream, because its manifest is at
 // the end.
@@ -40,8 +40,8 @@ func newSpool() *spool {
 }
 
 func (s *spool) Write(p []byte) (int, error) {
-	if s.size += int64(len(p)); s.size > maxPiped {
-		return 0, fmt.Errorf("a backup of more than %d GiB cannot go through a pipe: use a file", maxPiped>>30)
+	if s.size += int64(len(p)); s.size > maxPipedBytes {
+		return 0, fmt.Errorf("a backup of more than %d GiB cannot go through a pipe: use a file", maxPipedBytes>>30)
 	}
 	if s.file == nil {
 		s.memory = append(s.memory, p...)
@@ -79,8 +79,8 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// namesStream reports whether path is "-" or another name of the stream, such as /dev/stdout.
-func namesStream(path string, stream any) bool {
+// refersToStream reports whether path is "-" or another name of the stream, such as /dev/stdout.
+func refersToStream(path string, stream any) bool {
 	f, ok := stream.(*os.File)
 	if path == "-" || !ok {
 		return path == "-"
@@ -118,7 +118,7 @@ func (a commands) readStandardInput() (store.Content, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.In = usedInput{}
+	a.In = consumedStdin{}
 	if in == io.Reader(os.Stdin) {
 		name := "/dev/tty"
 		if runtime.GOOS == "windows" {
@@ -131,25 +131,25 @@ func (a commands) readStandardInput() (store.Content, error) {
 	return c, nil
 }
 
-// usedInput replaces standard input after a backup has consumed it.
-type usedInput struct{}
+// consumedStdin replaces standard input after a backup has consumed it.
+type consumedStdin struct{}
 
-func (usedInput) Read([]byte) (int, error) {
+func (consumedStdin) Read([]byte) (int, error) {
 	return 0, cli.UsageErrorf("standard input carries the backup, and there is no terminal to ask at: " +
 		"give the shares as arguments, or the backup as <(COMMAND)")
 }
 
-// toStandardOutput reports whether a backup saved to path goes to standard output. It returns false if standard
+// isStandardOutput reports whether a backup saved to path goes to standard output. It returns false if standard
 // output is a regular file that already has content. Otherwise 'save FILE >> FILE' would append the new backup to an
 // older one.
-func (a commands) toStandardOutput(path string) bool {
+func (a commands) isStandardOutput(path string) bool {
 	info, err := os.Stat(path)
-	return path == "-" || namesStream(path, a.Out) && err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
+	return path == "-" || refersToStream(path, a.Out) && err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
 }
 
 // openPipe opens the stream named by path for writing. It returns nil if path names an ordinary file.
 func (a commands) openPipe(path string) (w io.Writer, done func() error, err error) {
-	if a.toStandardOutput(path) {
+	if a.isStandardOutput(path) {
 		if isTerminal(a.Out) {
 			return nil, nil, cli.UsageErrorf(
 				"a backup is not written to a terminal: name a file, or redirect the output")

@@ -20,7 +20,7 @@ import (
 // openSnapshot opens the backup in a file, a pipe or a bucket. For a directory or a bucket prefix, it opens the newest
 // scheduled backup. Call it before reading shares or confirmations, because the backup may consume standard input.
 func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
-	f *archive.File, s *snapshotAnswer, closeFile func() error, err error,
+	f *archive.File, s *backupSummary, closeFile func() error, err error,
 ) {
 	c, file, err := a.findSnapshot(ctx, at)
 	if err != nil {
@@ -44,10 +44,11 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content,
 	}
 	info, err := os.Stat(at)
 	switch {
-	case at == "-", err == nil && namesStream(at, a.In) && (!info.Mode().IsRegular() || strings.HasPrefix(at, "/dev/")):
+	case at == "-", err == nil && refersToStream(at, a.In) &&
+		(!info.Mode().IsRegular() || strings.HasPrefix(at, "/dev/")):
 		c, err = a.readStandardInput()
 	case err != nil && isPreviousState(at):
-		c, err = a.fetchPrevious(ctx, at)
+		c, err = a.fetchPreviousState(ctx, at)
 	case errors.Is(err, fs.ErrNotExist) && filepath.Base(at) == previousDirName:
 		err = fmt.Errorf("%w: name the file, which 'lockstep operator destruction status' lists", err)
 	case err != nil:
@@ -75,7 +76,7 @@ func (a commands) findInBucket(ctx context.Context, at string) (c store.Content,
 		return c, at, err
 	}
 	c, file, err = a.openNewest(ctx, at)
-	if name != "" && errors.Is(err, errNoScheduled) {
+	if name != "" && errors.Is(err, errNoScheduledBackup) {
 		if c, err := a.openFile(ctx, at); err == nil {
 			return c, at, nil
 		}
@@ -97,7 +98,7 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 	if err != nil {
 		return nil, "", err
 	}
-	name, notes, err := newestIn(ctx, p, at, time.Now())
+	name, notes, err := newestBackupIn(ctx, p, at, time.Now())
 	if err != nil {
 		return nil, "", err
 	}
@@ -109,8 +110,9 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 	return c, store.Join(at, name.String()), err
 }
 
-// save writes a verified backup of the cluster to a file, a pipe or a bucket. It never overwrites an existing backup.
-func (a commands) save(ctx context.Context, c *client.Client, to string) (s *snapshotAnswer, err error) {
+// saveBackup writes a verified backup of the cluster to a file, a pipe or a bucket. It never overwrites an existing
+// backup.
+func (a commands) saveBackup(ctx context.Context, c *client.Client, to string) (s *backupSummary, err error) {
 	write := func(w io.Writer) error { return c.SaveSnapshot(ctx, w) }
 	check := func(r io.ReaderAt, size int64) (err error) {
 		if _, s, err = readSnapshot(r, size, to, true); err != nil {

@@ -192,7 +192,7 @@ func TestNewestOfAPlace(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n, _, err := newestIn(t.Context(), dir, dir.Path, now)
+		n, _, err := newestBackupIn(t.Context(), dir, dir.Path, now)
 		said := n.String()
 		if err != nil {
 			said = err.Error()

@@ -15,7 +15,7 @@ import (
 
 const recipientHelp = "age or SSH public keys of one holder, or a file of them; once for each holder"
 
-const maxKeysFile = 1 << 20
+const maxKeysFileBytes = 1 << 20
 
 // readRecipients replaces each --recipient value, in place, with the public keys that it refers to. It returns the
 // share holders' names for the output. A private key given by mistake is refused here and never sent.
@@ -66,12 +66,12 @@ func recipientKeys(number int, value string) ([]string, error) {
 		return nil, err
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxKeysFile+1))
+	raw, err := io.ReadAll(io.LimitReader(f, maxKeysFileBytes+1))
 	if err != nil {
 		return nil, err
 	}
 	defer clear(raw) // The file may hold a private key.
-	if len(raw) > maxKeysFile {
+	if len(raw) > maxKeysFileBytes {
 		return nil, fmt.Errorf("%s is too large for a file of public keys", cli.Cell(value))
 	}
 	var keys []string

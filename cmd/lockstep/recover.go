@@ -113,10 +113,11 @@ func inspectDataDir(dir string) (recoverAnswer, error) {
 	if err != nil {
 		return recoverAnswer{}, err
 	}
-	r := recoverAnswer{Dir: dir, Name: found.Name, Epoch: found.Epoch, Term: found.Term, Last: kept.Last, Heard: max(kept.Last, found.Heard),
-		Changed: kept.Changed(), Keys: kept.Keys(), Without: append([]string{}, found.Others...)}
-	if found.Latest > found.Epoch {
-		since := offline.EpochTime(found.Latest)
+	r := recoverAnswer{Dir: dir, Name: found.Name, Epoch: found.Epoch, Term: found.Term, Last: kept.Last,
+		Heard:   max(kept.Last, found.HighestApplied),
+		Changed: kept.Changed(), Keys: kept.Keys(), Without: append([]string{}, found.OtherVoters...)}
+	if found.LatestEpoch > found.Epoch {
+		since := offline.EpochTime(found.LatestEpoch)
 		r.LeftBehind = &since
 	}
 	return r, nil

@@ -25,7 +25,7 @@ import (
 func (a commands) operatorRekey() *cobra.Command {
 	r, g := ceremony.RekeyRequest{}, &shareCollector{commands: a}
 	cmd := &cobra.Command{
-		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: someShares,
+		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: shareArgs,
 		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
 read from hidden prompts, standard input (one per line), or arguments, which other users of this machine can
 see while the command runs. The new shares are printed only once and are not stored.
@@ -52,11 +52,11 @@ everything written later.`,
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRekey,
 				Shares: r.Shares, Threshold: r.Threshold, SharesOnly: r.SharesOnly, Recipients: r.Recipients}
-			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
+			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, thresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Rekey, &r, func(w io.Writer, answer *ceremony.RekeyAnswer) {
-				shareRows(w, answer.Shares, holders)
+				printShares(w, answer.Shares, holders)
 				cli.Row(w, "REKEY ID", answer.RekeyID)
 				once := "This is shown once. "
 				if len(r.Recipients) > 0 {
@@ -76,14 +76,15 @@ everything written later.`,
 	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
 }
 
-// ageFile matches an ASCII-armored file of the age encryption tool. A share from a node's response is printed without
-// escaping only if it matches.
-var ageFile = regexp.MustCompile(`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
+// ageFilePattern matches an ASCII-armored file of the age encryption tool. A share from a node's response is printed
+// without escaping only if it matches.
+var ageFilePattern = regexp.MustCompile(
+	`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
 
-// shareRows prints the shares in a response, with the recipient of each encrypted share.
-func shareRows(w io.Writer, shares []kms.SensitiveString, recipients []string) {
+// printShares prints the shares in a response, with the recipient of each encrypted share.
+func printShares(w io.Writer, shares []kms.SensitiveString, recipients []string) {
 	for i, s := range shares {
-		if i < len(recipients) && ageFile.MatchString(string(s)) {
+		if i < len(recipients) && ageFilePattern.MatchString(string(s)) {
 			fmt.Fprintf(w, "SHARE %d, for %s\n%s\n", i+1, cli.Cell(recipients[i]), string(s))
 		} else {
 			cli.Row(w, fmt.Sprintf("SHARE %d", i+1), string(s))
@@ -91,20 +92,20 @@ func shareRows(w io.Writer, shares []kms.SensitiveString, recipients []string) {
 	}
 }
 
-// someShares validates the arguments of a ceremony command, which are up to 32 shares.
-var someShares = cli.Between(0, 32)
+// shareArgs validates the arguments of a ceremony command, which are up to 32 shares.
+var shareArgs = cli.Between(0, 32)
 
-// keyShares returns the shares for a ceremony. On a terminal, it prompts until it has need shares.
-func (a commands) keyShares(args []string, need int) ([]kms.SensitiveString, error) {
+// readKeyShares returns the shares for a ceremony. On a terminal, it prompts until it has need shares.
+func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString, error) {
 	if len(args) > 0 {
-		return a.shares(args)
+		return a.readShares(args)
 	}
 	var all []kms.SensitiveString
 	for {
 		if _, ok := a.terminal(); ok && need > 1 {
 			fmt.Fprintf(a.Err, "%d of %d. ", len(all)+1, need)
 		}
-		given, err := a.shares(nil)
+		given, err := a.readShares(nil)
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +126,7 @@ func (a commands) terminal() (*os.File, bool) {
 	return f, ok && term.IsTerminal(int(f.Fd()))
 }
 
-func rekeyRows(w io.Writer, s *ceremony.RekeyStatusAnswer) {
+func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	cli.Row(w, "UNSEAL", fmt.Sprintf("any %d of %d shares", s.Threshold, s.Shares))
 	if o := s.OldKeys; o != nil {
 		cli.Row(w, "OLD KEYS", fmt.Sprintf("stay until %s; %d of %d records are still to be sealed anew", o.Until.Format(time.RFC3339), o.Records, o.Of))
@@ -133,7 +134,7 @@ func rekeyRows(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	defer func() {
 		for _, c := range s.Collections {
 			fmt.Fprint(w, "\nShares are being collected:\n")
-			collectionRows(w, &c)
+			printCollection(w, &c)
 		}
 	}()
 	p := s.Pending
@@ -174,9 +175,10 @@ With --share it prints one share again that was encrypted to a recipient.`,
 				return err
 			}
 			if !cmd.Flags().Changed("share") {
-				return a.Print(s, func(w io.Writer) { rekeyRows(w, s) })
+				return a.Print(s, func(w io.Writer) { printRekeyStatus(w, s) })
 			}
-			if s.Pending == nil || share < 1 || share > len(s.Pending.EncryptedShares) || !ageFile.MatchString(s.Pending.EncryptedShares[share-1]) {
+			if s.Pending == nil || share < 1 || share > len(s.Pending.EncryptedShares) ||
+				!ageFilePattern.MatchString(s.Pending.EncryptedShares[share-1]) {
 				return fmt.Errorf("no share %d is kept: only those of a rekey with --recipient are, until it is finished", share)
 			}
 			_, err = io.WriteString(a.Out, s.Pending.EncryptedShares[share-1])
@@ -189,16 +191,17 @@ With --share it prints one share again that was encrypted to a recipient.`,
 
 func (a commands) rekeyProve() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "prove [SHARE...]", Short: "Confirm that a holder has received a new share", Args: someShares,
+		Use: "prove [SHARE...]", Short: "Confirm that a holder has received a new share", Args: shareArgs,
 		Long: `Confirms that a holder has received a new share, which 'lockstep operator rekey status' then shows as proven.
 The share is read in the same way as for 'lockstep operator rekey', and is not stored.`,
 		Example: "  lockstep operator rekey prove\n  lockstep operator rekey prove < share.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			shares, err := a.keyShares(args, 1)
+			shares, err := a.readKeyShares(args, 1)
 			if err != nil {
 				return err
 			}
-			return cli.Run(cmd.Context(), a.App, (*client.Client).RekeyProve, &ceremony.KeySharesRequest{KeyShares: shares}, rekeyRows)
+			return cli.Run(cmd.Context(), a.App, (*client.Client).RekeyProve,
+				&ceremony.KeySharesRequest{KeyShares: shares}, printRekeyStatus)
 		},
 	}
 	return cli.Calls(a.WriteFlags(cmd), "RekeyProve")
@@ -206,9 +209,9 @@ The share is read in the same way as for 'lockstep operator rekey', and is not s
 
 func (a commands) rekeyFinish() *cobra.Command {
 	var yes bool
-	g := &shareCollector{commands: a, yes: &yes}
+	g := &shareCollector{commands: a, skipConfirmation: &yes}
 	cmd := &cobra.Command{
-		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones", Args: someShares,
+		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones", Args: shareArgs,
 		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
 same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. An unreachable node seals itself when
 it learns of the change.
@@ -290,5 +293,7 @@ finish a rekey. The current ones stay valid.`,
 		cli.NewEmptyOperation(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty,
 			opts ...client.Option) error {
 			return c.RekeyCancel(ctx, opts...)
-		}), &kms.Empty{}, cli.Into(), cli.Say(func() string { return "The new shares are void; the present ones stay valid." }))
+		}), &kms.Empty{}, cli.ArgsInto(), cli.PrintSentence(func() string {
+			return "The new shares are void; the present ones stay valid."
+		}))
 }

@@ -40,11 +40,11 @@ in the future, it also sets that back.`,
 			if err != nil {
 				return err
 			}
-			answer, err := releaseHeld(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
+			answer, err := releaseHeldDeletions(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
 			// The cluster releases nothing while it would destroy a key that the user has not confirmed. More
 			// deletion dates may pass while the user reads the list, so ask until the release succeeds.
 			for err == nil && !dry && !answer.Released {
-				if err := a.agreeToRelease(answer); err != nil {
+				if err := a.confirmRelease(answer); err != nil {
 					return err
 				}
 				answer, err = c.Release(cmd.Context(), &ceremony.ReleaseRequest{Agreed: answer.List})
@@ -52,7 +52,7 @@ in the future, it also sets that back.`,
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) { releaseTable(w, answer) })
+			return a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) })
 		},
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what is held")
@@ -60,10 +60,11 @@ in the future, it also sets that back.`,
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
 
-// releaseHeld asks the cluster to resume the held deletions. A node that runs an older version of Lockstep has only
-// ReleaseRestored, which cannot list the keys that it would destroy. releaseHeld therefore falls back to
+// releaseHeldDeletions asks the cluster to resume the held deletions. A node that runs an older version of Lockstep has
+// only ReleaseRestored, which cannot list the keys that it would destroy. releaseHeldDeletions therefore falls back to
 // ReleaseRestored only if the user gave --yes.
-func releaseHeld(ctx context.Context, c *client.Client, q *ceremony.ReleaseRequest) (*ceremony.ReleaseAnswer, error) {
+func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.ReleaseRequest) (*ceremony.ReleaseAnswer,
+	error) {
 	answer, err := c.Release(ctx, q)
 	switch {
 	case kms.CodeOf(err) != kms.CodeNotFound:
@@ -75,18 +76,18 @@ func releaseHeld(ctx context.Context, c *client.Client, q *ceremony.ReleaseReque
 	return &ceremony.ReleaseAnswer{Released: true, Keys: []ceremony.HeldKey{}}, c.ReleaseRestored(ctx)
 }
 
-// agreeToRelease asks the user to confirm the keys that would be destroyed immediately. Without a terminal, it prints
+// confirmRelease asks the user to confirm the keys that would be destroyed immediately. Without a terminal, it prints
 // them and returns an error.
-func (a commands) agreeToRelease(answer *ceremony.ReleaseAnswer) error {
+func (a commands) confirmRelease(answer *ceremony.ReleaseAnswer) error {
 	if !a.CanAsk() {
-		if err := a.Print(answer, func(w io.Writer) { releaseTable(w, answer) }); err != nil {
+		if err := a.Print(answer, func(w io.Writer) { printReleaseResult(w, answer) }); err != nil {
 			return err
 		}
 		return fmt.Errorf("nothing was released: it would destroy the material of %s at once; keep what you need "+
 			"with 'lockstep key cancel-deletion KEY', then add --yes", pluralize(answer.Passed, "key"))
 	}
 	var question strings.Builder
-	heldTable(&question, answer)
+	printHeldKeys(&question, answer)
 	fmt.Fprintf(&question, "This destroys the material of %s within minutes, for good.\n"+
 		"To keep a key: lockstep key cancel-deletion KEY\nType yes to go on: ", pluralize(answer.Passed, "key"))
 	typed, err := a.Ask(question.String())
@@ -96,8 +97,8 @@ func (a commands) agreeToRelease(answer *ceremony.ReleaseAnswer) error {
 	return err
 }
 
-// heldTable lists the keys whose deletion is held. Each ARN gets its own line, because an ARN fills 80 columns.
-func heldTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
+// printHeldKeys lists the keys whose deletion is held. Each ARN gets its own line, because an ARN fills 80 columns.
+func printHeldKeys(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	for _, k := range answer.Keys {
 		when := "on its date, "
 		if k.Passed {
@@ -113,8 +114,8 @@ func heldTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	}
 }
 
-func releaseTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
-	heldTable(w, answer)
+func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {
+	printHeldKeys(w, answer)
 	ahead := time.Duration(answer.AheadSeconds) * time.Second
 	switch {
 	case ahead == 0:

@@ -51,7 +51,7 @@ func TestReleased(t *testing.T) {
 		now = append(now, released.Has(at, flags), released.Needs(at, required), released.Has(at+", number of arguments,", arguments))
 	})
 	now = append(now, exitStatuses(t)...)
-	released.Hold(t, "commands", append(now, clientEnvVars(t)...))
+	released.CheckPromises(t, "commands", append(now, clientEnvVars(t)...))
 }
 
 // exitStatuses describes the exit statuses that scripts can distinguish.

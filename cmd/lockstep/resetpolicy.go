@@ -43,16 +43,16 @@ scheduled deletion.
 			}
 			ctx, r := cmd.Context(), &kms.ResetKeyPolicyRequest{KeyID: args[0]}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindResetKeyPolicy, KeyID: r.KeyID}
-			if r.KeyShares, err = g.shares(ctx, c, args[1:], q, threshold(ctx, c)); err != nil {
+			if r.KeyShares, err = g.shares(ctx, c, args[1:], q, thresholdFunc(ctx, c)); err != nil {
 				return err
 			}
-			return cli.Call(ctx, a.App, c, (*client.Client).ResetKeyPolicy, r, resetRows)
+			return cli.Call(ctx, a.App, c, (*client.Client).ResetKeyPolicy, r, printPolicyReset)
 		},
 	}
 	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "ResetKeyPolicy", "SealStatus"))
 }
 
-func resetRows(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {
+func printPolicyReset(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {
 	cli.Pairs(w, "KEY", answer.KeyID, "STATE", string(answer.KeyState), "POLICY", "the default one of its account")
 	if answer.DeletionDate != nil {
 		cli.Row(w, "DELETION", *answer.DeletionDate)

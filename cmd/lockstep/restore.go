@@ -24,7 +24,7 @@ import (
 func (a commands) snapshotRestore() *cobra.Command {
 	var r ceremony.RestoreSnapshotRequest
 	var yes bool
-	g := &shareCollector{commands: a, yes: &yes}
+	g := &shareCollector{commands: a, skipConfirmation: &yes}
 	cmd := &cobra.Command{
 		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
 		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run
@@ -64,7 +64,7 @@ To restore a fresh cluster from another machine, pass its init_token
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) { restoredRows(w, answer) })
+			return a.Print(answer, func(w io.Writer) { printRestoreResult(w, answer) })
 		},
 	}
 	f := cmd.Flags()
@@ -74,7 +74,7 @@ To restore a fresh cluster from another machine, pass its init_token
 	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
 
-func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
+func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	state := "nothing was changed: the backup is whole and opens with these shares"
 	if answer.Restored {
 		state = "restored, and every node is sealed"
@@ -84,7 +84,7 @@ func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 		cli.Row(w, "DAMAGED", pluralize(answer.Unreadable,
 			"record")+" that cannot be opened: what is in them is not available")
 	}
-	restoreDifferences(w, answer)
+	printRestoreDifferences(w, answer)
 	if !answer.Restored {
 		return
 	}
@@ -97,22 +97,22 @@ func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 		"It opens with the key shares that were valid until now. Once unsealed, restore\n"+
 		"it to undo everything, or merge it to get its keys and secrets back:\n"+
 		"  lockstep operator snapshot merge %s\n",
-		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly), shellWord(answer.PreviousState))
+		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly), quoteForShell(answer.PreviousState))
 	if len(answer.Lost) == 0 {
 		fmt.Fprint(w, "\nThis restore lost nothing. What an earlier one lost is in the state that it\n"+
 			"saved; 'lockstep operator destruction status' lists them all.\n")
 	}
 }
 
-// shellWord quotes a path if a shell would otherwise split or expand it.
-func shellWord(path string) string {
+// quoteForShell quotes a path if a shell would otherwise split or expand it.
+func quoteForShell(path string) string {
 	if !strings.ContainsAny(path, " \t'\"$&;|<>()*?[]#~`!{}") {
 		return path
 	}
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-func restoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
+func printRestoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	lost, back := "WOULD BE LOST", "WOULD COME BACK"
 	if answer.Restored {
 		lost, back = "LOST", "CAME BACK"
@@ -132,11 +132,11 @@ func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.
 // restore uploads a backup and, once the user has confirmed, asks the cluster to restore it.
 func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest) (
 	answer *ceremony.RestoreSnapshotAnswer, err error) {
-	if r.Stage, r.Parts, err = a.stage(ctx, c, f, r.InitToken); err != nil {
+	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
 	}
 	for {
-		done := a.whenSlow("The cluster is verifying every record of the backup.")
+		done := a.printIfSlow("The cluster is verifying every record of the backup.")
 		answer, err = c.RestoreSnapshot(ctx, r, client.WaitAll(0))
 		done()
 		if err != nil || answer.Restored || r.Drill {
@@ -146,7 +146,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		if r.Agreed != "" {
 			question = "The list has changed meanwhile; on a busy cluster use --yes.\n" + question
 		}
-		agreed, err := a.agreeTo(func(w io.Writer) { restoreDifferences(w, answer) }, question)
+		agreed, err := a.confirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, question)
 		if agreed {
 			// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a
 			// new list and the loop asks again.
@@ -173,9 +173,9 @@ func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
 	return fmt.Errorf("nothing was changed: %s; --drill lists it, --yes agrees to it", strings.Join(why, ", and "))
 }
 
-// stage uploads the state in a backup to the cluster, a few parts at a time. It returns the number of parts, and the
-// random name by which later requests refer to the upload.
-func (a commands) stage(ctx context.Context, c *client.Client, f *archive.File, initToken kms.SensitiveString) (
+// uploadBackup uploads the state in a backup to the cluster, a few parts at a time. It returns the number of parts, and
+// the random name by which later requests refer to the upload.
+func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive.File, initToken kms.SensitiveString) (
 	name string, parts int, err error) {
 	var stage [16]byte
 	if _, err := rand.Read(stage[:]); err != nil {

@@ -40,7 +40,7 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 	if kms.CodeOf(err) == kms.CodeUnauthenticated && s.Env("LOCKSTEP_ACCESS_KEY_ID")+s.Env("LOCKSTEP_SESSION_TOKEN")+s.Env("LOCKSTEP_CLIENT_CERT") == "" && !cmd.Flags().Changed("client-cert") && !cmd.Flags().Changed("credentials") {
 		err = runError{errors.New("no access key is set: set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")}
 	}
-	last := nonblock.Brief(s.Err) // The process must exit even if nothing reads its standard error.
+	last := nonblock.ExitWriter(s.Err) // The process must exit even if nothing reads its standard error.
 	if cli.IsUsageError(err) || !errors.As(err, new(runError)) {
 		fmt.Fprintf(last, "lockstep: %s (see '%s --help')\n", cli.OneLine(err), cmd.CommandPath())
 		return 2
@@ -81,7 +81,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(statuscmd.Commands(c.App)...)
 	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App), kubecmd.Command(c.App), volumecmd.Command(c.App))
 	c.CompleteKeys(root)
-	wrapRunErrors(root, c.WithRemedy)
+	wrapRunErrors(root, c.WithAdvice)
 	return root
 }
 

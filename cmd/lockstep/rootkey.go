@@ -14,7 +14,8 @@ import (
 func (a commands) operatorRootKey() *cobra.Command {
 	g := &shareCollector{commands: a}
 	cmd := &cobra.Command{
-		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key", Args: someShares,
+		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key",
+		Args: shareArgs,
 		Long: `Makes a new access key of the operator account's root with a threshold of the key shares, and no other
 identity. All access keys that the root had are deleted: one that is lost may have been found. The cluster has
 to be unsealed.
@@ -28,7 +29,7 @@ this machine can see while the command runs. The access key is printed this once
 				return err
 			}
 			r, q := client.RootAccessKeyRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey}
-			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
+			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, thresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
 			answer, err := c.CreateRootAccessKey(cmd.Context(), r)

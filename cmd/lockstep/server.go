@@ -89,15 +89,15 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		go onHangup(ctx, hangups, func() { s.ReopenAudit(); s.Renew() })
 		ended := make(chan struct{})
 		defer close(ended)
-		go onStop(ended, stops, cancel, s.StopNow)
+		go handleStopSignals(ended, stops, cancel, s.StopNow)
 		return s.Run(ctx)
 	}
 	return cmd
 }
 
-// onStop calls stop on the first signal and hurry on the second. It then stops catching signals, so that a third kills
-// the process. It also returns when ended is closed.
-func onStop(ended <-chan struct{}, signals chan os.Signal, stop, hurry func()) {
+// handleStopSignals calls stop on the first signal and hurry on the second. It then stops catching signals, so that a
+// third kills the process. It also returns when ended is closed.
+func handleStopSignals(ended <-chan struct{}, signals chan os.Signal, stop, hurry func()) {
 	for _, then := range []func(){stop, hurry} {
 		select {
 		case <-signals:

@@ -27,8 +27,8 @@ the newest scheduled backup in it. If several clusters or histories compete ther
 		a.snapshotRelease())
 }
 
-// snapshotAnswer is the summary of a backup file that the snapshot commands print.
-type snapshotAnswer struct {
+// backupSummary is the summary of a backup file that the snapshot commands print.
+type backupSummary struct {
 	File      string    `json:"file"`
 	ClusterID string    `json:"cluster_id"`
 	Epoch     uint64    `json:"epoch"`
@@ -50,7 +50,7 @@ type snapshotAnswer struct {
 	SharePrefix string `json:"share_prefix"` // common prefix of the shares in that set
 }
 
-func (s *snapshotAnswer) rows(w io.Writer) {
+func (s *backupSummary) print(w io.Writer) {
 	cli.Pairs(w, "FILE", s.File, "CLUSTER", s.ClusterID, "STATE OF", fmt.Sprintf("%s, index %d.%d", s.At.Format(time.RFC3339), s.Epoch, s.Index),
 		"KEYS", fmt.Sprint(s.Keys), "BYTES", fmt.Sprint(s.Bytes), "MADE BY", s.MadeBy+", "+s.Version,
 		"OPENS WITH", fmt.Sprintf("%d of %d key shares", s.Threshold, s.Shares), "THEY BEGIN", s.SharePrefix)
@@ -60,7 +60,7 @@ func (s *snapshotAnswer) rows(w io.Writer) {
 }
 
 // readSnapshot reads a backup's manifest. If verify is set, it also checks the whole file.
-func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*archive.File, *snapshotAnswer, error) {
+func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*archive.File, *backupSummary, error) {
 	b, err := archive.Open(r, size)
 	if err == nil && verify {
 		err = b.Verify()
@@ -69,7 +69,8 @@ func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*archive
 		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	m := b.Manifest
-	return b, &snapshotAnswer{File: file, ClusterID: hex.EncodeToString(m.ClusterID[:]), Epoch: m.Epoch, Index: m.Index, At: m.Time(), Keys: m.Keys, Records: m.Records,
+	return b, &backupSummary{File: file, ClusterID: hex.EncodeToString(m.ClusterID[:]), Epoch: m.Epoch, Index: m.Index,
+		At: m.Time(), Keys: m.Keys, Records: m.Records,
 		Bytes: size, Digest: hex.EncodeToString(m.Digest[:]), Level: m.Level, Threshold: int(m.Threshold), Shares: int(m.Shares), MadeBy: m.Node, Version: m.Version,
 		Verified: verify, SetID: hex.EncodeToString(m.SetID[:]), SharePrefix: m.SharePrefix()}, nil
 }
@@ -91,14 +92,14 @@ and the summary to standard error.`,
 				return err
 			}
 			summary := *a.App
-			if a.toStandardOutput(args[0]) {
+			if a.isStandardOutput(args[0]) {
 				summary.Out = a.Err
 			}
-			s, err := a.save(cmd.Context(), c, args[0])
+			s, err := a.saveBackup(cmd.Context(), c, args[0])
 			if err != nil {
 				return err
 			}
-			return summary.Print(s, s.rows)
+			return summary.Print(s, s.print)
 		},
 	}
 	return cli.Calls(cmd, "SaveSnapshot")
@@ -129,7 +130,7 @@ func (a commands) showSnapshot(ctx context.Context, at string, verify bool) erro
 	if err != nil {
 		return err
 	}
-	return errors.Join(a.Print(s, s.rows), closeFile())
+	return errors.Join(a.Print(s, s.print), closeFile())
 }
 
 // pluralize returns n followed by the noun what, with an "s" unless n is 1.

@@ -46,7 +46,7 @@ func TestSnapshotSave(t *testing.T) {
 	}
 	for _, verb := range []string{"inspect", "verify"} {
 		code, out, _ := lockstep(t, nil, "", "operator", "snapshot", verb, file, "-o", "json")
-		var s snapshotAnswer
+		var s backupSummary
 		if err := json.Unmarshal([]byte(out), &s); code != 0 || err != nil || s.Keys != 3 || s.Threshold != 2 || s.Verified != (verb == "verify") {
 			t.Errorf("%s: %d %s", verb, code, out)
 		}

@@ -41,7 +41,7 @@ func TestTextIsShownNotObeyed(t *testing.T) {
 					_, stdout, stderr := lockstep(t, env, tt.stdin, append(args, "-o", format)...)
 					plain := strings.NewReplacer("\n", "", "\t", "", "\r\n", "").Replace(stdout + stderr)
 					// Decrypted bytes are printed unchanged.
-					if at := strings.IndexFunc(plain, text.Hidden); at >= 0 && !strings.Contains(stdout, "\x00") {
+					if at := strings.IndexFunc(plain, text.IsInvisible); at >= 0 && !strings.Contains(stdout, "\x00") {
 						t.Errorf("%s: %q", format, stdout+stderr)
 					}
 					// A document may have several lines.

@@ -78,7 +78,7 @@ func TestVolumeLifecycle(t *testing.T) {
 	r.ok("cryptsetup -q luksUUID disk --uuid " + testKey)
 
 	var asked atomic.Int32
-	r.node.Break(servicetest.Faults{Lease: func() error {
+	r.node.SetFaults(servicetest.Faults{Lease: func() error {
 		if asked.Add(1) <= 2 {
 			return kms.Errorf(kms.CodeNoLease, "Cut off.")
 		}

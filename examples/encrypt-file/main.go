@@ -24,7 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const part = 64 << 10
+const partSize = 64 << 10
 
 // purpose is the encryption context. It must be the same for encryption and decryption.
 var purpose = map[string]string{"purpose": "file"}
@@ -64,7 +64,7 @@ func encrypt(c *client.Client, in io.Reader, out io.Writer) error {
 	if _, err := out.Write(key.CiphertextBlob); err != nil {
 		return err
 	}
-	return parts(key.Plaintext, in, part, func(gcm cipher.AEAD, nonce, text []byte) error {
+	return forEachPart(key.Plaintext, in, partSize, func(gcm cipher.AEAD, nonce, text []byte) error {
 		_, err := out.Write(gcm.Seal(nil, nonce, text, nil))
 		return err
 	})
@@ -84,7 +84,7 @@ func decrypt(c *client.Client, in io.Reader, out io.Writer) error {
 		return err
 	}
 	defer clear(key.Plaintext)
-	return parts(key.Plaintext, in, part+16, func(gcm cipher.AEAD, nonce, text []byte) error {
+	return forEachPart(key.Plaintext, in, partSize+16, func(gcm cipher.AEAD, nonce, text []byte) error {
 		opened, err := gcm.Open(nil, nonce, text, nil)
 		if err != nil {
 			return errors.New("the file was changed or cut off")
@@ -94,8 +94,9 @@ func decrypt(c *client.Client, in io.Reader, out io.Writer) error {
 	})
 }
 
-// parts calls do for each part of a file. The nonce holds the part number, and its last byte is 1 for the final part.
-func parts(key []byte, in io.Reader, size int, do func(gcm cipher.AEAD, nonce, text []byte) error) error {
+// forEachPart calls do for each part of a file. The nonce holds the part number, and its last byte is 1 for the final
+// part.
+func forEachPart(key []byte, in io.Reader, size int, do func(gcm cipher.AEAD, nonce, text []byte) error) error {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return err

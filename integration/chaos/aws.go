@@ -40,14 +40,14 @@ func (a AWSAnswer) code() kms.Code {
 
 // callAWS makes one call to the AWS door.
 func (r *run) callAWS(ctx context.Context, n *node, who *identity, operation string, request AWSMessage) (AWSMessage, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	c, own := r.world.(AWSClient)
 	if !own {
 		c = signingClient{r.http}
 	}
 	begin := r.now()
-	a, err := c.CallAWS(ctx, AWSCall{Endpoint: n.api, CAFile: filepath.Join(r.certs, transport.CACertFile),
+	a, err := c.CallAWS(ctx, AWSCall{Endpoint: n.api, CAFile: filepath.Join(r.certDir, transport.CACertFile),
 		AccessKeyID: who.id, Secret: who.secret, Operation: operation, Request: request})
 	if err == nil && a.Error != "" {
 		err = kms.Errorf(a.code(), "%s: %s", a.Error, a.Message)

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
 
-// calendar returns the time that a correct clock would show, counted from the start of the run.
-func (r *run) calendar() time.Duration { return r.now() + r.skipped }
+// trueTime returns the time that a correct clock would show, counted from the start of the run.
+func (r *run) trueTime() time.Duration { return r.now() + r.skippedTime }
 
 // daysPass lets the given number of days pass in a healthy, idle cluster. Simulating them would take hours, so it
 // advances all clocks instead, including the boot clocks.
@@ -18,13 +18,13 @@ func daysPass(r *run, _ *node, days int) error {
 		return errSkip
 	}
 	return r.withUsersPaused(func() error {
-		if err := errors.Join(r.healAll(), r.until("reviewing", r.cancelRevivedDeletions),
+		if err := errors.Join(r.healAll(), r.retryUntilOK("reviewing", r.cancelRevivedDeletions),
 			r.copySavedStates(r.nodes...)); err != nil {
 			return err
 		}
 		world.Skip(time.Duration(days) * day)
-		r.skipped += time.Duration(days) * day
-		r.withLock(func(h *check.History) { h.Waits = append(h.Waits, r.calendar()) })
+		r.skippedTime += time.Duration(days) * day
+		r.withLock(func(h *check.History) { h.WaitEnds = append(h.WaitEnds, r.trueTime()) })
 		return nil
 	})
 }
@@ -48,7 +48,7 @@ func daysOff(r *run, _ *node, days int) error {
 func (r *run) sleep(d time.Duration) {
 	r.watchers.stop()
 	time.Sleep(d)
-	r.slept += d
+	r.timeAllDown += d
 	r.startWatching()
 }
 
@@ -64,14 +64,14 @@ func jumpClocks(r *run, _ *node, hours int) error {
 func repairClocks(r *run, _ *node, _ int) error { return r.shiftClocks(0) }
 
 func (r *run) shiftClocks(to time.Duration) error {
-	if to == r.shift {
+	if to == r.clockOffset {
 		return errSkip
 	}
 	for _, n := range r.nodes {
-		if err := n.Clock(to-r.shift, n.drift); err != nil {
+		if err := n.Clock(to-r.clockOffset, n.drift); err != nil {
 			return err
 		}
 	}
-	r.shift = to
+	r.clockOffset = to
 	return nil
 }

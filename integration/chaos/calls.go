@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-const timeout = 5 * time.Second // timeout of one call
+const callTimeout = 5 * time.Second // timeout of one call
 
 // identity is an access key, with a client for each node. The clients never retry by themselves.
 type identity struct {
@@ -23,7 +23,7 @@ type identity struct {
 	clients    []*client.Client
 }
 
-func (i *identity) at(n *node) *client.Client { return i.clients[n.index] }
+func (i *identity) clientFor(n *node) *client.Client { return i.clients[n.index] }
 
 func (r *run) identity(id, secret string) *identity {
 	i := &identity{id: id, secret: secret}
@@ -34,7 +34,8 @@ func (r *run) identity(id, secret string) *identity {
 }
 
 func (r *run) connect(n *node, id, secret string) *client.Client {
-	c, err := client.New(client.Config{Addrs: []string{n.api}, AccessKeyID: id, SecretAccessKey: secret, HTTP: r.http, Attempts: 1, Timeout: timeout})
+	c, err := client.New(client.Config{Addrs: []string{n.api}, AccessKeyID: id, SecretAccessKey: secret, HTTP: r.http,
+		Attempts: 1, Timeout: callTimeout})
 	if err != nil {
 		panic(err) // The world's address is not a URL.
 	}
@@ -93,10 +94,11 @@ func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err
 		slices.Contains(postAuthCodes, code)
 	r.withLock(func(h *check.History) {
 		if code == kms.CodeInternal {
-			h.Internal = n.name + " answers: " + err.Error()
+			h.InternalError = n.name + " answers: " + err.Error()
 		}
 		if r.counts["call "+string(how)]++; err == nil || code != "" && code != kms.CodeAuditBlocked {
-			h.Answers = append(h.Answers, check.Answer{Node: n.name, RequestID: requestID, Begin: begin, End: r.now(), Stranger: !known})
+			h.Answers = append(h.Answers, check.Answer{Node: n.name, RequestID: requestID, Begin: begin, End: r.now(),
+				MaybeUnauthenticated: !known})
 		}
 	})
 }
@@ -140,7 +142,8 @@ func (r *run) retryChange(ctx context.Context, rng *mathrand.Rand, attempts int,
 	op.Begin = r.now()
 	for {
 		n := r.pickHealthyNode(rng)
-		meta, err := r.call(n, func(o ...client.Option) error { return f(ctx, r.users.root.at(n), o...) }, key, wait)
+		meta, err := r.call(n, func(o ...client.Option) error { return f(ctx, r.users.root.clientFor(n), o...) }, key,
+			wait)
 		op.Node, op.Outcome = n.name, outcome(err)
 		open = open || op.Outcome == check.Unknown
 		if attempts--; !isFinal(err) && attempts > 0 && transport.Pause(ctx, 2*pollInterval) {

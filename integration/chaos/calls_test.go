@@ -30,7 +30,7 @@ func TestWhatAnAnswerOfTheAWSDoorObligesTo(t *testing.T) {
 		// The outcome is checked in the history.
 		_, _ = r.callAWS(t.Context(), &node{}, &identity{}, "Encrypt", AWSMessage{})
 		noted := r.history.Answers
-		got := duties{len(noted) == 1, len(noted) == 1 && noted[0].Stranger, r.history.Internal != ""}
+		got := duties{len(noted) == 1, len(noted) == 1 && noted[0].MaybeUnauthenticated, r.history.InternalError != ""}
 		if got != c.want {
 			t.Errorf("%s %q: %+v, want %+v", c.answer.Error, c.answer.Message, got, c.want)
 		}

@@ -11,14 +11,14 @@ import (
 // returns a ticket for the collected shares, and the ticket is passed to the call in their place. Both holders make a
 // mistake: the first submits the same share twice, and the second first submits a share for a rekey with other
 // parameters.
-func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectRequest) holders {
-	rng := fork(r.rng)
+func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectRequest) shareHolders {
+	rng := forkRand(r.rng)
 	submit := func(q ceremony.CollectRequest, share kms.SensitiveString) (*ceremony.CollectAnswer, error) {
 		q.KeyShares = []kms.SensitiveString{share}
-		return r.pickHealthyNode(rng).anonymous.CollectKeyShares(ctx, q)
+		return r.pickHealthyNode(rng).anonymousClient.CollectKeyShares(ctx, q)
 	}
 	return func(call func([]kms.SensitiveString) error) error {
-		return r.rightShares(func(shares []kms.SensitiveString) error {
+		return r.withCorrectShares(func(shares []kms.SensitiveString) error {
 			if _, err := submit(terms, shares[0]); err != nil {
 				return err
 			}
@@ -36,11 +36,11 @@ func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectReque
 	}
 }
 
-// orCollected returns do unchanged, unless how is collected. In that case it returns a command that runs do with the
-// key shares of collectingHolders.
-func (r *run) orCollected(how slip, terms ceremony.CollectRequest, do command) command {
+// maybeCollectShares returns do unchanged, unless how is collected. In that case it returns a command that runs do with
+// the key shares of collectingHolders.
+func (r *run) maybeCollectShares(how mistake, terms ceremony.CollectRequest, do command) command {
 	if how != collected {
 		return do
 	}
-	return func(ctx context.Context, _ holders) error { return do(ctx, r.collectingHolders(ctx, terms)) }
+	return func(ctx context.Context, _ shareHolders) error { return do(ctx, r.collectingHolders(ctx, terms)) }
 }

@@ -13,39 +13,40 @@ import (
 type action func(r *run, n *node, amount int) error
 
 // actions holds every action that a schedule can name. An init function adds the actions in which the operator makes a
-// mistake (see slips).
+// mistake (see mistakesByCeremony).
 var actions = map[string]action{
 	"find-leader": findLeader, // renumbers the nodes so that the leader is node 1
 	"mend":        func(r *run, _ *node, _ int) error { return r.healAll() },
 
 	"stop": endNode(Stop), "kill": endNode(Kill), "power-cut": endNode(PowerCut), "torn-write": endNode(TornWrite),
 	"kill-at-answer": endNode(KillAtAnswer),
-	"start":          func(r *run, n *node, _ int) error { n.off = false; return r.superviseNodes() },
+	"start":          func(r *run, n *node, _ int) error { n.keptDown = false; return r.superviseNodes() },
 	"freeze":         func(_ *run, n *node, _ int) error { return n.Freeze(true) },
 	"thaw":           func(_ *run, n *node, _ int) error { return n.Freeze(false) },
 
-	"cut": func(r *run, n *node, _ int) error { return r.link(Link{Cut: true}, touches(n)) },
+	"cut": func(r *run, n *node, _ int) error { return r.setLinks(Link{Cut: true}, linksOf(n)) },
 	"deafen": func(r *run, n *node, _ int) error {
-		return r.link(Link{Cut: true}, func(_, to *node) bool { return to == n })
+		return r.setLinks(Link{Cut: true}, func(_, to *node) bool { return to == n })
 	},
 	"mute": func(r *run, n *node, _ int) error {
-		return r.link(Link{Cut: true}, func(from, _ *node) bool { return from == n })
+		return r.setLinks(Link{Cut: true}, func(from, _ *node) bool { return from == n })
 	},
 	"delay": func(r *run, n *node, ms int) error {
-		return r.link(Link{Delay: time.Duration(ms) * time.Millisecond}, touches(n))
+		return r.setLinks(Link{Delay: time.Duration(ms) * time.Millisecond}, linksOf(n))
 	},
-	"loss":  func(r *run, n *node, percent int) error { return r.link(Link{Loss: percent}, touches(n)) },
-	"heal":  func(r *run, n *node, _ int) error { return r.link(Link{}, touches(n)) },
+	"loss":  func(r *run, n *node, percent int) error { return r.setLinks(Link{Loss: percent}, linksOf(n)) },
+	"heal":  func(r *run, n *node, _ int) error { return r.setLinks(Link{}, linksOf(n)) },
 	"reset": func(_ *run, n *node, _ int) error { return n.Reset() },
 
 	// "cut-link" cuts the link between two nodes. The step's amount is the number of the second node.
 	"cut-link": cutByPair(func(from, to bool) bool { return from && to }),
 	"split":    cutByPair(func(from, to bool) bool { return from != to }), // cuts two nodes off from the rest
 
-	"disk-slow": disk(DiskSlow), "disk-hang": disk(DiskHangs), "disk-low": disk(DiskLow), "disk-full": disk(DiskFull),
-	"disk-fail": disk(DiskFailing), "disk-repair": disk(DiskWell),
+	"disk-slow": setDiskAction(DiskSlow), "disk-hang": setDiskAction(DiskHangs), "disk-low": setDiskAction(DiskLow),
+	"disk-full": setDiskAction(DiskFull),
+	"disk-fail": setDiskAction(DiskFailing), "disk-repair": setDiskAction(DiskHealthy),
 
-	"image": takeImage, "empty": wipeDataDir, "old-copy": oldCopy, "old-image": oldImage, "flip": flip,
+	"image": takeImage, "empty": wipeDataDir, "old-copy": restoreOldCopy, "old-image": rollBackDisk, "flip": flipBit,
 
 	"clock-jump": func(_ *run, n *node, seconds int) error {
 		return n.setClock(time.Duration(seconds)*time.Second, n.drift)
@@ -57,7 +58,7 @@ var actions = map[string]action{
 	"remove": remove, "demote": demote, "replace": replace, "replica": addReplica,
 	"upgrade": upgrade, "downgrade": downgrade, "take-level": takeLevel,
 	"backup": saveBackup, "restore": rollBack, "lose-all": loseAll, "lose-majority": loseMajority,
-	"copy": copyDirectory, "release": release, "merge": merge(noSlip),
+	"copy": copyDirectory, "release": release, "merge": merge(noMistake),
 
 	"new-key": newOwnedKey, "rotate-key": onOwnedKey((*run).rotateKey),
 	"delete-key": onOwnedKey((*run).deleteKey), "cancel-deletion": onOwnedKey((*run).cancelDeletion),
@@ -66,9 +67,9 @@ var actions = map[string]action{
 }
 
 func findLeader(r *run, _ *node, _ int) error {
-	for i, n := range r.seats[:r.schedule.Nodes] {
+	for i, n := range r.nodesByNumber[:r.schedule.Nodes] {
 		if h := n.health.Load(); h != nil && h.Leader {
-			r.seats[0], r.seats[i] = n, r.seats[0]
+			r.nodesByNumber[0], r.nodesByNumber[i] = n, r.nodesByNumber[0]
 			return nil
 		}
 	}
@@ -78,16 +79,16 @@ func findLeader(r *run, _ *node, _ int) error {
 func endNode(how Ending) action {
 	return func(r *run, n *node, _ int) error {
 		if down, _ := n.Down(); down {
-			n.off = true
+			n.keptDown = true
 			return errSkip
 		}
 		err := r.beginShutdown(n, how)
-		n.off = n.off || err == nil
+		n.keptDown = n.keptDown || err == nil
 		return err
 	}
 }
 
-func disk(d Disk) action {
+func setDiskAction(d Disk) action {
 	return func(_ *run, n *node, _ int) error {
 		if (d == DiskFull || d == DiskFailing || d == DiskHangs) && n.ending == Stop {
 			// Count this as a crash: the node may exit before its disk accepts writes again, or be killed by the
@@ -109,7 +110,7 @@ func (n *node) setClock(skew time.Duration, ppm int) error {
 	return err
 }
 
-func touches(n *node) func(from, to *node) bool {
+func linksOf(n *node) func(from, to *node) bool {
 	return func(from, to *node) bool { return from == n || to == n }
 }
 
@@ -118,15 +119,15 @@ func touches(n *node) func(from, to *node) bool {
 // the two nodes.
 func cutByPair(cuts func(from, to bool) bool) action {
 	return func(r *run, n *node, other int) error {
-		if other < 1 || other > len(r.seats) || r.seats[other-1] == n {
+		if other < 1 || other > len(r.nodesByNumber) || r.nodesByNumber[other-1] == n {
 			return errSkip
 		}
-		two := map[*node]bool{n: true, r.seats[other-1]: true}
-		return r.link(Link{Cut: true}, func(from, to *node) bool { return cuts(two[from], two[to]) })
+		two := map[*node]bool{n: true, r.nodesByNumber[other-1]: true}
+		return r.setLinks(Link{Cut: true}, func(from, to *node) bool { return cuts(two[from], two[to]) })
 	}
 }
 
-func (r *run) link(l Link, which func(from, to *node) bool) error {
+func (r *run) setLinks(l Link, which func(from, to *node) bool) error {
 	for _, from := range r.nodes {
 		for _, to := range r.nodes {
 			way := [2]int{from.index, to.index}
@@ -144,80 +145,80 @@ func (r *run) link(l Link, which func(from, to *node) bool) error {
 
 // repair clears all machine and network faults.
 func (r *run) repair() error {
-	err := r.link(Link{}, func(_, _ *node) bool { return true })
+	err := r.setLinks(Link{}, func(_, _ *node) bool { return true })
 	for _, n := range r.nodes {
-		n.off = false
-		err = errors.Join(err, n.Freeze(false), n.Disk(DiskWell), n.setClock(0, 0))
+		n.keptDown = false
+		err = errors.Join(err, n.Freeze(false), n.Disk(DiskHealthy), n.setClock(0, 0))
 	}
 	return err
 }
 
-// trySacrifice reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
+// tryMarkLost reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
 // nodes would still have both. If it is allowed, n counts as lost until the cluster is fully healthy again. It is never
 // allowed below format level 2, because release 1 cannot survive disks that lose data.
-func (r *run) trySacrifice(n *node) bool {
-	others := len(r.spent)
-	if r.spent[n] {
+func (r *run) tryMarkLost(n *node) bool {
+	others := len(r.lostNodes)
+	if r.lostNodes[n] {
 		others--
 	}
 	if others >= r.schedule.Nodes/2 || !r.levelTaken(2) {
 		return false
 	}
-	r.spent[n] = true
+	r.lostNodes[n] = true
 	return true
 }
 
 // damage kills a node, changes its data directory, and leaves it off.
 func (r *run) damage(n *node, change func() error) error {
-	if !r.trySacrifice(n) {
+	if !r.tryMarkLost(n) {
 		return errSkip
 	}
-	n.off = true
-	if err := errors.Join(n.Disk(DiskWell), r.halt(Kill, n), r.copySavedStates(n)); err != nil {
+	n.keptDown = true
+	if err := errors.Join(n.Disk(DiskHealthy), r.halt(Kill, n), r.copySavedStates(n)); err != nil {
 		return err
 	}
 	return change()
 }
 
 func wipeDataDir(r *run, n *node, _ int) error {
-	return r.damage(n, func() error { return os.RemoveAll(n.data()) })
+	return r.damage(n, func() error { return os.RemoveAll(n.dataDir()) })
 }
 
 func takeImage(r *run, n *node, _ int) (err error) {
 	// Take no image while a majority is lost. The node may have been through 'operator recover', and its image would
 	// then form a separate cluster.
-	if len(r.spent) > r.schedule.Nodes/2 || !r.levelTaken(2) {
+	if len(r.lostNodes) > r.schedule.Nodes/2 || !r.levelTaken(2) {
 		return errSkip
 	}
 	n.image, err = n.Image()
-	n.outdated = false
+	n.imageKnownStale = false
 	return err
 }
 
-// oldCopy replaces a node's data directory with the earlier copy in n.image. It creates new files, as unpacking an
-// archive would.
-func oldCopy(r *run, n *node, _ int) error {
+// restoreOldCopy replaces a node's data directory with the earlier copy in n.image. It creates new files, as unpacking
+// an archive would.
+func restoreOldCopy(r *run, n *node, _ int) error {
 	if n.image == nil {
 		return errSkip
 	}
-	return r.damage(n, func() error { return errors.Join(os.RemoveAll(n.data()), n.image.Put(n.data())) })
+	return r.damage(n, func() error { return errors.Join(os.RemoveAll(n.dataDir()), n.image.Put(n.dataDir())) })
 }
 
-// oldImage rolls a node's data directory back to n.image in place, as a virtual machine snapshot would. The node cannot
-// detect that by itself. Only the other nodes can, because they store how far the node had progressed.
-func oldImage(r *run, n *node, _ int) error {
-	if n.image == nil || !n.outdated {
+// rollBackDisk rolls a node's data directory back to n.image in place, as a virtual machine snapshot would. The node
+// cannot detect that by itself. Only the other nodes can, because they store how far the node had progressed.
+func rollBackDisk(r *run, n *node, _ int) error {
+	if n.image == nil || !n.imageKnownStale {
 		return errSkip
 	}
-	return r.damage(n, func() error { return n.image.Put(n.data()) })
+	return r.damage(n, func() error { return n.image.Put(n.dataDir()) })
 }
 
-// flip flips one bit in one file, preferring a byte that is not zero.
-func flip(r *run, n *node, _ int) error {
+// flipBit flips one bit in one file, preferring a byte that is not zero.
+func flipBit(r *run, n *node, _ int) error {
 	// Use a separate generator, so that the same bit is picked when Shorten drops other steps.
 	rng := newRand(r.schedule.Seed, 3)
 	return r.damage(n, func() error {
-		files, err := ReadFiles(n.data())
+		files, err := ReadFiles(n.dataDir())
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return len(files[name]) == 0 || name == "lock" })
 		if err != nil || len(names) == 0 {
 			return err
@@ -230,6 +231,6 @@ func flip(r *run, n *node, _ int) error {
 		}
 		content[at] ^= 1 << bit
 		r.tracef("bit %d of byte %d of %s is flipped", bit, at, name)
-		return files.Put(n.data())
+		return files.Put(n.dataDir())
 	})
 }

@@ -13,17 +13,17 @@ import (
 
 // touch makes a trivial change through n: it updates a key's description. The change is not recorded for package check.
 func (u *users) touch(ctx context.Context, n *node) error {
-	q := &kms.UpdateKeyDescriptionRequest{KeyID: u.probe, Description: u.unique()}
-	_, err := u.root.at(n).UpdateKeyDescription(ctx, q)
+	q := &kms.UpdateKeyDescriptionRequest{KeyID: u.probeKey, Description: u.uniqueString()}
+	_, err := u.root.clientFor(n).UpdateKeyDescription(ctx, q)
 	return err
 }
 
-// reachAll makes a change and has every member confirm that it is up to date.
-func (u *users) reachAll(ctx context.Context) error {
-	err := u.touch(ctx, u.seats[0])
+// syncAllMembers makes a change and has every member confirm that it is up to date.
+func (u *users) syncAllMembers(ctx context.Context) error {
+	err := u.touch(ctx, u.nodesByNumber[0])
 	for _, n := range u.members() {
 		if err == nil {
-			_, err = u.root.at(n).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: u.probe})
+			_, err = u.root.clientFor(n).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: u.probeKey})
 		}
 	}
 	return err
@@ -31,7 +31,7 @@ func (u *users) reachAll(ctx context.Context) error {
 
 // finalCheck reads every object on every member, once the cluster is healthy and the users have stopped.
 func (u *users) finalCheck(ctx context.Context) error {
-	errs := []error{u.compareStates(ctx)}
+	errs := []error{u.recordDigests(ctx)}
 	for _, r := range u.rights {
 		errs = append(errs, u.finalUse(ctx, r))
 		// The key may be disabled. Enable it, so that decryptAll can decrypt its ciphertexts.
@@ -51,19 +51,19 @@ func (u *users) finalCheck(ctx context.Context) error {
 		}
 		errs = append(errs, u.countKeys(ctx, n), u.decryptAll(ctx, n))
 	}
-	op := check.Op{Object: sharesObject, Verb: check.Read, Node: u.seats[0].name, Begin: u.now(), Final: true}
-	set, err := u.unseal(ctx, u.seats[0]) // An unsealed node only validates the shares.
+	op := check.Op{Object: sharesObject, Verb: check.Read, Node: u.nodesByNumber[0].name, Begin: u.now(), Final: true}
+	set, err := u.unseal(ctx, u.nodesByNumber[0]) // An unsealed node only validates the shares.
 	op.Value, op.Outcome = check.Count(set), outcome(err)
 	u.record(&op)
 	return errors.Join(append(errs, err)...)
 }
 
-// compareStates records the state digest of every member, for package check to compare. It returns an error if the
+// recordDigests records the state digest of every member, for package check to compare. It returns an error if the
 // members are not all at the same index.
-func (u *users) compareStates(ctx context.Context) error {
+func (u *users) recordDigests(ctx context.Context) error {
 	indexes := map[uint64]bool{}
 	for _, n := range u.members() {
-		f, err := u.save(ctx, n)
+		f, err := u.fetchBackup(ctx, n)
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (u *users) compareStates(ctx context.Context) error {
 // finalUse records whether the permission r is in effect, by trying to encrypt with it. It first reads from the node,
 // which makes the node confirm that its state is current.
 func (u *users) finalUse(ctx context.Context, r *right) error {
-	n := u.seats[0]
+	n := u.nodesByNumber[0]
 	op := check.Op{Object: r.kind, Verb: check.Read, Node: n.name, Begin: u.now(), Final: true}
 	if err := u.read(ctx, n, check.Op{Object: description}); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (u *users) finalUse(ctx context.Context, r *right) error {
 func (u *users) countKeys(ctx context.Context, n *node) error {
 	begin, found := u.now(), map[string]int{}
 	for q, more := (&kms.SearchKeysRequest{Limit: 100}), true; more; more = q.Marker != "" {
-		a, err := u.root.at(n).SearchKeys(ctx, q)
+		a, err := u.root.clientFor(n).SearchKeys(ctx, q)
 		if err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func (u *users) countKeys(ctx context.Context, n *node) error {
 	}
 	u.withLock(func(h *check.History) {
 		for _, o := range h.Ops {
-			if o.Verb == check.Add && strings.HasPrefix(o.Object, created) {
+			if o.Verb == check.Add && strings.HasPrefix(o.Object, createdKeyPrefix) {
 				h.Ops = append(h.Ops, check.Op{Object: o.Object, Verb: check.Read, Value: check.Count(found[o.Object]), Outcome: check.Done,
 					Begin: begin, End: u.now(), Node: n.name, Final: true})
 			}
@@ -119,7 +119,7 @@ func (u *users) countKeys(ctx context.Context, n *node) error {
 func (u *users) decryptAll(ctx context.Context, n *node) error {
 	verdicts, err := u.decryptEach(ctx, n, u.ciphertexts)
 	for _, d := range verdicts {
-		u.decrypted(d)
+		u.recordDecryption(d)
 	}
 	return err
 }
@@ -133,7 +133,10 @@ func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (ver
 			q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: c.blob})
 		}
 		var a *kms.BatchAnswer
-		if _, err := u.call(n, func(o ...client.Option) (err error) { a, err = u.root.at(n).DecryptBatch(ctx, &q, o...); return err }); err != nil {
+		if _, err := u.call(n, func(o ...client.Option) (err error) {
+			a, err = u.root.clientFor(n).DecryptBatch(ctx, &q, o...)
+			return err
+		}); err != nil {
 			return verdicts, err
 		}
 		for i, c := range some {
@@ -143,7 +146,7 @@ func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (ver
 					return verdicts, refusal
 				}
 			}
-			verdicts = append(verdicts, u.verdict(n, c, a.Results[i].Plaintext, refusal))
+			verdicts = append(verdicts, u.decryptionResult(n, c, a.Results[i].Plaintext, refusal))
 		}
 	}
 	return verdicts, nil

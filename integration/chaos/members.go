@@ -31,42 +31,45 @@ func countCall(calls *atomic.Int32, call func() error) error {
 	return err
 }
 
-// oustFunc demotes or removes a node.
-type oustFunc func(context.Context, *client.Client, *node) error
+// demoteOrRemoveFunc demotes or removes a node.
+type demoteOrRemoveFunc func(context.Context, *client.Client, *node) error
 
-// oust returns a function that builds, for a given operator mistake, the action that demotes or removes a healthy
-// member. If the mistake is outOfOrder, the action first kills other voters, and then waits for the step's amount in
-// milliseconds.
-func oust(ceremony string, call oustFunc) func(slip) action {
-	return func(how slip) action {
+// demoteOrRemove returns a function that builds, for a given operator mistake, the action that demotes or removes a
+// healthy member. If the mistake is outOfOrder, the action first kills other voters, and then waits for the step's
+// amount in milliseconds.
+func demoteOrRemove(ceremony string, call demoteOrRemoveFunc) func(mistake) action {
+	return func(how mistake) action {
 		return func(r *run, n *node, ms int) error {
 			if how == outOfOrder {
-				return r.oustAfterFailures(ceremony, call, n, time.Duration(ms)*time.Millisecond)
+				return r.demoteOrRemoveAfterFailures(ceremony, call, n, time.Duration(ms)*time.Millisecond)
 			}
-			if !r.trySacrifice(n) {
+			if !r.tryMarkLost(n) {
 				return errSkip
 			}
-			return r.oustThrough(r.pickHealthyNode(r.rng), ceremony, how, call, n)
+			return r.demoteOrRemoveVia(r.pickHealthyNode(r.rng), ceremony, how, call, n)
 		}
 	}
 }
 
-func (r *run) oustThrough(asked *node, ceremony string, how slip, call oustFunc, n *node) error {
-	c := r.users.root.at(asked)
-	_, err := r.perform(ceremony, how, asked, func(ctx context.Context, _ holders) error { return call(ctx, c, n) })
+func (r *run) demoteOrRemoveVia(asked *node, ceremony string, how mistake, call demoteOrRemoveFunc, n *node) error {
+	c := r.users.root.clientFor(asked)
+	_, err := r.perform(ceremony, how, asked, func(ctx context.Context, _ shareHolders) error {
+		return call(ctx, c, n)
+	})
 	return err
 }
 
-// oustAfterFailures kills as many voters as the cluster can spare, and then asks for one more voter to be demoted or
-// removed. Whatever the response, the cluster must still accept changes while the killed voters stay down.
-func (r *run) oustAfterFailures(ceremony string, call oustFunc, n *node, after time.Duration) error {
+// demoteOrRemoveAfterFailures kills as many voters as the cluster can spare, and then asks for one more voter to be
+// demoted or removed. Whatever the response, the cluster must still accept changes while the killed voters stay down.
+func (r *run) demoteOrRemoveAfterFailures(ceremony string, call demoteOrRemoveFunc, n *node,
+	after time.Duration) error {
 	if err := r.healAll(); err != nil {
 		return err
 	}
-	if !n.member.Load() || n.replica || !r.allCurrent() || !r.trySacrifice(n) {
+	if !n.member.Load() || n.replica || !r.allUpgraded() || !r.tryMarkLost(n) {
 		return errSkip
 	}
-	others := slices.DeleteFunc(slices.Clone(r.seats[:r.schedule.Nodes]), func(m *node) bool { return m == n })
+	others := slices.DeleteFunc(slices.Clone(r.nodesByNumber[:r.schedule.Nodes]), func(m *node) bool { return m == n })
 	if ceremony == "replace" {
 		if err := replace(r, n, 0); err != nil {
 			return err
@@ -75,28 +78,30 @@ func (r *run) oustAfterFailures(ceremony string, call oustFunc, n *node, after t
 	r.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	dead, survivor := others[:len(others)/2], others[len(others)-1]
 	for _, m := range dead {
-		m.off = true
+		m.keptDown = true
 	}
 	if err := errors.Join(r.halt(pick(r.rng, Kill, PowerCut), dead...), r.runFor(after)); err != nil {
 		return err
 	}
-	if err := r.oustThrough(pick(r.rng, n, survivor), ceremony, outOfOrder, call, n); err != nil {
+	if err := r.demoteOrRemoveVia(pick(r.rng, n, survivor), ceremony, outOfOrder, call, n); err != nil {
 		return err
 	}
-	err := r.until("keeping the majority", func(ctx context.Context) error { return r.users.touch(ctx, survivor) })
+	err := r.retryUntilOK("keeping the majority", func(ctx context.Context) error {
+		return r.users.touch(ctx, survivor)
+	})
 	for _, m := range dead {
-		m.off = false
+		m.keptDown = false
 	}
 	return err
 }
 
 // replaceCarelessly returns an action that lets a new node join, and removes the old node without waiting until the new
 // node is a voter.
-func replaceCarelessly(how slip) action {
+func replaceCarelessly(how mistake) action {
 	return func(r *run, n *node, ms int) error {
 		after := time.Duration(ms) * time.Millisecond
 		if how == outOfOrder {
-			return r.oustAfterFailures("replace", removeMember, n, after)
+			return r.demoteOrRemoveAfterFailures("replace", removeMember, n, after)
 		}
 		if err := replace(r, n, 0); err != nil {
 			return err
@@ -104,14 +109,14 @@ func replaceCarelessly(how slip) action {
 		if err := r.runFor(after); err != nil {
 			return err
 		}
-		return r.oustThrough(r.pickHealthyNode(r.rng), "replace", how, removeMember, n)
+		return r.demoteOrRemoveVia(r.pickHealthyNode(r.rng), "replace", how, removeMember, n)
 	}
 }
 
-func takeLevelCarelessly(how slip) action {
+func takeLevelCarelessly(how mistake) action {
 	return func(r *run, n *node, _ int) error {
-		c := r.users.root.at(n)
-		_, err := r.perform("take-level", how, n, func(ctx context.Context, _ holders) error {
+		c := r.users.root.clientFor(n)
+		_, err := r.perform("take-level", how, n, func(ctx context.Context, _ shareHolders) error {
 			_, err := c.TakeLevel(ctx)
 			return err
 		})
@@ -119,7 +124,7 @@ func takeLevelCarelessly(how slip) action {
 	}
 }
 
-// allCurrent reports whether every node runs this release and the cluster has reached at least format level 2.
-func (r *run) allCurrent() bool {
-	return r.levelTaken(2) && !slices.ContainsFunc(r.members(), func(n *node) bool { return n.old })
+// allUpgraded reports whether every node runs this release and the cluster has reached at least format level 2.
+func (r *run) allUpgraded() bool {
+	return r.levelTaken(2) && !slices.ContainsFunc(r.members(), func(n *node) bool { return n.runsOldRelease })
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// pastHistories holds what is left of the states that the cluster abandoned in restores and recoveries.
-type pastHistories struct {
-	forked  bool // whether a restore or recovery has taken place
-	copies  []*directoryCopy
-	sources []*mergeSource // in the order in which the operator obtained them
+// abandonedStates holds what is left of the states that the cluster abandoned in restores and recoveries.
+type abandonedStates struct {
+	everRestored bool // whether a restore or recovery has taken place
+	copies       []*directoryCopy
+	sources      []*mergeSource // in the order in which the operator obtained them
 }
 
 // mergeSource is an input for a merge: the bytes of a backup, or a data directory that was set aside.
@@ -44,20 +44,20 @@ func (s *mergeSource) open() (err error) {
 	return err
 }
 
-// savedStates matches the backups that a node saves of its current state before it performs a restore. The manual tells
-// operators to look for these files if the response to a restore is lost.
-const savedStates = "before-restore/*.backup"
+// savedStateGlob matches the backups that a node saves of its current state before it performs a restore. The manual
+// tells operators to look for these files if the response to a restore is lost.
+const savedStateGlob = "before-restore/*.backup"
 
 // noteSavedState records the name of the file in which a restore saved the previous state. It does not copy the file
 // yet, so the run also tests that the file survives power cuts and later restores.
 func (r *run) noteSavedState(asked *node, a *ceremony.RestoreSnapshotAnswer, err error) {
 	r.withLock(func(*check.History) {
 		if outcome(err) == check.Unknown {
-			asked.saved = append(asked.saved, filepath.Join(asked.data(), savedStates))
+			asked.savedStateGlobs = append(asked.savedStateGlobs, filepath.Join(asked.dataDir(), savedStateGlob))
 		}
 		for _, n := range r.nodes {
 			if err == nil && a.PreviousState != "" && n.name == a.PreviousStateNode {
-				n.saved = append(n.saved, a.PreviousState)
+				n.savedStateGlobs = append(n.savedStateGlobs, a.PreviousState)
 			}
 		}
 	})
@@ -68,7 +68,7 @@ func (r *run) noteSavedState(asked *node, a *ceremony.RestoreSnapshotAnswer, err
 // after the period stated in the restore's response.
 func (r *run) copySavedStates(nodes ...*node) error {
 	for _, n := range nodes {
-		for _, pattern := range n.saved {
+		for _, pattern := range n.savedStateGlobs {
 			paths, _ := filepath.Glob(pattern) // The pattern is well formed.
 			for _, path := range paths {
 				content, err := os.ReadFile(path)
@@ -76,19 +76,19 @@ func (r *run) copySavedStates(nodes ...*node) error {
 					return err
 				}
 				same := func(s *mergeSource) bool { return bytes.Equal(s.content, content) }
-				if !slices.ContainsFunc(r.past.sources, same) {
-					r.past.sources = append(r.past.sources, &mergeSource{content: content})
+				if !slices.ContainsFunc(r.abandoned.sources, same) {
+					r.abandoned.sources = append(r.abandoned.sources, &mergeSource{content: content})
 				}
 			}
 		}
-		n.saved = nil
+		n.savedStateGlobs = nil
 	}
 	return nil
 }
 
 // merge returns an action that merges the most recently abandoned state into the cluster while the users are working.
 // If how is wrongBackup, the action merges a random backup instead.
-func merge(how slip) action {
+func merge(how mistake) action {
 	return func(r *run, n *node, _ int) error {
 		var s *mergeSource
 		if how == wrongBackup {
@@ -102,15 +102,15 @@ func merge(how slip) action {
 			if err := r.copySavedStates(slices.DeleteFunc(r.members(), silent)...); err != nil {
 				return err
 			}
-			s = fromLast(r.past.sources, 0)
+			s = fromLast(r.abandoned.sources, 0)
 		}
-		if s == nil || !r.allCurrent() {
+		if s == nil || !r.allUpgraded() {
 			return errSkip
 		}
 		if err := s.open(); err != nil {
 			return err
 		}
-		_, err := r.perform("merge", how, n, func(ctx context.Context, h holders) error {
+		_, err := r.perform("merge", how, n, func(ctx context.Context, h shareHolders) error {
 			return r.merge(ctx, n, s, h, nil)
 		})
 		return err
@@ -118,8 +118,8 @@ func merge(how slip) action {
 }
 
 // merge does the same as 'operator snapshot merge --yes'.
-func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h holders, keys []string) error {
-	c := r.users.root.at(n)
+func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders, keys []string) error {
+	c := r.users.root.clientFor(n)
 	// The merge may take effect at any time from now on.
 	r.record(&check.Op{Verb: check.Merge, Outcome: check.Done, Node: n.name, Begin: r.now()})
 	return h(func(shares []kms.SensitiveString) error {
@@ -146,17 +146,17 @@ func (r *run) mergeByAdvice(ctx context.Context, s *mergeSource, keys []string) 
 	if err := s.open(); err != nil {
 		return err
 	}
-	n := r.seats[0]
+	n := r.nodesByNumber[0]
 	var err error
 	if len(keys) == 0 {
-		err = r.merge(ctx, n, s, r.rightShares, nil)
+		err = r.merge(ctx, n, s, r.withCorrectShares, nil)
 	}
 	for i := 0; i < len(keys) && err == nil; i++ {
-		if err = r.merge(ctx, n, s, r.rightShares, keys[i:i+1]); codeOf(err) == kms.CodeNotFound {
+		if err = r.merge(ctx, n, s, r.withCorrectShares, keys[i:i+1]); codeOf(err) == kms.CodeNotFound {
 			err = nil // Another source may have the key.
 		}
 	}
-	switch c := r.users.root.at(n); codeOf(err) {
+	switch c := r.users.root.clientFor(n); codeOf(err) {
 	case kms.CodeLevelNotTaken:
 		_, refusal := c.TakeLevel(ctx)
 		return errors.Join(err, refusal)

@@ -26,10 +26,10 @@ import (
 // node is a machine together with the run's observed and intended state for it.
 type node struct {
 	Machine
-	index     int
-	name      string
-	api, peer string
-	anonymous *client.Client // client without credentials
+	index           int
+	name            string
+	api, peer       string
+	anonymousClient *client.Client // client without credentials
 
 	member atomic.Bool                   // whether the node is supposed to be in the cluster
 	health atomic.Pointer[client.Health] // last health response; nil if the node did not respond
@@ -37,37 +37,37 @@ type node struct {
 	removals, demotions atomic.Int32 // calls to remove or demote this node that may have taken effect
 
 	// Only the goroutine that performs the schedule's steps uses the fields below.
-	replica      bool
-	leaving      bool // The node will be removed once its successor is a voter.
-	off          bool // The schedule keeps the node down.
-	old          bool // runs the schedule's earlier release
-	upgraded     bool // has run this release at least once
-	ending       Ending
-	started      time.Duration
-	skew         time.Duration // offset of the node's wall clock
-	drift        int           // clock drift in parts per million
-	image        Files
-	outdated     bool // whether all other nodes know that this node has progressed beyond image
-	advice       *advice
-	advisedSince time.Duration // when the node's messages first gave the advice above
-	trail        check.Trail
-	saved        []string // glob patterns for the backups that the node saved before restores
+	replica         bool
+	leaving         bool // The node will be removed once its successor is a voter.
+	keptDown        bool // The schedule keeps the node down.
+	runsOldRelease  bool // runs the schedule's earlier release
+	upgraded        bool // has run this release at least once
+	ending          Ending
+	startedAt       time.Duration
+	skew            time.Duration // offset of the node's wall clock
+	drift           int           // clock drift in parts per million
+	image           Files
+	imageKnownStale bool // whether all other nodes know that this node has progressed beyond image
+	advice          *advice
+	advisedSince    time.Duration // when the node's messages first gave the advice above
+	trail           check.Trail
+	savedStateGlobs []string // glob patterns for the backups that the node saved before restores
 }
 
-func (n *node) data() string { return filepath.Join(n.Dir(), DataDir) }
+func (n *node) dataDir() string { return filepath.Join(n.Dir(), DataDir) }
 
 const initToken = "the token of this run"
 
 // install creates the certificates and the configuration, and brings the cluster up as an operator would.
 func (r *run) install() (err error) {
-	if r.certs, err = os.MkdirTemp("", "lockstep-chaos-"); err != nil {
+	if r.certDir, err = os.MkdirTemp("", "lockstep-chaos-"); err != nil {
 		return err
 	}
 	ca, err := transport.NewCA("chaos", transport.Validity{})
 	if err != nil {
 		return err
 	}
-	if err := ca.Save(r.certs); err != nil {
+	if err := ca.Save(r.certDir); err != nil {
 		return err
 	}
 	r.http = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, MaxIdleConnsPerHost: 8,
@@ -77,25 +77,26 @@ func (r *run) install() (err error) {
 			return r.world.Dial(ctx, addr)
 		}}}
 	r.settings = map[string]string{
-		"peer-tls-ca-file": filepath.Join(r.certs, transport.CACertFile), "init-token": initToken, "allow-unlocked-memory": "true",
+		"peer-tls-ca-file": filepath.Join(r.certDir, transport.CACertFile), "init-token": initToken,
+		"allow-unlocked-memory":   "true",
 		"audit-durability":        pick(r.rng, "write", "fsync"),
 		"raft-snapshot-threshold": pick(r.rng, "8", "30", "50000"), "raft-trailing-logs": pick(r.rng, "4", "20"),
 		"raft-snapshot-interval": "1s", "raft-checkpoint-interval": "4s",
 	}
 	if r.schedule.Release < ThisRelease {
-		r.history.Upgraded = math.MaxInt64
+		r.history.UpgradedAt = math.MaxInt64
 	}
 	for i := range r.schedule.Machines() {
 		if err := r.addNode(i, ca); err != nil {
 			return err
 		}
 	}
-	r.seats = slices.Clone(r.nodes)
-	if err := errors.Join(r.superviseNodes(), r.until("init", r.init)); err != nil {
+	r.nodesByNumber = slices.Clone(r.nodes)
+	if err := errors.Join(r.superviseNodes(), r.retryUntilOK("init", r.init)); err != nil {
 		return err
 	}
 	r.startWatching()
-	if err := r.until("unsealing", r.allServe); err != nil {
+	if err := r.retryUntilOK("unsealing", r.allServe); err != nil {
 		return err
 	}
 	return r.users.prepare()
@@ -111,8 +112,8 @@ func (r *run) addNode(i int, ca *transport.CA) error {
 	n := &node{Machine: r.world.Machine(i), index: i, name: fmt.Sprint("node-", string(rune('a'+i)))}
 	n.api, n.peer = n.Addrs()
 	n.member.Store(i < r.schedule.Nodes)
-	n.old = n.member.Load() && r.schedule.Release < ThisRelease
-	n.anonymous = r.connect(n, "", "")
+	n.runsOldRelease = n.member.Load() && r.schedule.Release < ThisRelease
+	n.anonymousClient = r.connect(n, "", "")
 	r.nodes = append(r.nodes, n)
 	host, _, _ := net.SplitHostPort(n.peer)
 	pair, err := ca.IssueNode(n.name, []string{host}, transport.Validity{})
@@ -123,18 +124,18 @@ func (r *run) addNode(i int, ca *transport.CA) error {
 }
 
 func (r *run) certificate(n *node) (cert, key string) {
-	return filepath.Join(r.certs, n.name+".pem"), filepath.Join(r.certs, n.name+"-key.pem")
+	return filepath.Join(r.certDir, n.name+".pem"), filepath.Join(r.certDir, n.name+"-key.pem")
 }
 
 func (r *run) init(ctx context.Context) error {
-	if h, err := r.nodes[0].anonymous.Health(ctx); err != nil || h.LeaderName == "" {
+	if h, err := r.nodes[0].anonymousClient.Health(ctx); err != nil || h.LeaderName == "" {
 		return errors.Join(errors.New("no leader"), err)
 	} else if r.schedule.Release > 1 && (h.Level == nil || int(h.Level.Taken) < r.schedule.Release) {
 		// Wait until the cluster has taken its release's level. After init, the cluster would first wait for the
 		// level-soak period, and steps that need the level would be skipped in the meantime.
 		return errors.New("no level")
 	}
-	a, err := r.nodes[0].anonymous.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken,
+	a, err := r.nodes[0].anonymousClient.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken,
 		Again: true})
 	if err == nil {
 		r.keepShares(a.Shares)
@@ -157,7 +158,7 @@ func (r *run) flags(n *node) map[string]string {
 	}
 	f := maps.Clone(r.settings)
 	scheme, listen, _ := strings.Cut(n.api, "://")
-	f["name"], f["data-dir"], f["audit-file"] = n.name, n.data(), filepath.Join(n.Dir(), AuditDir, "audit.jsonl")
+	f["name"], f["data-dir"], f["audit-file"] = n.name, n.dataDir(), filepath.Join(n.Dir(), AuditDir, "audit.jsonl")
 	f["api-listen"], f["api-addr"], f["peer-listen"], f["peer-addr"], f["peers"] = listen, n.api, n.peer, n.peer, strings.Join(peers, ",")
 	f["peer-tls-cert-file"], f["peer-tls-key-file"] = r.certificate(n)
 	f["audit-max-age"] = "0"
@@ -174,16 +175,16 @@ func (r *run) flags(n *node) map[string]string {
 
 func (r *run) start(n *node) error {
 	r.noteEnding(n)
-	n.started, n.advice, n.upgraded = r.now(), nil, n.upgraded || !n.old
+	n.startedAt, n.advice, n.upgraded = r.now(), nil, n.upgraded || !n.runsOldRelease
 	if !slices.ContainsFunc(r.members(), func(m *node) bool { return !m.upgraded }) {
-		r.withLock(func(h *check.History) { h.Upgraded = min(h.Upgraded, n.started) })
+		r.withLock(func(h *check.History) { h.UpgradedAt = min(h.UpgradedAt, n.startedAt) })
 	}
 	r.tracef("%s starts", n.name)
 	return n.Start(r.flags(n), r.release(n))
 }
 
 func (r *run) release(n *node) int {
-	if n.old {
+	if n.runsOldRelease {
 		return r.schedule.Release
 	}
 	return ThisRelease
@@ -204,7 +205,7 @@ func (r *run) noteEnding(n *node) {
 		n.trail.Crashes = append(n.trail.Crashes, r.now())
 	}
 	if (n.ending == PowerCut || n.ending == TornWrite) && r.settings["audit-durability"] == "write" {
-		n.trail.Unsynced = r.now()
+		n.trail.MayBeLostBefore = r.now()
 	}
 	n.ending = Stop
 }
@@ -224,13 +225,13 @@ func (r *run) awaitDown(n *node) error {
 	for end := time.Now().Add(recoveryTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if down, why := n.Down(); down {
 			n.health.Store(nil)
-			return n.panicked(why)
+			return n.panicError(why)
 		}
 	}
 	return fmt.Errorf("%s does not stop", n.name)
 }
 
-func (n *node) panicked(lastWords string) error {
+func (n *node) panicError(lastWords string) error {
 	if strings.Contains(lastWords, "panic: ") || strings.Contains(lastWords, "fatal error: ") {
 		return fmt.Errorf("%s: %s", n.name, lastWords)
 	}
@@ -272,7 +273,7 @@ func (r *run) readTrail(n *node) error {
 			if err := json.NewDecoder(bytes.NewReader(rest)).Decode(&count); err != nil {
 				return err
 			}
-			n.trail.Counted += count
+			n.trail.UnauthenticatedCount += count
 		}
 	}
 	r.history.Trails[n.name] = n.trail

@@ -21,7 +21,7 @@ func (r *run) inBackground(what string, f func(context.Context) error) error {
 		if r.tracef("operator: %s: %v", what, err); err == nil {
 			r.count("succeeded " + what)
 		} else if codeOf(err) == kms.CodeInternal {
-			r.withLock(func(h *check.History) { h.Internal = "the operator's " + what + ": " + err.Error() })
+			r.withLock(func(h *check.History) { h.InternalError = "the operator's " + what + ": " + err.Error() })
 		}
 	})
 	return nil
@@ -29,7 +29,7 @@ func (r *run) inBackground(what string, f func(context.Context) error) error {
 
 // callInBackground is like inBackground for a single call to a node that seems healthy.
 func (r *run) callInBackground(what string, f func(context.Context, *client.Client) error) error {
-	c := r.users.root.at(r.pickHealthyNode(fork(r.rng)))
+	c := r.users.root.clientFor(r.pickHealthyNode(forkRand(r.rng)))
 	return r.inBackground(what, func(ctx context.Context) error { return f(ctx, c) })
 }
 
@@ -49,14 +49,14 @@ func (r *run) ceremonyInBackground(what string, f func(context.Context) error) e
 func seal(cluster bool) action {
 	return func(r *run, n *node, _ int) error {
 		return r.inBackground("seal", func(ctx context.Context) error {
-			_, err := r.users.root.at(n).Seal(ctx, &kms.SealRequest{Cluster: cluster})
+			_, err := r.users.root.clientFor(n).Seal(ctx, &kms.SealRequest{Cluster: cluster})
 			return err
 		})
 	}
 }
 
 func setBound(r *run, _ *node, ms int) error {
-	rng := fork(r.rng)
+	rng := forkRand(r.rng)
 	return r.inBackground("bound", func(ctx context.Context) error {
 		return r.users.setBound(ctx, rng, time.Duration(ms)*time.Millisecond, rng.IntN(2) == 0)
 	})
@@ -72,7 +72,7 @@ func transfer(r *run, n *node, _ int) error {
 // remove removes a node from the cluster by mistake. The simulated operator in robot.go must bring the node back by
 // following its messages.
 func remove(r *run, n *node, _ int) error {
-	if !r.trySacrifice(n) {
+	if !r.tryMarkLost(n) {
 		return errSkip
 	}
 	return r.callInBackground("remove", func(ctx context.Context, c *client.Client) error {
@@ -81,7 +81,7 @@ func remove(r *run, n *node, _ int) error {
 }
 
 func demote(r *run, n *node, _ int) error {
-	if !r.trySacrifice(n) {
+	if !r.tryMarkLost(n) {
 		return errSkip
 	}
 	return r.callInBackground("demote", func(ctx context.Context, c *client.Client) error {
@@ -89,22 +89,22 @@ func demote(r *run, n *node, _ int) error {
 	})
 }
 
-func (r *run) spare() *node { return r.seats[r.schedule.Nodes] }
+func (r *run) spare() *node { return r.nodesByNumber[r.schedule.Nodes] }
 
-func (n *node) used() bool { return n.leaving || n.replica }
+func (n *node) isLeavingOrReplica() bool { return n.leaving || n.replica }
 
 // replace starts the spare machine in place of n. The node n is removed later, once the new node is a voter.
 func replace(r *run, n *node, _ int) error {
 	next := r.spare()
-	if next.used() || !r.trySacrifice(n) {
+	if next.isLeavingOrReplica() || !r.tryMarkLost(n) {
 		return errSkip
 	}
-	r.seats[slices.Index(r.seats, n)], r.seats[r.schedule.Nodes], n.leaving = next, n, true
+	r.nodesByNumber[slices.Index(r.nodesByNumber, n)], r.nodesByNumber[r.schedule.Nodes], n.leaving = next, n, true
 	return r.admit(next)
 }
 
 func addReplica(r *run, _ *node, _ int) error {
-	if r.spare().used() || !r.levelTaken(2) {
+	if r.spare().isLeavingOrReplica() || !r.levelTaken(2) {
 		return errSkip
 	}
 	r.spare().replica = true
@@ -117,27 +117,27 @@ func (r *run) admit(n *node) error {
 }
 
 func upgrade(r *run, n *node, _ int) error {
-	if !n.old {
+	if !n.runsOldRelease {
 		return errSkip
 	}
 	return r.setRelease(n, false)
 }
 
 func downgrade(r *run, n *node, _ int) error {
-	if n.old || r.schedule.Release == ThisRelease || r.levelTaken(r.schedule.Release+1) {
+	if n.runsOldRelease || r.schedule.Release == ThisRelease || r.levelTaken(r.schedule.Release+1) {
 		return errSkip
 	}
 	return r.setRelease(n, true)
 }
 
 func (r *run) setRelease(n *node, old bool) error {
-	n.old = old
-	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n))
+	n.runsOldRelease = old
+	return errors.Join(n.Disk(DiskHealthy), r.halt(Stop, n))
 }
 
 func takeLevel(r *run, n *node, _ int) error {
 	return r.inBackground("take-level", func(ctx context.Context) error {
-		_, err := r.users.root.at(n).TakeLevel(ctx)
+		_, err := r.users.root.clientFor(n).TakeLevel(ctx)
 		return err
 	})
 }
@@ -166,7 +166,7 @@ func (r *run) withShares(f func([]kms.SensitiveString) error) (set int, err erro
 func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 	return r.withShares(func(shares []kms.SensitiveString) error {
 		for _, share := range shares {
-			_, err := n.anonymous.Unseal(ctx, client.UnsealRequest{Share: share, Cluster: r.schedule.Seed%4 == 0})
+			_, err := n.anonymousClient.Unseal(ctx, client.UnsealRequest{Share: share, Cluster: r.schedule.Seed%4 == 0})
 			if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
 				return err
 			}
@@ -176,7 +176,7 @@ func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 }
 
 func rekey(r *run, n *node, _ int) error {
-	c, sharesOnly := r.users.root.at(n), r.rng.IntN(4) == 0
+	c, sharesOnly := r.users.root.clientFor(n), r.rng.IntN(4) == 0
 	return r.ceremonyInBackground("rekey", func(ctx context.Context) error {
 		_ = c.RekeyCancel(ctx) // Cancel any earlier rekey that was interrupted.
 		var next *ceremony.RekeyAnswer

@@ -12,9 +12,9 @@ import (
 // ownedKey is a key that the schedule's steps create, rotate and delete. The simulated users do not touch it.
 // Step.Amount selects the key: 0 is the newest such key, 1 the second newest, and so on.
 type ownedKey struct {
-	id          string
-	ciphertexts []ciphertext // one for each version of the key
-	unwanted    bool         // whether the key's deletion was requested and not canceled since
+	id                string
+	ciphertexts       []ciphertext // one for each version of the key
+	deletionRequested bool         // whether the key's deletion was requested and not canceled since
 }
 
 // fromLast returns list[len(list)-1-back], or the first element if back is too large. It returns nil for an empty list.
@@ -35,13 +35,13 @@ func newOwnedKey(r *run, _ *node, _ int) error {
 	if r.tryChange(newKey("", &k.id)) != nil {
 		return errSkip
 	}
-	r.owned = append(r.owned, k)
+	r.ownedKeys = append(r.ownedKeys, k)
 	r.encryptUnder(k)
 	return nil
 }
 
 func (r *run) encryptUnder(k *ownedKey) {
-	c := ciphertext{key: k.id, plaintext: []byte(r.users.unique())}
+	c := ciphertext{key: k.id, plaintext: []byte(r.users.uniqueString())}
 	err := r.tryChange(func(ctx context.Context, at *client.Client, o ...client.Option) error {
 		a, err := at.Encrypt(ctx, &kms.EncryptRequest{KeyID: k.id, Plaintext: c.plaintext}, o...)
 		if err == nil {
@@ -49,7 +49,7 @@ func (r *run) encryptUnder(k *ownedKey) {
 		}
 		return err
 	})
-	if c.made = r.now(); err == nil {
+	if c.createdAt = r.now(); err == nil {
 		k.ciphertexts = append(k.ciphertexts, c)
 	}
 }
@@ -58,7 +58,7 @@ func (r *run) encryptUnder(k *ownedKey) {
 // if f fails.
 func onOwnedKey(f func(*run, *ownedKey) error) action {
 	return func(r *run, _ *node, which int) error {
-		if k := fromLast(r.owned, which); k == nil || f(r, k) != nil {
+		if k := fromLast(r.ownedKeys, which); k == nil || f(r, k) != nil {
 			return errSkip
 		}
 		return nil
@@ -74,7 +74,7 @@ func (r *run) rotateKey(k *ownedKey) error {
 }
 
 func (r *run) deleteKey(k *ownedKey) error {
-	op, days := check.Op{}, int(check.Window/day)
+	op, days := check.Op{}, int(check.DeletionWindow/day)
 	err := r.retryChange(context.Background(), r.rng, someAttempts, &op,
 		func(ctx context.Context, c *client.Client, o ...client.Option) error {
 			q := &kms.ScheduleKeyDeletionRequest{KeyID: k.id, PendingWindowInDays: &days}
@@ -82,7 +82,7 @@ func (r *run) deleteKey(k *ownedKey) error {
 			return err
 		})
 	if op.Outcome == check.Done || op.Outcome == check.Unknown {
-		r.recordDeletionWish(k, check.Scheduled)
+		r.recordDeletionIntent(k, check.Scheduled)
 	}
 	return err
 }
@@ -93,23 +93,23 @@ func (r *run) cancelDeletion(k *ownedKey) error {
 		return err
 	})
 	if err == nil {
-		r.recordDeletionWish(k, check.Cancelled)
+		r.recordDeletionIntent(k, check.Cancelled)
 	}
 	return err
 }
 
-func (r *run) recordDeletionWish(k *ownedKey, w check.Intent) {
-	k.unwanted = w != check.Cancelled
+func (r *run) recordDeletionIntent(k *ownedKey, w check.Intent) {
+	k.deletionRequested = w != check.Cancelled
 	r.tracef("the deletion of %s is %s", k.id, w)
 	r.count("deletion " + string(w))
-	d := check.Deletion{Key: k.id, Wish: w, At: r.calendar()}
+	d := check.Deletion{Key: k.id, Intent: w, At: r.trueTime()}
 	r.withLock(func(h *check.History) { h.Deletions = append(h.Deletions, d) })
 }
 
 // cancelRevivedDeletions cancels the deletions that a restore or a recovery has brought back, as the manual instructs.
 func (r *run) cancelRevivedDeletions(ctx context.Context) error {
-	for _, k := range r.owned {
-		if k.unwanted {
+	for _, k := range r.ownedKeys {
+		if k.deletionRequested {
 			continue
 		}
 		state, err := r.stateOf(ctx, k.id)
@@ -124,7 +124,7 @@ func (r *run) cancelRevivedDeletions(ctx context.Context) error {
 }
 
 func (r *run) stateOf(ctx context.Context, key string) (kms.KeyState, error) {
-	a, err := r.users.root.at(r.seats[0]).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: key})
+	a, err := r.users.root.clientFor(r.nodesByNumber[0]).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: key})
 	if err != nil {
 		return "", err
 	}

@@ -15,19 +15,19 @@ func Random(seed uint64) Schedule {
 		return Careless(seed)
 	}
 	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
-	a := &author{Rand: rand.New(rand.NewPCG(seed, 0))}
+	a := &scheduleBuilder{Rand: rand.New(rand.NewPCG(seed, 0))}
 	if a.IntN(5) == 0 {
 		s.Nodes = 5
 	}
 	a.nodes = s.Nodes
 	if a.IntN(10) == 0 {
 		s.Release = earlierRelease(seed)
-		a.together(a.upgrade, a.randomFault)
+		a.addOverlapping(a.upgrade, a.randomFault)
 	} else {
-		a.together(a.stories()...)
+		a.addOverlapping(a.stories()...)
 	}
 	if a.IntN(4) == 0 {
-		a.together(a.stories()...)
+		a.addOverlapping(a.stories()...)
 	}
 	return a.finish(s)
 }
@@ -35,7 +35,7 @@ func Random(seed uint64) Schedule {
 func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(ThisRelease-1) }
 
 // finish stores the steps in s and converts each absolute time to the delay since the previous step.
-func (a *author) finish(s Schedule) Schedule {
+func (a *scheduleBuilder) finish(s Schedule) Schedule {
 	s.Steps = a.steps
 	for i := len(s.Steps) - 1; i > 0; i-- {
 		s.Steps[i].After -= s.Steps[i-1].After
@@ -43,8 +43,8 @@ func (a *author) finish(s Schedule) Schedule {
 	return s
 }
 
-// author builds a schedule. Until finish is called, Step.After is the time since the start.
-type author struct {
+// scheduleBuilder builds a schedule. Until finish is called, Step.After is the time since the start.
+type scheduleBuilder struct {
 	*rand.Rand
 	nodes int
 	steps []Step
@@ -53,8 +53,9 @@ type author struct {
 
 func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 
-func (a *author) stories() []func() {
-	all := []func(){pick(a.Rand, a.randomFault, a.badDay, a.badDay, a.worstDay, a.worstDay, a.worstDay, a.blackout,
+func (a *scheduleBuilder) stories() []func() {
+	all := []func(){pick(a.Rand, a.randomFault, a.crashAndLoseData, a.crashAndLoseData, a.loseAllButOneCopy,
+		a.loseAllButOneCopy, a.loseAllButOneCopy, a.blackout,
 		a.blackout,
 		a.staleLeader, a.isolation, a.isolation, a.maintenance, a.maintenance, a.disaster)}
 	// Add only a few faults. Without a working majority the cluster would do nothing, and no bug could show.
@@ -64,9 +65,10 @@ func (a *author) stories() []func() {
 	return all
 }
 
-// together adds several overlapping stories, which are functions that each append a sequence of steps. All stories but
-// the first start at a random time during the first. An initial step renumbers the nodes so that node 1 is the leader.
-func (a *author) together(stories ...func()) {
+// addOverlapping adds several overlapping stories, which are functions that each append a sequence of steps. All
+// stories but the first start at a random time during the first. An initial step renumbers the nodes so that node 1 is
+// the leader.
+func (a *scheduleBuilder) addOverlapping(stories ...func()) {
 	a.add("find-leader", 0)
 	from := a.now
 	stories[0]()
@@ -80,31 +82,31 @@ func (a *author) together(stories ...func()) {
 }
 
 // wait advances the time by up to ms milliseconds.
-func (a *author) wait(ms int) { a.now += time.Duration(a.IntN(ms)) * time.Millisecond }
+func (a *scheduleBuilder) wait(ms int) { a.now += time.Duration(a.IntN(ms)) * time.Millisecond }
 
 // waitAtLeast advances the time by between ms and 2*ms milliseconds.
-func (a *author) waitAtLeast(ms int) {
+func (a *scheduleBuilder) waitAtLeast(ms int) {
 	a.now += time.Duration(ms) * time.Millisecond
 	a.wait(ms)
 }
 
 // add adds a step after a random, usually short, pause.
-func (a *author) add(action string, node int, amount ...int) {
+func (a *scheduleBuilder) add(action string, node int, amount ...int) {
 	a.wait(pick(a.Rand, 3, 20, 200, 500, 1200))
 	a.steps = append(a.steps, Step{a.now, action, node, append(amount, 0)[0]})
 }
 
-func (a *author) each(nodes []int, actions ...string) {
+func (a *scheduleBuilder) addForEach(nodes []int, actions ...string) {
 	for _, i := range a.Perm(len(nodes)) {
 		a.add(pick(a.Rand, actions...), nodes[i])
 	}
 }
 
-func (a *author) anyNode() int {
+func (a *scheduleBuilder) anyNode() int {
 	return pick(a.Rand, 1, 1+a.IntN(a.nodes), 1+a.IntN(a.nodes), 1+a.IntN(a.nodes))
 }
 
-func (a *author) shuffled() []int {
+func (a *scheduleBuilder) shuffledNodes() []int {
 	nodes := a.Perm(a.nodes)
 	for i := range nodes {
 		nodes[i]++
@@ -113,18 +115,18 @@ func (a *author) shuffled() []int {
 }
 
 var (
-	endings = []string{"stop", "kill", "power-cut", "torn-write", "kill-at-answer", "kill-at-answer"}
-	losses  = []string{"empty", "empty", "old-copy", "old-image", "flip"}
+	shutdownActions = []string{"stop", "kill", "power-cut", "torn-write", "kill-at-answer", "kill-at-answer"}
+	dataLossActions = []string{"empty", "empty", "old-copy", "old-image", "flip"}
 )
 
-func (a *author) randomFault() { a.injectFault(a.anyNode()) }
+func (a *scheduleBuilder) randomFault() { a.injectFault(a.anyNode()) }
 
 // injectFault adds one fault on one node, usually followed by its repair.
-func (a *author) injectFault(node int) {
+func (a *scheduleBuilder) injectFault(node int) {
 	end := "heal"
 	switch a.IntN(12) {
 	case 0, 1, 2:
-		a.add(pick(a.Rand, endings...), node)
+		a.add(pick(a.Rand, shutdownActions...), node)
 		end = "start"
 	case 3:
 		a.add("freeze", node)
@@ -153,10 +155,10 @@ func (a *author) injectFault(node int) {
 
 // prepareDataLoss adds the steps that take the disk images needed for a data loss. It returns a function that adds the
 // loss itself.
-func (a *author) prepareDataLoss(nodes []int) (lose func()) {
-	loss := pick(a.Rand, losses...)
+func (a *scheduleBuilder) prepareDataLoss(nodes []int) (lose func()) {
+	loss := pick(a.Rand, dataLossActions...)
 	if loss == "old-copy" || loss == "old-image" {
-		a.each(nodes, "image")
+		a.addForEach(nodes, "image")
 	}
 	if loss == "old-image" {
 		a.add("mend", 0)
@@ -164,52 +166,53 @@ func (a *author) prepareDataLoss(nodes []int) (lose func()) {
 	return func() {
 		for _, node := range nodes {
 			a.add(loss, node)
-			loss = pick(a.Rand, losses...)
+			loss = pick(a.Rand, dataLossActions...)
 		}
 	}
 }
 
-// badDay adds steps that stop or crash some nodes, make some of those lose data, and then restart them in random order.
-func (a *author) badDay() {
-	down := a.shuffled()[:1+a.IntN(a.nodes)]
+// crashAndLoseData adds steps that stop or crash some nodes, make some of those lose data, and then restart them in
+// random order.
+func (a *scheduleBuilder) crashAndLoseData() {
+	down := a.shuffledNodes()[:1+a.IntN(a.nodes)]
 	lose := a.prepareDataLoss(down[:min(len(down), 1+a.IntN(a.nodes/2))])
-	a.each(down, endings...)
+	a.addForEach(down, shutdownActions...)
 	lose()
-	a.each(down, "start")
+	a.addForEach(down, "start")
 	a.wait(4000)
 }
 
-// worstDay adds steps that leave only one node with the newest data. A minority of the nodes is killed, and the rest go
-// on working. Then the rest go down too, and all but one of them lose their data. The node that kept its data is
-// restarted last, so the others first have a chance to form a majority without it.
-func (a *author) worstDay() {
-	order, few := a.shuffled(), a.nodes/2
+// loseAllButOneCopy adds steps that leave only one node with the newest data. A minority of the nodes is killed, and
+// the rest go on working. Then the rest go down too, and all but one of them lose their data. The node that kept its
+// data is restarted last, so the others first have a chance to form a majority without it.
+func (a *scheduleBuilder) loseAllButOneCopy() {
+	order, few := a.shuffledNodes(), a.nodes/2
 	away, forget, remember := order[:few], order[few:2*few], order[2*few:]
 	lose := a.prepareDataLoss(forget)
-	a.each(away, "kill")
+	a.addForEach(away, "kill")
 	a.waitAtLeast(1000)
-	a.each(order[few:], endings...)
+	a.addForEach(order[few:], shutdownActions...)
 	a.waitAtLeast(700) // "torn-write" and "kill-at-answer" take effect only at a later write or response.
 	lose()
-	a.each(order[:2*few], "start")
+	a.addForEach(order[:2*few], "start")
 	a.waitAtLeast(1500)
-	a.each(remember, "start")
+	a.addForEach(remember, "start")
 }
 
 // blackout cuts the power to all machines, either at once or on each machine during a write.
-func (a *author) blackout() {
+func (a *scheduleBuilder) blackout() {
 	a.waitAtLeast(1500)
 	how := pick(a.Rand, "power-cut", "torn-write")
-	for _, node := range a.shuffled() {
+	for _, node := range a.shuffledNodes() {
 		a.steps = append(a.steps, Step{a.now, how, node, 0})
 	}
 	a.now += time.Second // No node restarts before the last one is down.
-	a.each(a.shuffled(), "start")
+	a.addForEach(a.shuffledNodes(), "start")
 }
 
 // staleLeader adds steps that keep a leader from noticing that another node was elected. The leader's disk hangs, which
 // blocks Raft's main loop at the next change, and then its network is cut.
-func (a *author) staleLeader() {
+func (a *scheduleBuilder) staleLeader() {
 	a.add("disk-hang", 1)
 	a.waitAtLeast(200)
 	a.add("cut", 1)
@@ -221,7 +224,7 @@ func (a *author) staleLeader() {
 // isolation adds steps that make a node fall behind for longer than its lease, sometimes just after the revocation
 // bound was lowered. The cause is a cut network or a bad disk. With a bad disk, the node still receives the leader's
 // messages.
-func (a *author) isolation() {
+func (a *scheduleBuilder) isolation() {
 	node := 1 + a.IntN(a.nodes)
 	if a.IntN(3) == 0 {
 		a.add("bound", 0, 8000)
@@ -238,7 +241,7 @@ func (a *author) isolation() {
 }
 
 // maintenance adds a routine operator task.
-func (a *author) maintenance() {
+func (a *scheduleBuilder) maintenance() {
 	switch action := pick(a.Rand, "seal", "seal-cluster", "remove", "replace", "demote", "transfer", "rekey", "bound", "replica"); action {
 	case "bound":
 		a.add(action, 0, 1000+a.IntN(4000))
@@ -253,7 +256,7 @@ func (a *author) maintenance() {
 }
 
 // disaster adds a failure that needs a backup or an operator's decision.
-func (a *author) disaster() {
+func (a *scheduleBuilder) disaster() {
 	a.add("backup", a.anyNode())
 	a.wait(2000)
 	a.add(pick(a.Rand, "restore", "restore", "lose-all", "lose-majority"), a.anyNode())
@@ -262,8 +265,8 @@ func (a *author) disaster() {
 
 // upgrade upgrades the nodes one by one. The operator is impatient and may try to raise the level even while a node is
 // down for its upgrade.
-func (a *author) upgrade() {
-	order := a.shuffled()
+func (a *scheduleBuilder) upgrade() {
+	order := a.shuffledNodes()
 	for i, node := range order {
 		slow := i > 0 && a.IntN(3) > 0
 		if slow {

@@ -13,10 +13,10 @@ import (
 
 // directoryCopy is a copy of a node's data directory, taken while that node was fully up to date.
 type directoryCopy struct {
-	of    *node
-	files Files
-	name  string // identifies the copy in the operations recorded for package check
-	begun time.Duration
+	source    *node
+	files     Files
+	name      string // identifies the copy in the operations recorded for package check
+	startedAt time.Duration
 }
 
 func (r *run) others(n *node) []*node {
@@ -42,7 +42,7 @@ func copyDirectory(r *run, n *node, _ int) error {
 		return errSkip
 	}
 	return r.withUsersPaused(func() (err error) {
-		c := &directoryCopy{of: n, name: "copy " + r.users.unique(), begun: r.now()}
+		c := &directoryCopy{source: n, name: "copy " + r.users.uniqueString(), startedAt: r.now()}
 		if err := r.healAll(); err != nil {
 			return err
 		}
@@ -50,8 +50,8 @@ func copyDirectory(r *run, n *node, _ int) error {
 			return errSkip
 		}
 		c.files, err = n.Image()
-		r.past.copies = append(r.past.copies, c)
-		r.record(&check.Op{Verb: check.Backup, Value: c.name, Outcome: check.Done, Begin: c.begun})
+		r.abandoned.copies = append(r.abandoned.copies, c)
+		r.record(&check.Op{Verb: check.Backup, Value: c.name, Outcome: check.Done, Begin: c.startedAt})
 		return err
 	})
 }
@@ -60,12 +60,12 @@ func copyDirectory(r *run, n *node, _ int) error {
 // nodes' own directories are newer. If the step's amount is 0, the nodes' directories are moved aside and kept, as the
 // manual instructs. A higher amount simulates a disaster: the directories are lost, and the recovery starts that many
 // days later.
-func recoverCarelessly(how slip) action {
-	if how == forDrill {
+func recoverCarelessly(how mistake) action {
+	if how == forgotDryRun {
 		return recoverNeedlessly
 	}
 	return func(r *run, _ *node, days int) error {
-		c := fromLast(r.past.copies, 0)
+		c := fromLast(r.abandoned.copies, 0)
 		if _, can := r.world.(Simulation); c == nil || !can && (days > 0 || how == interrupted) {
 			return errSkip
 		}
@@ -73,14 +73,14 @@ func recoverCarelessly(how slip) action {
 			if err := r.healAll(); err != nil {
 				return err
 			}
-			if !c.of.member.Load() || c.of.replica {
+			if !c.source.member.Load() || c.source.replica {
 				return errSkip
 			}
 			begin := r.now()
 			if err := r.giveUpDirectories(c, days); err != nil {
 				return err
 			}
-			err := errors.Join(c.files.Put(c.of.data()), r.recoverFrom(c.of, how))
+			err := errors.Join(c.files.Put(c.source.dataDir()), r.recoverFrom(c.source, how))
 			if err == nil {
 				r.count("history recovered")
 				err = r.healAll()
@@ -94,7 +94,7 @@ func recoverCarelessly(how slip) action {
 func (r *run) giveUpDirectories(c *directoryCopy, days int) error {
 	err := r.halt(pick(r.rng, Stop, Kill, PowerCut), r.members()...)
 	if days > 0 {
-		r.disaster(c.begun)
+		r.recordDisaster(c.startedAt)
 		r.sleep(time.Duration(days) * day)
 	} else {
 		for _, n := range r.members() {
@@ -105,9 +105,9 @@ func (r *run) giveUpDirectories(c *directoryCopy, days int) error {
 }
 
 // recoverFrom runs 'operator recover'. If the command is interrupted, it is run again, as the manual instructs.
-func (r *run) recoverFrom(n *node, how slip) error {
+func (r *run) recoverFrom(n *node, how mistake) error {
 	recover := func() error {
-		_, _, err := offline.Recover(n.data(), true)
+		_, _, err := offline.Recover(n.dataDir(), true)
 		r.tracef("operator: recover %s: %v", n.name, err)
 		return err
 	}
@@ -121,7 +121,7 @@ func (r *run) recoverFrom(n *node, how slip) error {
 			return nil
 		}
 	}
-	r.countSlip("recover", how)
+	r.countMistake("recover", how)
 	return recover()
 }
 
@@ -131,30 +131,30 @@ func recoverNeedlessly(r *run, n *node, _ int) error {
 	if err := r.healAll(); err != nil {
 		return err
 	}
-	if !n.member.Load() || n.replica || !r.allCurrent() || !r.trySacrifice(n) {
+	if !n.member.Load() || n.replica || !r.allUpgraded() || !r.tryMarkLost(n) {
 		return errSkip
 	}
-	n.off = true
+	n.keptDown = true
 	other := r.others(n)[0]
-	err := errors.Join(r.halt(Stop, n), r.until("going on without the node", func(ctx context.Context) error {
+	err := errors.Join(r.halt(Stop, n), r.retryUntilOK("going on without the node", func(ctx context.Context) error {
 		return r.users.touch(ctx, other)
 	}))
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.recoverFrom(n, forDrill), r.healAll())
+	return errors.Join(r.recoverFrom(n, forgotDryRun), r.healAll())
 }
 
 // setAside keeps a copy of a stopped node's directory for a later merge.
 func (r *run) setAside(n *node) error {
-	files, err := ReadFiles(n.data())
+	files, err := ReadFiles(n.dataDir())
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp(r.certs, "aside-")
+	dir, err := os.MkdirTemp(r.certDir, "aside-")
 	if err != nil {
 		return err
 	}
-	r.past.sources = append(r.past.sources, &mergeSource{dir: dir})
+	r.abandoned.sources = append(r.abandoned.sources, &mergeSource{dir: dir})
 	return files.Put(dir)
 }

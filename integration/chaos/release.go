@@ -15,7 +15,7 @@ const releaseAdvice = "lockstep operator snapshot release"
 
 // release releases held deletions as the manual instructs. The step is skipped if faults prevent that.
 func release(r *run, _ *node, _ int) error {
-	if !r.allCurrent() || r.reviewAndRelease(context.Background()) != nil {
+	if !r.allUpgraded() || r.reviewAndRelease(context.Background()) != nil {
 		return errSkip
 	}
 	return nil
@@ -27,7 +27,7 @@ func (r *run) reviewAndRelease(ctx context.Context) error {
 	if err := r.cancelRevivedDeletions(ctx); err != nil {
 		return err
 	}
-	c := r.users.root.at(r.seats[0])
+	c := r.users.root.clientFor(r.nodesByNumber[0])
 	for changed := true; ; {
 		a, err := c.Release(ctx, &ceremony.ReleaseRequest{DryRun: true})
 		if err != nil {
@@ -41,7 +41,7 @@ func (r *run) reviewAndRelease(ctx context.Context) error {
 			continue
 		}
 		for _, k := range overdue {
-			r.recordDeletionWish(k, check.Agreed)
+			r.recordDeletionIntent(k, check.Agreed)
 		}
 		if a, err = c.Release(ctx, &ceremony.ReleaseRequest{Agreed: a.List}); err == nil && !a.Released {
 			return errNotConfirmed
@@ -50,10 +50,10 @@ func (r *run) reviewAndRelease(ctx context.Context) error {
 	}
 }
 
-// overdue returns the keys in r.owned that the answer a lists as held and past their deletion date. Releasing the held
-// deletions would destroy these keys.
+// overdue returns the keys in r.ownedKeys that the answer a lists as held and past their deletion date. Releasing the
+// held deletions would destroy these keys.
 func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
-	return slices.DeleteFunc(slices.Clone(r.owned), func(k *ownedKey) bool {
+	return slices.DeleteFunc(slices.Clone(r.ownedKeys), func(k *ownedKey) bool {
 		return !slices.ContainsFunc(a.Keys, func(held ceremony.HeldKey) bool {
 			return held.Passed && strings.HasSuffix(held.ARN, k.id)
 		})
@@ -62,13 +62,13 @@ func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 
 // releaseCarelessly returns an action that tries to release the held deletions without reviewing the keys. The action
 // uses either the current API call or the call that a script written for Lockstep's release 2 would make.
-func releaseCarelessly(how slip) action {
+func releaseCarelessly(how mistake) action {
 	return func(r *run, n *node, _ int) error {
-		if !r.allCurrent() {
+		if !r.allUpgraded() {
 			return errSkip
 		}
-		c, script := r.users.root.at(n), r.rng.IntN(2) == 0
-		_, err := r.perform("release", how, n, func(ctx context.Context, _ holders) error {
+		c, script := r.users.root.clientFor(n), r.rng.IntN(2) == 0
+		_, err := r.perform("release", how, n, func(ctx context.Context, _ shareHolders) error {
 			if script {
 				return c.ReleaseRestored(ctx)
 			}
@@ -83,7 +83,7 @@ func releaseCarelessly(how slip) action {
 // time if it is ahead. It returns nil only if no node gives the advice, so a caller retries until the warning is gone.
 func (r *run) releaseByAdvice(ctx context.Context) error {
 	for _, n := range r.members() {
-		h, err := n.anonymous.Health(ctx)
+		h, err := n.anonymousClient.Health(ctx)
 		if err != nil {
 			return err
 		}

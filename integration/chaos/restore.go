@@ -19,15 +19,18 @@ import (
 // savedBackup is a backup that the operator has taken.
 type savedBackup struct {
 	*archive.File
-	name  string // identifies the backup in the operations recorded for package check
-	begun time.Duration
+	name      string // identifies the backup in the operations recorded for package check
+	startedAt time.Duration
 }
 
 func saveBackup(r *run, n *node, _ int) error {
 	return r.ceremonyInBackground("backup", func(ctx context.Context) error {
-		op := check.Op{Verb: check.Backup, Value: "backup " + r.users.unique()}
+		op := check.Op{Verb: check.Backup, Value: "backup " + r.users.uniqueString()}
 		var f *archive.File
-		err := r.callOnce(n, &op, func(o ...client.Option) (err error) { f, err = r.save(ctx, n, o...); return err })
+		err := r.callOnce(n, &op, func(o ...client.Option) (err error) {
+			f, err = r.fetchBackup(ctx, n, o...)
+			return err
+		})
 		if err == nil {
 			r.withLock(func(*check.History) { r.backups = append(r.backups, &savedBackup{f, op.Value, op.Begin}) })
 		}
@@ -35,12 +38,12 @@ func saveBackup(r *run, n *node, _ int) error {
 	})
 }
 
-// save fetches a backup from a node and records the state digest from its manifest.
-func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*archive.File, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// fetchBackup fetches a backup from a node and records the state digest from its manifest.
+func (r *run) fetchBackup(ctx context.Context, n *node, o ...client.Option) (*archive.File, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var content bytes.Buffer
-	if err := r.users.root.at(n).SaveSnapshot(ctx, &content, o...); err != nil {
+	if err := r.users.root.clientFor(n).SaveSnapshot(ctx, &content, o...); err != nil {
 		return nil, err
 	}
 	f, err := openBackup(content.Bytes())
@@ -59,14 +62,14 @@ func openBackup(content []byte) (*archive.File, error) {
 // fails, rollBack ends all faults and tries again.
 func rollBack(r *run, n *node, _ int) error {
 	return r.restoreByManual(func(b *savedBackup) error {
-		if r.restore(context.Background(), n, b, r.rightShares, true) == nil {
+		if r.restore(context.Background(), n, b, r.withCorrectShares, true) == nil {
 			return r.runFor(time.Second)
 		}
 		if err := r.healAll(); err != nil {
 			return err
 		}
-		return r.until("restoring", r.asRoot(func(ctx context.Context) error {
-			return r.restore(ctx, r.seats[0], b, r.rightShares, true)
+		return r.retryUntilOK("restoring", r.asRoot(func(ctx context.Context) error {
+			return r.restore(ctx, r.nodesByNumber[0], b, r.withCorrectShares, true)
 		}))
 	})
 }
@@ -77,14 +80,14 @@ func loseAll(r *run, n *node, _ int) error {
 		if err := errors.Join(r.repair(), r.halt(Kill, r.members()...), r.wipe(r.members())); err != nil {
 			return err
 		}
-		r.disaster(b.begun)
-		return r.until("restoring", func(ctx context.Context) error {
-			return r.restore(ctx, n, b, r.rightShares, true)
+		r.recordDisaster(b.startedAt)
+		return r.retryUntilOK("restoring", func(ctx context.Context) error {
+			return r.restore(ctx, n, b, r.withCorrectShares, true)
 		})
 	})
 }
 
-func (r *run) disaster(lastBackup time.Duration) {
+func (r *run) recordDisaster(lastBackup time.Duration) {
 	r.withLock(func(h *check.History) {
 		h.Disasters = append(h.Disasters, check.Disaster{Backup: lastBackup, End: r.now()})
 	})
@@ -94,7 +97,7 @@ func (r *run) disaster(lastBackup time.Duration) {
 func (r *run) restoreByManual(restore func(*savedBackup) error) error {
 	return r.withUsersPaused(func() error {
 		b, begin := fromLast(r.backups, 0), r.now()
-		if b == nil || !r.allCurrent() {
+		if b == nil || !r.allUpgraded() {
 			return errSkip
 		}
 		err := restore(b)
@@ -104,14 +107,15 @@ func (r *run) restoreByManual(restore func(*savedBackup) error) error {
 		if r.recordRestore(b.name, begin); err != nil {
 			return err
 		}
-		return errors.Join(r.until("setting the bound", r.resetBound), r.until("releasing", r.reviewAndRelease))
+		return errors.Join(r.retryUntilOK("setting the bound", r.resetBound),
+			r.retryUntilOK("releasing", r.reviewAndRelease))
 	})
 }
 
 // recordRestore records that the cluster has returned to the state of a backup.
 func (r *run) recordRestore(name string, begin time.Duration) {
 	r.record(&check.Op{Verb: check.Restore, Value: name, Outcome: check.Done, Begin: begin})
-	r.past.forked = true
+	r.abandoned.everRestored = true
 }
 
 // resetBound sets the revocation bound again, because package check does not know the bound's value after a restore.
@@ -123,9 +127,9 @@ func (r *run) resetBound(ctx context.Context) error {
 var errNotConfirmed = kms.Errorf(kms.CodeDryRun, "The operator was asked, and did not agree.")
 
 // restore does the same as 'operator snapshot restore', with or without --yes.
-func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h holders, yes bool) (err error) {
+func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h shareHolders, yes bool) (err error) {
 	defer func() { r.tracef("operator: restore of %s: %v", b.name, err) }()
-	c := r.users.root.at(n)
+	c := r.users.root.clientFor(n)
 	_ = c.RekeyCancel(ctx) // Cancel any rekey that is in progress.
 	stage, err := stageBackup(ctx, c, b.File)
 	if err != nil {
@@ -154,37 +158,38 @@ func stageBackup(ctx context.Context, c *client.Client, f *archive.File) (stage 
 // restoreCarelessly returns an action that restores a backup into the running cluster, with the given mistake. The
 // action does not release held deletions. To find out whether the restore took place, it does not trust the response
 // but compares the state's epoch, which every restore increases.
-func restoreCarelessly(how slip) action {
+func restoreCarelessly(how mistake) action {
 	return func(r *run, n *node, _ int) error {
 		return r.withUsersPaused(func() error {
 			b, begin := fromLast(r.backups, 0), r.now()
 			if how == wrongBackup && len(r.backups) > 1 {
 				b = pick(r.rng, r.backups[:len(r.backups)-1]...)
-			} else if how == wrongBackup || b == nil || !r.allCurrent() {
+			} else if how == wrongBackup || b == nil || !r.allUpgraded() {
 				return errSkip
 			}
 			before, err := r.epoch(n)
 			if err != nil {
 				return err
 			}
-			yes := how != forDrill || r.rng.IntN(2) == 0 // A script for drills may include --yes.
-			calls, err := r.perform("restore", how, n, func(ctx context.Context, h holders) error {
+			yes := how != forgotDryRun || r.rng.IntN(2) == 0 // A script for drills may include --yes.
+			calls, err := r.perform("restore", how, n, func(ctx context.Context, h shareHolders) error {
 				return r.restore(ctx, n, b, h, yes)
 			})
 			if err = errors.Join(err, r.settle(calls)); err != nil {
 				return err
 			}
-			after, err := r.epoch(r.seats[0])
+			after, err := r.epoch(r.nodesByNumber[0])
 			restored := after != before
 			if err == nil && restored != calls.any(check.Done) && !(restored && calls.any(check.Unknown)) {
-				r.misreport("a restore took the epoch from %d to %d, and was answered with %v", before, after, calls)
+				r.recordMisreport("a restore took the epoch from %d to %d, and was answered with %v", before, after,
+					calls)
 			}
 			if err != nil || !restored {
 				return err
 			}
 			r.count("history restored")
 			r.recordRestore(b.name, begin)
-			return r.until("setting the bound", r.resetBound)
+			return r.retryUntilOK("setting the bound", r.resetBound)
 		})
 	}
 }
@@ -193,19 +198,19 @@ func restoreCarelessly(how slip) action {
 // majority has lost its data, epoch first ends all faults and waits for the cluster to recover.
 func (r *run) epoch(n *node) (epoch uint64, _ error) {
 	ask := func(ctx context.Context) error {
-		f, err := r.save(ctx, n)
+		f, err := r.fetchBackup(ctx, n)
 		if err == nil {
 			epoch = f.Manifest.Epoch
 		}
 		return err
 	}
-	if len(r.spent) <= r.schedule.Nodes/2 && ask(context.Background()) == nil {
+	if len(r.lostNodes) <= r.schedule.Nodes/2 && ask(context.Background()) == nil {
 		return epoch, nil
 	}
 	if err := r.healAll(); err != nil {
 		return 0, err
 	}
-	n = r.seats[0]
-	err := r.until("reading the epoch", ask)
+	n = r.nodesByNumber[0]
+	err := r.retryUntilOK("reading the epoch", ask)
 	return epoch, err
 }

@@ -28,21 +28,22 @@ var rightKinds = []string{"key-state", "key-policy", "grant", "user-policy", "ac
 func (u *users) addRight(kind string) error {
 	r := &right{kind: kind}
 	u.rights = append(u.rights, r)
-	err := errors.Join(u.arrange(newKey("", &r.key)), u.arrange(func(ctx context.Context, c *client.Client, o ...client.Option) error {
-		a, err := c.CreateUser(ctx, &kms.CreateUserRequest{Name: kind}, o...)
-		if err == nil {
-			r.arn = a.User.ARN
-		}
-		return err
-	}), u.arrange(func(ctx context.Context, c *client.Client, o ...client.Option) error {
-		a, err := c.CreateAccessKey(ctx, &kms.IdentityRequest{Name: kind}, o...)
-		if err == nil {
-			r.user = u.identity(a.AccessKey.AccessKeyID, string(a.SecretAccessKey))
-		}
-		return err
-	}))
+	err := errors.Join(u.setUp(newKey("", &r.key)),
+		u.setUp(func(ctx context.Context, c *client.Client, o ...client.Option) error {
+			a, err := c.CreateUser(ctx, &kms.CreateUserRequest{Name: kind}, o...)
+			if err == nil {
+				r.arn = a.User.ARN
+			}
+			return err
+		}), u.setUp(func(ctx context.Context, c *client.Client, o ...client.Option) error {
+			a, err := c.CreateAccessKey(ctx, &kms.IdentityRequest{Name: kind}, o...)
+			if err == nil {
+				r.user = u.identity(a.AccessKey.AccessKeyID, string(a.SecretAccessKey))
+			}
+			return err
+		}))
 	if err == nil && (kind == "key-state" || kind == "access-key") {
-		err = u.arrange(r.userPolicy("Allow"))
+		err = u.setUp(r.userPolicy("Allow"))
 	}
 	if err != nil {
 		return err
@@ -97,24 +98,24 @@ func (r *right) set(granted bool) change {
 // honor the revocation, and then tries to use the permission at every node.
 func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 	for transport.Pause(ctx, 50*time.Millisecond) {
-		err := u.retryChange(ctx, fork(rng), manyAttempts, &check.Op{Object: r.kind, Verb: check.Write,
+		err := u.retryChange(ctx, forkRand(rng), manyAttempts, &check.Op{Object: r.kind, Verb: check.Write,
 			Value: check.Granted}, r.set(true))
 		if !transport.Pause(ctx, time.Duration(1+rng.IntN(3000))*time.Millisecond) || err != nil {
 			continue
 		}
 		op := check.Op{Object: r.kind, Verb: check.Write, Value: check.Revoked, WaitAll: rng.IntN(2) == 0}
-		if u.retryChange(ctx, fork(rng), manyAttempts, &op, r.set(false)) != nil {
+		if u.retryChange(ctx, forkRand(rng), manyAttempts, &op, r.set(false)) != nil {
 			continue
 		}
 		u.count("call revocation")
 		var binds time.Duration
-		u.withLock(func(h *check.History) { binds = h.Binds(op) })
+		u.withLock(func(h *check.History) { binds = h.RevocationDeadline(op) })
 		if !transport.Pause(ctx, binds-u.now()+time.Microsecond) {
 			return
 		}
 		var tries sync.WaitGroup
 		for _, n := range u.members() {
-			rng := fork(rng)
+			rng := forkRand(rng)
 			tries.Go(func() { u.use(ctx, rng, n, r) })
 		}
 		tries.Wait() // Wait, because the next grant would make a late success legitimate.

@@ -55,16 +55,16 @@ func (r *run) superviseNodes() error {
 	for _, n := range r.members() {
 		var err error
 		switch down, why := n.Down(); {
-		case n.panicked(why) != nil:
-			err = n.panicked(why)
-		case n.off:
+		case n.panicError(why) != nil:
+			err = n.panicError(why)
+		case n.keptDown:
 		case !down:
 			if h := n.health.Load(); h != nil {
 				err = r.followAdvice(n, h.Reason+": "+h.Warning, adviceDelay)
 			}
 		case why == "":
 			err = r.start(n)
-		case r.now()-n.started > restartPause:
+		case r.now()-n.startedAt > restartPause:
 			r.tracef("%s has ended: %s", n.name, why)
 			err = errors.Join(r.followAdvice(n, why, 0), r.start(n))
 		}
@@ -77,7 +77,7 @@ func (r *run) superviseNodes() error {
 
 func (r *run) followAdvice(n *node, says string, after time.Duration) error {
 	if strings.Contains(says, "node "+n.name+" was removed;") && n.removals.Load() == 0 {
-		r.misreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
+		r.recordMisreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
 	}
 	for _, a := range advices {
 		match := a.words.FindStringSubmatch(says)
@@ -102,10 +102,10 @@ func (r *run) followAdvice(n *node, says string, after time.Duration) error {
 // moveAway deletes the directory instead of keeping it. As long as a majority has its data, the directory should never
 // be needed again.
 func moveAway(r *run, n *node, _ []string) error {
-	if !r.spent[n] {
+	if !r.lostNodes[n] {
 		return fmt.Errorf("%s wants its directory moved away, although nobody has damaged it%s", n.name, r.describe())
 	}
-	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n), r.copySavedStates(n), os.RemoveAll(n.data()))
+	return errors.Join(n.Disk(DiskHealthy), r.halt(Stop, n), r.copySavedStates(n), os.RemoveAll(n.dataDir()))
 }
 
 func allow(r *run, n *node, match []string) error {
@@ -119,12 +119,12 @@ func allow(r *run, n *node, match []string) error {
 
 // recoverCluster follows docs/operations/lost-majority.md.
 func recoverCluster(r *run, n *node, _ []string) error {
-	if len(r.spent) <= r.schedule.Nodes/2 {
+	if len(r.lostNodes) <= r.schedule.Nodes/2 {
 		return fmt.Errorf("%s asks for a recovery, although a majority has its data%s", n.name, r.describe())
 	}
 	members := r.members()
 	for _, n := range members {
-		if err := n.Disk(DiskWell); err != nil {
+		if err := n.Disk(DiskHealthy); err != nil {
 			return err
 		}
 	}
@@ -134,7 +134,7 @@ func recoverCluster(r *run, n *node, _ []string) error {
 	var latest *node
 	var furthest []uint64
 	for _, n := range members {
-		kept, found, err := offline.Recover(n.data(), false)
+		kept, found, err := offline.Recover(n.dataDir(), false)
 		if far := []uint64{found.Epoch, found.Term, kept.Last}; err == nil && slices.Compare(far, furthest) > 0 {
 			latest, furthest = n, far
 		}
@@ -142,7 +142,7 @@ func recoverCluster(r *run, n *node, _ []string) error {
 	if latest == nil {
 		return errors.New("no data directory can be recovered")
 	}
-	_, _, err := offline.Recover(latest.data(), true)
+	_, _, err := offline.Recover(latest.dataDir(), true)
 	return errors.Join(err, r.wipe(slices.DeleteFunc(members, func(n *node) bool { return n == latest })))
 }
 
@@ -150,10 +150,10 @@ func recoverCluster(r *run, n *node, _ []string) error {
 // recovered.
 func (r *run) wipe(nodes []*node) (err error) {
 	for _, n := range r.nodes {
-		r.spent[n], n.image = true, nil
+		r.lostNodes[n], n.image = true, nil
 	}
 	for _, n := range nodes {
-		err = errors.Join(err, r.copySavedStates(n), os.RemoveAll(n.data()))
+		err = errors.Join(err, r.copySavedStates(n), os.RemoveAll(n.dataDir()))
 	}
 	return err
 }
@@ -165,7 +165,7 @@ func (r *run) watch(ctx context.Context, n *node) {
 		if !n.member.Load() {
 			continue
 		}
-		h, err := n.anonymous.Health(ctx)
+		h, err := n.anonymousClient.Health(ctx)
 		if was := n.health.Swap(h); err != nil {
 			continue
 		} else if was == nil || was.Reason != h.Reason || was.Warning != h.Warning {
@@ -175,11 +175,11 @@ func (r *run) watch(ctx context.Context, n *node) {
 			if h.Level != nil {
 				r.level = max(r.level, int(h.Level.Taken))
 			}
-			if r.level > r.schedule.Release && history.LevelTaken == 0 {
-				history.LevelTaken = r.now()
+			if r.level > r.schedule.Release && history.LevelTakenAt == 0 {
+				history.LevelTakenAt = r.now()
 			}
 			if h.Reason == "digest_split" || strings.Contains(h.Warning, "differs from the majority's") {
-				history.Disagreed = append(history.Disagreed, n.name+": "+h.Warning)
+				history.DivergenceWarnings = append(history.DivergenceWarnings, n.name+": "+h.Warning)
 			}
 		})
 		if h.Initialized && h.Sealed && h.LeaderName != "" {
@@ -203,16 +203,16 @@ func (r *run) healAll() error {
 	if err := errors.Join(r.repair(), r.superviseNodes()); err != nil {
 		return err
 	}
-	if err := r.until("coming back", r.asRoot(r.checkRecovered)); err != nil {
+	if err := r.retryUntilOK("coming back", r.asRoot(r.checkRecovered)); err != nil {
 		return err
 	}
 	r.tracef("the cluster is whole")
-	clear(r.spent)
-	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.image != nil && !n.outdated }) {
+	clear(r.lostNodes)
+	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.image != nil && !n.imageKnownStale }) {
 		return nil
 	}
 	for _, n := range r.nodes {
-		n.outdated = true
+		n.imageKnownStale = true
 	}
 	return r.runFor(progressExchangeTime)
 }
@@ -239,7 +239,7 @@ func (r *run) checkRecovered(ctx context.Context) error {
 	if err := r.allVote(ctx); err != nil {
 		return err
 	}
-	if err := r.users.reachAll(ctx); err != nil {
+	if err := r.users.syncAllMembers(ctx); err != nil {
 		return err
 	}
 	return r.allVote(ctx) // Check again now that the leader has fresh reports.
@@ -248,7 +248,7 @@ func (r *run) checkRecovered(ctx context.Context) error {
 // allVote checks that every member is healthy and votes as intended. It also completes promotions and removals that the
 // operator has started.
 func (r *run) allVote(ctx context.Context) error {
-	c := r.users.root.at(r.seats[0])
+	c := r.users.root.clientFor(r.nodesByNumber[0])
 	a, err := c.Members(ctx)
 	if err != nil {
 		return err
@@ -261,7 +261,7 @@ func (r *run) allVote(ctx context.Context) error {
 			return fmt.Errorf("%s is no member", n.name)
 		case a.Members[i].Demoted:
 			if n.demotions.Load() == 0 {
-				r.misreport("no call to demote %s can have taken effect, and it is demoted", n.name)
+				r.recordMisreport("no call to demote %s can have taken effect, and it is demoted", n.name)
 			}
 			r.count("advice promote")
 			return errors.Join(fmt.Errorf("%s is demoted", n.name), c.PromoteMember(ctx, &kms.MemberRequest{Name: n.name}))

@@ -28,15 +28,15 @@ type Result struct {
 // warnings advise an operator to do. The users, the holders of the key shares and the operator's calls run in their own
 // goroutines.
 type run struct {
-	world    World
-	schedule Schedule
-	begun    time.Time
-	trace    io.Writer
-	rng      *rand.Rand
-	certs    string // directory with the certificates
-	settings map[string]string
-	http     *http.Client
-	nodes    []*node // indexed by machine
+	world     World
+	schedule  Schedule
+	startTime time.Time
+	trace     io.Writer
+	rng       *rand.Rand
+	certDir   string // directory with the certificates
+	settings  map[string]string
+	http      *http.Client
+	nodes     []*node // indexed by machine
 
 	watchers, operator taskGroup
 	users              users
@@ -44,17 +44,17 @@ type run struct {
 	pendingActions     atomic.Int32  // number of operator actions in progress
 
 	// Only the goroutine that performs the schedule's steps uses the fields below.
-	seats []*node // the nodes, indexed by Step.Node minus 1
-	// spent holds the nodes that have lost their data or their vote since the cluster last fully recovered. After a
+	nodesByNumber []*node // the nodes, indexed by Step.Node minus 1
+	// lostNodes holds the nodes that have lost their data or their vote since the cluster last fully recovered. After a
 	// disaster it holds all nodes.
-	spent map[*node]bool
-	links map[[2]int]Link
-	past  pastHistories
-	owned []*ownedKey
+	lostNodes map[*node]bool
+	links     map[[2]int]Link
+	abandoned abandonedStates
+	ownedKeys []*ownedKey
 
-	skipped      time.Duration // calendar time that was skipped instead of simulated
-	slept        time.Duration // time that passed with all nodes down
-	shift        time.Duration // offset of all wall clocks from the correct time
+	skippedTime  time.Duration // calendar time that was skipped instead of simulated
+	timeAllDown  time.Duration // time that passed with all nodes down
+	clockOffset  time.Duration // offset of all wall clocks from the correct time
 	rootReplaced bool          // The root's access key was, or may have been, replaced.
 	paused       bool          // Users and operators are paused.
 
@@ -68,14 +68,15 @@ type run struct {
 
 // Run executes a schedule and checks the resulting history. If trace is not nil, it receives a line for every event.
 func Run(w World, s Schedule, trace io.Writer) Result {
-	r := &run{world: w, schedule: s, begun: time.Now(), trace: trace, rng: newRand(s.Seed, 2), ceremony: make(chan struct{}, 1),
-		spent: map[*node]bool{}, links: map[[2]int]Link{}, counts: map[string]int{}}
+	r := &run{world: w, schedule: s, startTime: time.Now(), trace: trace, rng: newRand(s.Seed, 2),
+		ceremony:  make(chan struct{}, 1),
+		lostNodes: map[*node]bool{}, links: map[[2]int]Link{}, counts: map[string]int{}}
 	r.history.Trails = map[string]check.Trail{}
 	r.users.run = r
 	err := r.play()
-	length := r.now() - r.slept
+	length := r.now() - r.timeAllDown
 	if err = errors.Join(err, r.end()); err != nil {
-		r.history.Stuck = err.Error()
+		r.history.StuckReason = err.Error()
 	}
 	return Result{Violations: r.history.Check(), Counts: r.counts, Length: length}
 }
@@ -94,7 +95,7 @@ func (r *run) play() error {
 		return err
 	}
 	for _, n := range r.nodes {
-		if n.old { // The final check uses calls of this release.
+		if n.runsOldRelease { // The final check uses calls of this release.
 			if err := r.setRelease(n, false); err != nil {
 				return err
 			}
@@ -104,7 +105,7 @@ func (r *run) play() error {
 		return err
 	}
 	r.users.stop()
-	if err := r.until("the last look", r.users.finalCheck); err != nil {
+	if err := r.retryUntilOK("the last look", r.users.finalCheck); err != nil {
 		return err
 	}
 	return r.salvage()
@@ -115,7 +116,7 @@ func (r *run) play() error {
 var errSkip = errors.New("skipped")
 
 func (r *run) runStep(s Step) error {
-	n := r.seats[max(s.Node, 1)-1]
+	n := r.nodesByNumber[max(s.Node, 1)-1]
 	r.tracef("step: %v (%s)", s, n.name)
 	err := errSkip
 	if n.member.Load() {
@@ -139,7 +140,10 @@ func (r *run) end() error {
 	r.operator.stop()
 	r.watchers.stop()
 	err := r.repair()
-	if slices.ContainsFunc(r.history.Answers, func(a check.Answer) bool { return a.Stranger && r.now()-a.End < 2*time.Second }) {
+	if slices.ContainsFunc(r.history.Answers, func(a check.Answer) bool {
+		return a.MaybeUnauthenticated &&
+			r.now()-a.End < 2*time.Second
+	}) {
 		time.Sleep(2 * time.Second) // Wait for the summary record that counts unauthenticated refusals.
 	}
 	for _, n := range r.nodes {
@@ -148,13 +152,13 @@ func (r *run) end() error {
 	for _, n := range r.nodes {
 		err = errors.Join(err, r.awaitDown(n), r.readTrail(n))
 		if line := n.Panic(); line != "" {
-			r.history.Internal = n.name + " logs: " + line
+			r.history.InternalError = n.name + " logs: " + line
 		}
 	}
 	if r.http != nil {
 		r.http.CloseIdleConnections()
 	}
-	return errors.Join(err, os.RemoveAll(r.certs))
+	return errors.Join(err, os.RemoveAll(r.certDir))
 }
 
 const (
@@ -174,8 +178,8 @@ func (r *run) runFor(d time.Duration) error {
 	return nil
 }
 
-// until calls f repeatedly until it succeeds or recoveryTimeout has passed.
-func (r *run) until(what string, f func(context.Context) error) error {
+// retryUntilOK calls f repeatedly until it succeeds or recoveryTimeout has passed.
+func (r *run) retryUntilOK(what string, f func(context.Context) error) error {
 	for end := time.Now().Add(recoveryTimeout); ; {
 		err := f(context.Background())
 		if err == nil {
@@ -190,7 +194,7 @@ func (r *run) until(what string, f func(context.Context) error) error {
 	}
 }
 
-func (r *run) now() time.Duration { return time.Since(r.begun) }
+func (r *run) now() time.Duration { return time.Since(r.startTime) }
 
 func (r *run) tracef(format string, args ...any) {
 	if r.trace != nil {
@@ -211,7 +215,7 @@ func (r *run) count(what string) { r.withLock(func(*check.History) { r.counts[wh
 // depend on the scheduler.
 func newRand(seed, stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
 
-func fork(rng *rand.Rand) *rand.Rand { return newRand(rng.Uint64(), 0) }
+func forkRand(rng *rand.Rand) *rand.Rand { return newRand(rng.Uint64(), 0) }
 
 // taskGroup is a group of goroutines that are stopped together. It can be reused after stop.
 type taskGroup struct {

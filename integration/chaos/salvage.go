@@ -15,18 +15,18 @@ import (
 // the user releases held deletions, and every member tries to decrypt all ciphertexts.
 func (r *run) salvage() error {
 	all := slices.Clone(r.users.ciphertexts)
-	for _, k := range r.owned {
+	for _, k := range r.ownedKeys {
 		all = append(all, k.ciphertexts...)
 	}
 	// Without deleted keys, restores or recoveries there is nothing to get back. finalCheck has already tried every
 	// ciphertext.
-	if len(r.owned) == 0 && !r.past.forked {
+	if len(r.ownedKeys) == 0 && !r.abandoned.everRestored {
 		return nil
 	}
-	lacking, err := r.revive(all)
+	lacking, err := r.reenableKeys(all)
 	err = errors.Join(err, r.copySavedStates(r.nodes...))
 	for _, byName := range []bool{false, true} {
-		for _, s := range slices.Backward(r.past.sources) {
+		for _, s := range slices.Backward(r.abandoned.sources) {
 			if err != nil || len(lacking) == 0 {
 				break
 			}
@@ -34,42 +34,42 @@ func (r *run) salvage() error {
 			if byName {
 				names = lacking
 			}
-			err = r.until("merging", func(ctx context.Context) error { return r.mergeByAdvice(ctx, s, names) })
+			err = r.retryUntilOK("merging", func(ctx context.Context) error { return r.mergeByAdvice(ctx, s, names) })
 			if err == nil {
-				lacking, err = r.revive(all)
+				lacking, err = r.reenableKeys(all)
 			}
 		}
 	}
 	if err == nil {
-		err = r.until("releasing", r.releaseByAdvice)
+		err = r.retryUntilOK("releasing", r.releaseByAdvice)
 	}
 	for _, n := range r.members() {
 		if err != nil {
 			break
 		}
-		err = r.until("decrypting", func(ctx context.Context) error {
+		err = r.retryUntilOK("decrypting", func(ctx context.Context) error {
 			verdicts, err := r.users.decryptEach(ctx, n, all)
-			r.withLock(func(h *check.History) { h.Salvaged = append(h.Salvaged, verdicts...) })
+			r.withLock(func(h *check.History) { h.FinalDecryptions = append(h.FinalDecryptions, verdicts...) })
 			return err
 		})
 	}
 	return err
 }
 
-// revive makes the keys that still exist usable again. It returns the keys for which a ciphertext still fails to
+// reenableKeys makes the keys that still exist usable again. It returns the keys for which a ciphertext still fails to
 // decrypt.
-func (r *run) revive(all []ciphertext) (lacking []string, _ error) {
+func (r *run) reenableKeys(all []ciphertext) (lacking []string, _ error) {
 	look := func(ctx context.Context) error {
-		verdicts, err := r.users.decryptEach(ctx, r.seats[0], all)
+		verdicts, err := r.users.decryptEach(ctx, r.nodesByNumber[0], all)
 		lacking = nil
 		for _, d := range verdicts {
-			if d.Wrong != "" && !slices.Contains(lacking, d.Key) {
+			if d.WrongResult != "" && !slices.Contains(lacking, d.Key) {
 				lacking = append(lacking, d.Key)
 			}
 		}
 		return err
 	}
-	err := r.until("reviving keys", func(ctx context.Context) error {
+	err := r.retryUntilOK("reviving keys", func(ctx context.Context) error {
 		if err := look(ctx); err != nil || len(lacking) == 0 {
 			return err
 		}
@@ -86,7 +86,7 @@ func (r *run) revive(all []ciphertext) (lacking []string, _ error) {
 }
 
 func (r *run) enable(ctx context.Context, key string) error {
-	c, q := r.users.root.at(r.seats[0]), &kms.KeyRequest{KeyID: key}
+	c, q := r.users.root.clientFor(r.nodesByNumber[0]), &kms.KeyRequest{KeyID: key}
 	state, err := r.stateOf(ctx, key)
 	if state == kms.StatePendingDeletion {
 		if _, err = c.CancelKeyDeletion(ctx, q); err == nil {

@@ -27,7 +27,7 @@ func TestRandomSchedulesRepeatAndUseEveryAction(t *testing.T) {
 
 func TestEveryCarelessScheduleHasASlip(t *testing.T) {
 	isSlip := map[string]bool{}
-	for _, row := range slips {
+	for _, row := range mistakesByCeremony {
 		for _, how := range row.kinds {
 			isSlip[row.ceremony+"-"+string(how)] = true
 		}

@@ -19,14 +19,14 @@ type rekeying struct {
 	shares []kms.SensitiveString // the new shares
 }
 
-func rekeyCarelessly(how slip) action {
+func rekeyCarelessly(how mistake) action {
 	return func(r *run, n *node, _ int) error {
 		if len(r.ceremony) > 0 {
 			return errSkip
 		}
-		k := &rekeying{run: r, n: n, c: r.users.root.at(n)}
+		k := &rekeying{run: r, n: n, c: r.users.root.clientFor(n)}
 		terms := ceremony.CollectRequest{Ceremony: ceremony.KindRekey, Shares: 3, Threshold: 2}
-		steps := []command{r.orCollected(how, terms, k.begin), k.prove, k.finish}
+		steps := []command{r.maybeCollectShares(how, terms, k.begin), k.prove, k.finish}
 		if how == outOfOrder {
 			steps = append(steps, k.cancel, pick(r.rng, k.begin, k.finish))
 			r.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
@@ -36,7 +36,7 @@ func rekeyCarelessly(how slip) action {
 			faulty = 0
 		}
 		for i, step := range steps {
-			slip := noSlip
+			slip := noMistake
 			if i == faulty {
 				slip = how
 			}
@@ -54,12 +54,12 @@ func (k *rekeying) withNewShares(step command, wrong bool) command {
 	if !wrong {
 		return step
 	}
-	return func(ctx context.Context, h holders) error {
+	return func(ctx context.Context, h shareHolders) error {
 		return h(func(shares []kms.SensitiveString) error { return k.finishWith(ctx, shares) })
 	}
 }
 
-func (k *rekeying) begin(ctx context.Context, h holders) error {
+func (k *rekeying) begin(ctx context.Context, h shareHolders) error {
 	return h(func(shares []kms.SensitiveString) error {
 		a, err := k.c.Rekey(ctx, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: shares})
 		if err == nil {
@@ -70,16 +70,16 @@ func (k *rekeying) begin(ctx context.Context, h holders) error {
 	})
 }
 
-func (k *rekeying) prove(ctx context.Context, _ holders) error {
+func (k *rekeying) prove(ctx context.Context, _ shareHolders) error {
 	_, err := k.c.RekeyProve(ctx, &ceremony.KeySharesRequest{KeyShares: k.latestShares()[:1]})
 	return err
 }
 
-func (k *rekeying) finish(ctx context.Context, _ holders) error {
+func (k *rekeying) finish(ctx context.Context, _ shareHolders) error {
 	return k.finishWith(ctx, k.latestShares())
 }
 
-func (k *rekeying) cancel(ctx context.Context, _ holders) error { return k.c.RekeyCancel(ctx) }
+func (k *rekeying) cancel(ctx context.Context, _ shareHolders) error { return k.c.RekeyCancel(ctx) }
 
 // latestShares returns the new shares, or the last set that was handed out if there are no new shares.
 func (k *rekeying) latestShares() (shares []kms.SensitiveString) {
@@ -110,15 +110,15 @@ func (k *rekeying) finishWith(ctx context.Context, shares []kms.SensitiveString)
 }
 
 // replaceRootKey creates a new access key for the root, which deletes the key that all clients are using.
-func replaceRootKey(how slip) action {
+func replaceRootKey(how mistake) action {
 	return func(r *run, n *node, _ int) error {
-		if !r.allCurrent() {
+		if !r.allUpgraded() {
 			return errSkip
 		}
 		return r.withUsersPaused(func() error {
 			r.rootReplaced = true
-			do := r.orCollected(how, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey},
-				func(ctx context.Context, h holders) error { return r.newRootKey(ctx, n, h) })
+			do := r.maybeCollectShares(how, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey},
+				func(ctx context.Context, h shareHolders) error { return r.newRootKey(ctx, n, h) })
 			calls, err := r.perform("root-access-key", how, n, do)
 			if err != nil {
 				return err
@@ -128,9 +128,9 @@ func replaceRootKey(how slip) action {
 	}
 }
 
-func (r *run) newRootKey(ctx context.Context, n *node, h holders) error {
+func (r *run) newRootKey(ctx context.Context, n *node, h shareHolders) error {
 	return h(func(shares []kms.SensitiveString) error {
-		a, err := n.anonymous.CreateRootAccessKey(ctx, client.RootAccessKeyRequest{KeyShares: shares})
+		a, err := n.anonymousClient.CreateRootAccessKey(ctx, client.RootAccessKeyRequest{KeyShares: shares})
 		if err == nil {
 			r.users.root = r.identity(a.AccessKeyID, string(a.SecretAccessKey))
 		}
@@ -147,7 +147,7 @@ func (r *run) asRoot(f func(context.Context) error) func(context.Context) error 
 			return err
 		}
 		r.count("advice root-access-key")
-		return errors.Join(err, r.newRootKey(ctx, r.pickHealthyNode(fork(r.rng)), r.rightShares))
+		return errors.Join(err, r.newRootKey(ctx, r.pickHealthyNode(forkRand(r.rng)), r.withCorrectShares))
 	}
 }
 
@@ -157,7 +157,7 @@ func (r *run) checkRootKey(ctx context.Context) error {
 	if !r.rootReplaced {
 		return nil
 	}
-	_, err := r.users.root.at(r.pickHealthyNode(fork(r.rng))).Members(ctx)
+	_, err := r.users.root.clientFor(r.pickHealthyNode(forkRand(r.rng))).Members(ctx)
 	if codeOf(err) != kms.CodeUnauthenticated {
 		return nil
 	}

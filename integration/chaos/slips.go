@@ -12,41 +12,41 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// slip is a mistake that a tired operator can make in a ceremony.
-type slip string
+// mistake is a mistake that a tired operator can make in a ceremony.
+type mistake string
 
 const (
-	noSlip      slip = ""
-	forDrill    slip = "for-drill" // The operator forgets --drill or --dry-run.
-	twice       slip = "twice"
-	interrupted slip = "interrupted" // by Ctrl-C, or by a crash of the node that serves the call
-	outOfOrder  slip = "out-of-order"
-	wrongBackup slip = "wrong-backup" // also the wrong copy of a data directory
-	wrongShares slip = "wrong-shares"
-	collected   slip = "collected" // Holders submit their shares one by one, and some make mistakes.
+	noMistake    mistake = ""
+	forgotDryRun mistake = "for-drill" // The operator forgets --drill or --dry-run.
+	twice        mistake = "twice"
+	interrupted  mistake = "interrupted" // by Ctrl-C, or by a crash of the node that serves the call
+	outOfOrder   mistake = "out-of-order"
+	wrongBackup  mistake = "wrong-backup" // also the wrong copy of a data directory
+	wrongShares  mistake = "wrong-shares"
+	collected    mistake = "collected" // Holders submit their shares one by one, and some make mistakes.
 )
 
-// slips lists the ceremonies and the mistakes that are possible in each. A schedule names a combination such as
-// "restore-twice".
-var slips = []struct {
+// mistakesByCeremony lists the ceremonies and the mistakes that are possible in each. A schedule names a combination
+// such as "restore-twice".
+var mistakesByCeremony = []struct {
 	ceremony string
-	with     func(slip) action
-	kinds    []slip
+	with     func(mistake) action
+	kinds    []mistake
 }{
-	{"restore", restoreCarelessly, []slip{forDrill, twice, interrupted, wrongBackup, wrongShares}},
-	{"merge", merge, []slip{twice, interrupted, wrongBackup, wrongShares}},
-	{"recover", recoverCarelessly, []slip{forDrill, twice, interrupted, wrongBackup}},
-	{"release", releaseCarelessly, []slip{twice, interrupted, outOfOrder}},
-	{"rekey", rekeyCarelessly, []slip{twice, interrupted, outOfOrder, wrongShares, collected}},
-	{"root-access-key", replaceRootKey, []slip{twice, interrupted, wrongShares, collected}},
-	{"remove", oust("remove", removeMember), []slip{twice, interrupted, outOfOrder}},
-	{"demote", oust("demote", demoteMember), []slip{twice, interrupted, outOfOrder}},
-	{"replace", replaceCarelessly, []slip{twice, interrupted, outOfOrder}},
-	{"take-level", takeLevelCarelessly, []slip{twice, interrupted}},
+	{"restore", restoreCarelessly, []mistake{forgotDryRun, twice, interrupted, wrongBackup, wrongShares}},
+	{"merge", merge, []mistake{twice, interrupted, wrongBackup, wrongShares}},
+	{"recover", recoverCarelessly, []mistake{forgotDryRun, twice, interrupted, wrongBackup}},
+	{"release", releaseCarelessly, []mistake{twice, interrupted, outOfOrder}},
+	{"rekey", rekeyCarelessly, []mistake{twice, interrupted, outOfOrder, wrongShares, collected}},
+	{"root-access-key", replaceRootKey, []mistake{twice, interrupted, wrongShares, collected}},
+	{"remove", demoteOrRemove("remove", removeMember), []mistake{twice, interrupted, outOfOrder}},
+	{"demote", demoteOrRemove("demote", demoteMember), []mistake{twice, interrupted, outOfOrder}},
+	{"replace", replaceCarelessly, []mistake{twice, interrupted, outOfOrder}},
+	{"take-level", takeLevelCarelessly, []mistake{twice, interrupted}},
 }
 
 func init() {
-	for _, row := range slips {
+	for _, row := range mistakesByCeremony {
 		for _, how := range row.kinds {
 			actions[row.ceremony+"-"+string(how)] = row.with(how)
 		}
@@ -58,17 +58,17 @@ func init() {
 var commandDurations = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
 	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond}
 
-// holders stands for the people who hold key shares. It runs call with the shares that they supply.
-type holders func(call func([]kms.SensitiveString) error) error
+// shareHolders stands for the people who hold key shares. It runs call with the shares that they supply.
+type shareHolders func(call func([]kms.SensitiveString) error) error
 
-func (r *run) rightShares(call func([]kms.SensitiveString) error) error {
+func (r *run) withCorrectShares(call func([]kms.SensitiveString) error) error {
 	_, err := r.withShares(call)
 	return err
 }
 
 // wrongShares returns holders who supply too few shares, the same share twice, shares of another set, or a mixture of
 // sets.
-func (r *run) wrongShares() holders {
+func (r *run) wrongShares() shareHolders {
 	var one, other []kms.SensitiveString
 	r.withLock(func(*check.History) { one, other = pick(r.rng, r.shares...), pick(r.rng, r.shares...) })
 	choices := [][]kms.SensitiveString{one[:1], {one[0], one[0]}}
@@ -81,7 +81,7 @@ func (r *run) wrongShares() holders {
 
 // command is one operator command, sent to one node. It may run concurrently with the goroutine that performs the
 // schedule's steps.
-type command func(context.Context, holders) error
+type command func(context.Context, shareHolders) error
 
 // callResults holds the errors with which the calls of a ceremony ended.
 type callResults []error
@@ -93,15 +93,15 @@ func (e callResults) any(o check.Outcome) bool {
 // perform runs a command and makes the mistake how, if that is twice, wrongShares or interrupted. Any other mistake is
 // up to the caller. The statistics count a mistake only if it really happened; for example, a command may finish before
 // it can be interrupted. The command's errors are returned in calls, while err reports a failure of the run itself.
-func (r *run) perform(ceremony string, how slip, n *node, do command) (calls callResults, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 4*timeout)
+func (r *run) perform(ceremony string, how mistake, n *node, do command) (calls callResults, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 4*callTimeout)
 	defer cancel()
 	var came bool
 	switch how {
 	case twice:
-		calls = callResults{do(ctx, r.rightShares)}
+		calls = callResults{do(ctx, r.withCorrectShares)}
 		err = r.runFor(pick(r.rng, 0, 0, time.Second))
-		calls = append(calls, do(ctx, r.rightShares))
+		calls = append(calls, do(ctx, r.withCorrectShares))
 		came = calls.any(check.Done)
 	case wrongShares:
 		calls = callResults{do(ctx, r.wrongShares())}
@@ -109,7 +109,7 @@ func (r *run) perform(ceremony string, how slip, n *node, do command) (calls cal
 	case interrupted:
 		moment := time.Duration(r.rng.Int64N(int64(cmp.Or(commandDurations[ceremony], 4*time.Millisecond))))
 		done := make(chan error, 1)
-		go func() { done <- do(ctx, r.rightShares) }()
+		go func() { done <- do(ctx, r.withCorrectShares) }()
 		time.Sleep(moment)
 		if down, _ := n.Down(); len(done) == 0 && !down {
 			if came = true; r.rng.IntN(2) == 0 {
@@ -120,16 +120,16 @@ func (r *run) perform(ceremony string, how slip, n *node, do command) (calls cal
 		}
 		calls = callResults{<-done}
 	default:
-		calls = callResults{do(ctx, r.rightShares)}
+		calls = callResults{do(ctx, r.withCorrectShares)}
 		came = wasDecided(calls[0])
 	}
 	for _, call := range calls {
 		if r.tracef("operator: %s %s: %v", ceremony, how, call); codeOf(call) == kms.CodeInternal {
-			r.withLock(func(h *check.History) { h.Internal = "the operator's " + ceremony + ": " + call.Error() })
+			r.withLock(func(h *check.History) { h.InternalError = "the operator's " + ceremony + ": " + call.Error() })
 		}
 	}
 	if came {
-		r.countSlip(ceremony, how)
+		r.countMistake(ceremony, how)
 	}
 	return calls, err
 }
@@ -141,13 +141,13 @@ func wasDecided(err error) bool {
 	return err == nil || codeOf(err) != "" && outcome(err) != check.Unknown && !slices.Contains(faults, codeOf(err))
 }
 
-func (r *run) countSlip(ceremony string, how slip) {
-	if how != noSlip {
+func (r *run) countMistake(ceremony string, how mistake) {
+	if how != noMistake {
 		r.count("slip " + ceremony + "-" + string(how))
 	}
 }
 
-func (r *run) misreport(format string, args ...any) {
+func (r *run) recordMisreport(format string, args ...any) {
 	r.withLock(func(h *check.History) { h.Misreport = fmt.Sprintf(format, args...) })
 }
 

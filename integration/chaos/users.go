@@ -20,32 +20,32 @@ import (
 type users struct {
 	*run
 	taskGroup
-	root   *identity
-	key    string // the key that is constantly described, rotated and used
-	probe  string // a key that users.touch updates to test whether the cluster accepts changes
-	rights []*right
-	bound  time.Duration // the initial revocation bound
-	serial atomic.Int64
+	root     *identity
+	key      string // the key that is constantly described, rotated and used
+	probeKey string // a key that users.touch updates to test whether the cluster accepts changes
+	rights   []*right
+	bound    time.Duration // the initial revocation bound
+	serial   atomic.Int64
 
 	keys        []string     // ids of the keys created so far; guarded by mu
 	ciphertexts []ciphertext // every ciphertext that the cluster returned; guarded by mu
 }
 
 type ciphertext struct {
-	blob, plaintext []byte
-	key             string
-	made            time.Duration
-	byRoot          bool // whether root encrypted it; root uses only keys that are never disabled
-	lasting         bool // whether its key was created at the start and is never rotated
+	blob, plaintext    []byte
+	key                string
+	createdAt          time.Duration
+	byRoot             bool // whether root encrypted it; root uses only keys that are never disabled
+	keyPredatesBackups bool // whether its key was created at the start and is never rotated
 }
 
 // These are the names under which package check tracks the objects that the users change. Each key that a user creates
 // is an object too, and its name starts with the constant created.
 const (
-	description = "description"
-	rotations   = "rotations"
-	alias       = "alias/shared"
-	created     = "key number "
+	description      = "description"
+	rotations        = "rotations"
+	alias            = "alias/shared"
+	createdKeyPrefix = "key number "
 )
 
 const (
@@ -53,14 +53,15 @@ const (
 	manyAttempts = 200
 )
 
-func (u *users) unique() string { return fmt.Sprint(u.serial.Add(1)) }
+func (u *users) uniqueString() string { return fmt.Sprint(u.serial.Add(1)) }
 
 // prepare creates the keys and rights that the users work on.
 func (u *users) prepare() (err error) {
 	rng := newRand(u.schedule.Seed, 4)
 	u.bound = pick(rng, time.Second, 2*time.Second, 2*time.Second, 3*time.Second)
-	err = errors.Join(u.setBound(context.Background(), rng, u.bound, true), u.arrange(newKey("", &u.key)), u.arrange(newKey("", &u.probe)))
-	u.keys = []string{u.key, u.probe}
+	err = errors.Join(u.setBound(context.Background(), rng, u.bound, true), u.setUp(newKey("", &u.key)),
+		u.setUp(newKey("", &u.probeKey)))
+	u.keys = []string{u.key, u.probeKey}
 	for _, i := range rng.Perm(len(rightKinds))[:3] {
 		if err == nil {
 			err = u.addRight(rightKinds[i])
@@ -69,8 +70,8 @@ func (u *users) prepare() (err error) {
 	return err
 }
 
-// arrange makes a change that sets up the run. It retries many times, and does not record the change as a check.Op.
-func (u *users) arrange(f change) error {
+// setUp makes a change that sets up the run. It retries many times, and does not record the change as a check.Op.
+func (u *users) setUp(f change) error {
 	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{}, f)
 }
 
@@ -96,18 +97,19 @@ func (u *users) setBound(ctx context.Context, rng *rand.Rand, bound time.Duratio
 func (u *users) start() {
 	rng := newRand(u.schedule.Seed, 5)
 	for _, right := range u.rights {
-		rng := fork(rng)
+		rng := forkRand(rng)
 		u.do(func(ctx context.Context) { u.keepRevoking(ctx, rng, right) })
 	}
-	u.do(func(ctx context.Context) { u.arrive(ctx, rng) })
+	u.do(func(ctx context.Context) { u.generateLoad(ctx, rng) })
 }
 
-// arrive starts user operations at random times, often two at once, without waiting for earlier operations to finish.
-func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
+// generateLoad starts user operations at random times, often two at once, without waiting for earlier operations to
+// finish.
+func (u *users) generateLoad(ctx context.Context, rng *rand.Rand) {
 	// Limit concurrent changes, because each doubles the orderings that the linearizability check may have to try.
 	changing := make(chan struct{}, 4)
 	for transport.Pause(ctx, time.Duration(pick(rng, 0, 1)*rng.IntN(400_000))*time.Microsecond) {
-		rng := fork(rng)
+		rng := forkRand(rng)
 		n := pick(rng, u.members()...)
 		switch kind := rng.IntN(8); {
 		case kind < 2:
@@ -119,7 +121,8 @@ func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
 		case kind < 5 || len(changing) == cap(changing):
 			u.Go(func() { _ = u.read(ctx, n, check.Op{Object: pick(rng, description, rotations, alias)}) })
 		default:
-			do, seed := pick(rng, u.describeKey, u.describeKey, u.rotate, u.createAlias, u.deleteAlias, u.createKey, u.createKey), rng.Uint64()
+			do, seed := pick(rng, u.updateDescription, u.updateDescription, u.rotate, u.createAlias, u.deleteAlias,
+				u.createKey, u.createKey), rng.Uint64()
 			// Sometimes two users make the same change at the same moment.
 			for rival := range min(pick(rng, 1, 1, 2), cap(changing)-len(changing)) {
 				changing <- struct{}{}
@@ -141,8 +144,8 @@ func (u *users) anyKey(rng *rand.Rand) (id string) {
 	return id
 }
 
-func (u *users) describeKey(ctx context.Context, rng *rand.Rand) (string, error) {
-	op := check.Op{Object: description, Verb: check.Write, Value: u.unique()}
+func (u *users) updateDescription(ctx context.Context, rng *rand.Rand) (string, error) {
+	op := check.Op{Object: description, Verb: check.Write, Value: u.uniqueString()}
 	return op.Object, u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
 		o ...client.Option) error {
 		_, err := c.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionRequest{KeyID: u.key, Description: op.Value}, o...)
@@ -168,7 +171,7 @@ func (u *users) deleteAlias(ctx context.Context, rng *rand.Rand) (string, error)
 }
 
 func (u *users) createAlias(ctx context.Context, rng *rand.Rand) (string, error) {
-	op := check.Op{Object: alias, Verb: check.Create, Value: pick(rng, u.key, u.probe)}
+	op := check.Op{Object: alias, Verb: check.Create, Value: pick(rng, u.key, u.probeKey)}
 	return op.Object, u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
 		o ...client.Option) error {
 		_, err := c.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: op.Value}, o...)
@@ -179,7 +182,7 @@ func (u *users) createAlias(ctx context.Context, rng *rand.Rand) (string, error)
 // createKey creates a key with a unique description. The final check counts the descriptions, which reveals a lost or
 // duplicated key.
 func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
-	op, id := check.Op{Object: created + u.unique(), Verb: check.Add}, ""
+	op, id := check.Op{Object: createdKeyPrefix + u.uniqueString(), Verb: check.Add}, ""
 	err := u.retryChange(ctx, rng, someAttempts, &op, newKey(op.Object, &id))
 	if err == nil {
 		u.withLock(func(*check.History) { u.keys = append(u.keys, id) })
@@ -188,7 +191,7 @@ func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
 }
 
 func (u *users) read(ctx context.Context, n *node, op check.Op) error {
-	c := u.root.at(n)
+	c := u.root.clientFor(n)
 	op.Verb = check.Read
 	return u.callOnce(n, &op, func(o ...client.Option) error {
 		switch op.Object {
@@ -216,21 +219,22 @@ func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 
 // encrypt encrypts a value through either the REST door or the AWS door, and records the ciphertext.
 func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *identity, key string) (err error) {
-	c := ciphertext{key: key, plaintext: []byte(u.unique()), lasting: key == u.probe || who != u.root}
+	c := ciphertext{key: key, plaintext: []byte(u.uniqueString()), keyPredatesBackups: key == u.probeKey ||
+		who != u.root}
 	if rng.IntN(4) == 0 {
 		var a AWSMessage
 		a, err = u.callAWS(ctx, n, who, "Encrypt", AWSMessage{KeyID: key, Plaintext: c.plaintext})
 		c.blob = a.CiphertextBlob
 	} else {
 		_, err = u.call(n, func(o ...client.Option) error {
-			a, err := who.at(n).Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: c.plaintext}, o...)
+			a, err := who.clientFor(n).Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: c.plaintext}, o...)
 			if err == nil {
 				c.blob = a.CiphertextBlob
 			}
 			return err
 		})
 	}
-	if c.made, c.byRoot = u.now(), who == u.root; err == nil {
+	if c.createdAt, c.byRoot = u.now(), who == u.root; err == nil {
 		u.withLock(func(*check.History) { u.ciphertexts = append(u.ciphertexts, c) })
 	}
 	return err
@@ -254,7 +258,7 @@ func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 		got, err = u.callAWS(ctx, n, u.root, "Decrypt", AWSMessage{CiphertextBlob: c.blob})
 	} else {
 		_, err = u.call(n, func(o ...client.Option) error {
-			a, err := u.root.at(n).Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: c.blob}, o...)
+			a, err := u.root.clientFor(n).Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: c.blob}, o...)
 			if err == nil {
 				got.Plaintext = a.Plaintext
 			}
@@ -262,19 +266,20 @@ func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 		})
 	}
 	if err == nil || outcome(err) == check.Refused {
-		u.decrypted(u.verdict(n, c, got.Plaintext, err))
+		u.recordDecryption(u.decryptionResult(n, c, got.Plaintext, err))
 	}
 }
 
-func (r *run) verdict(n *node, c ciphertext, got []byte, refusal error) check.Decryption {
-	d := check.Decryption{Made: c.made, At: r.now(), Node: n.name, Key: c.key, Lasting: c.lasting}
+func (r *run) decryptionResult(n *node, c ciphertext, got []byte, refusal error) check.Decryption {
+	d := check.Decryption{EncryptedAt: c.createdAt, At: r.now(), Node: n.name, Key: c.key,
+		KeyPredatesBackups: c.keyPredatesBackups}
 	if !bytes.Equal(got, c.plaintext) {
-		d.Wrong = fmt.Sprintf("%q, %v", got, refusal)
+		d.WrongResult = fmt.Sprintf("%q, %v", got, refusal)
 	}
 	return d
 }
 
-func (u *users) decrypted(d check.Decryption) {
+func (u *users) recordDecryption(d check.Decryption) {
 	u.withLock(func(h *check.History) {
 		h.Decryptions = append(h.Decryptions, d)
 		u.counts["call decryption-checked"]++

@@ -93,7 +93,7 @@ type Disk int
 
 // The states of a disk.
 const (
-	DiskWell    Disk = iota
+	DiskHealthy Disk = iota
 	DiskSlow         // a write takes up to a quarter of a second
 	DiskHangs        // writes block until the state changes
 	DiskLow          // free space is below the minimum that a node keeps in reserve

@@ -32,16 +32,16 @@ import (
 // Options configures a cluster. The zero value gives three unsealed nodes inside the test process, initialized with 5
 // shares and a threshold of 3.
 type Options struct {
-	Nodes     int
-	Processes bool     // run the nodes as separate processes, which Kill ends with SIGKILL
-	Binary    string   // the binary that the processes start with; "" builds this source tree
-	Sealed    bool     // initialize the cluster, but do not unseal it
-	Empty     bool     // do not initialize the cluster
-	Stopped   bool     // do not start the nodes
-	TLS       bool     // serve the API over TLS, with the nodes' certificates
-	Env       []string // NAME=value entries added to the environment of the processes
-	Config    func(i int, c *server.Config)
-	Hooks     func(i int, s *server.TestHooks) // only for nodes inside the test process
+	Nodes         int
+	Processes     bool     // run the nodes as separate processes, which Kill ends with SIGKILL
+	Binary        string   // the binary that the processes start with; "" builds this source tree
+	Sealed        bool     // initialize the cluster, but do not unseal it
+	Uninitialized bool     // do not initialize the cluster
+	Stopped       bool     // do not start the nodes
+	TLS           bool     // serve the API over TLS, with the nodes' certificates
+	Env           []string // NAME=value entries added to the environment of the processes
+	Config        func(i int, c *server.Config)
+	Hooks         func(i int, s *server.TestHooks) // only for nodes inside the test process
 }
 
 // Cluster is a running cluster.
@@ -104,7 +104,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	if o.Empty {
+	if o.Uninitialized {
 		return c
 	}
 	c.Init()
@@ -244,7 +244,7 @@ func (n *Node) TryStart() error {
 		return fmt.Errorf("%s is running", n.Name)
 	}
 	for _, addr := range []string{n.Config.PeerListen, n.Config.APIListen, n.Config.VaultListen, n.Config.MetricsListen} {
-		if err := freeport.Await(addr); err != nil {
+		if err := freeport.WaitUntilFree(addr); err != nil {
 			return err
 		}
 	}
@@ -282,7 +282,7 @@ func (n *Node) startInProcess(log *os.File) error {
 
 // FastTiming shortens the intervals that tests would otherwise wait for.
 func FastTiming(t *cluster.Timing) {
-	t.Join, t.Stable, t.Duty = 50*time.Millisecond, 500*time.Millisecond, 50*time.Millisecond
+	t.Join, t.PromotionDelay, t.LeaderTick = 50*time.Millisecond, 500*time.Millisecond, 50*time.Millisecond
 	t.Contact = 1500 * time.Millisecond
 }
 
@@ -418,12 +418,12 @@ func (c *Cluster) Init() {
 		if err != nil {
 			return err
 		}
-		c.keep(a)
+		c.setCredentials(a)
 		return nil
 	})
 }
 
-func (c *Cluster) keep(a *client.InitAnswer) {
+func (c *Cluster) setCredentials(a *client.InitAnswer) {
 	c.Shares = nil
 	for _, s := range a.Shares {
 		c.Shares = append(c.Shares, string(s))
@@ -431,8 +431,8 @@ func (c *Cluster) keep(a *client.InitAnswer) {
 	c.AccessKeyID, c.SecretAccessKey = a.AccessKeyID, string(a.SecretAccessKey)
 }
 
-// Keep stores the shares and access key from an init that the test performed itself.
-func (c *Cluster) Keep(a *client.InitAnswer) { c.keep(a) }
+// SetCredentials stores the shares and access key from an init that the test performed itself.
+func (c *Cluster) SetCredentials(a *client.InitAnswer) { c.setCredentials(a) }
 
 // Unseal submits shares to every running node separately, and waits until all of them serve.
 func (c *Cluster) Unseal() {

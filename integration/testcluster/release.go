@@ -29,7 +29,7 @@ var ErrNoHistory = errors.New("the source of an earlier release is missing")
 // test instead.
 func Release(tb testing.TB, commit string) string {
 	tb.Helper()
-	path, err := BuildRelease(released.Source(tb), commit)
+	path, err := BuildRelease(released.SourceDir(tb), commit)
 	if errors.Is(err, ErrNoHistory) && os.Getenv("CI") == "" {
 		tb.Skip(err)
 	}

@@ -24,11 +24,11 @@ import (
 )
 
 const (
-	renewAhead = 5 * time.Minute // Credentials are renewed this long before they expire.
+	renewBeforeExpiry = 5 * time.Minute // Credentials are renewed this long before they expire.
 	// Credentials without an expiry are read again after this long, because their file may have been replaced.
-	rereadAfter   = time.Minute
-	renewTimeout  = time.Minute
-	maxCredential = 1 << 20 // size limit for a token, a profile file or a program's output
+	rereadAfter        = time.Minute
+	renewTimeout       = time.Minute
+	maxCredentialBytes = 1 << 20 // size limit for a token, a profile file or a program's output
 )
 
 // ErrNoCredentials is returned when no source of credentials is configured.
@@ -51,7 +51,7 @@ func (env Env) Credentials() aws.CredentialsProvider {
 			// is calling.
 			return c, fmt.Errorf("%w: %s", fs.ErrPermission, err.Error())
 		case c.CanExpire:
-			c.Expires = c.Expires.Add(-min(renewAhead, time.Until(c.Expires)/2))
+			c.Expires = c.Expires.Add(-min(renewBeforeExpiry, time.Until(c.Expires)/2))
 		default:
 			c.CanExpire, c.Expires = true, time.Now().Add(rereadAfter)
 		}
@@ -112,8 +112,8 @@ func readFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxCredential+1))
-	if len(b) > maxCredential {
+	b, err := io.ReadAll(io.LimitReader(f, maxCredentialBytes+1))
+	if len(b) > maxCredentialBytes {
 		return nil, fmt.Errorf("%s is too large", path)
 	}
 	return b, err
@@ -158,7 +158,7 @@ func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
 	build := processcreds.NewCommandBuilderFunc(func(ctx context.Context) (*exec.Cmd, error) {
 		cmd = exec.CommandContext(ctx, args[0], args[1:]...)
 		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LOCKSTEP_") })
-		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &limitWriter{left: maxCredential}, complaint, time.Second
+		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &limitWriter{bytesLeft: maxCredentialBytes}, complaint, time.Second
 		return cmd, nil
 	})
 	c, err := processcreds.NewProviderCommand(build).Retrieve(ctx)
@@ -185,10 +185,10 @@ func (h *prefixWriter) Write(p []byte) (int, error) {
 }
 
 // limitWriter fails once more than a given number of bytes have been written to it.
-type limitWriter struct{ left int }
+type limitWriter struct{ bytesLeft int }
 
 func (l *limitWriter) Write(p []byte) (int, error) {
-	if l.left -= len(p); l.left < 0 {
+	if l.bytesLeft -= len(p); l.bytesLeft < 0 {
 		return 0, errors.New("the output is too long")
 	}
 	return len(p), nil

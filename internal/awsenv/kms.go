@@ -27,15 +27,16 @@ type KMS struct {
 	Endpoint    string
 	Credentials aws.CredentialsProvider
 
-	region       string
-	maxAnswer    int64
-	env          Env
-	sharedClient *http.Client // shared client; if nil, each request creates its own
+	region           string
+	maxResponseBytes int64
+	env              Env
+	sharedClient     *http.Client // shared client; if nil, each request creates its own
 }
 
-// KMS returns a client for a region. Responses must be shorter than maxAnswer bytes. KMS does not open a connection.
+// KMS returns a client for a region. Responses must be shorter than maxResponseBytes bytes. KMS does not open a
+// connection.
 func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
-	k := &KMS{Endpoint: env.Endpoint("KMS"), region: region, maxAnswer: maxAnswer, env: env}
+	k := &KMS{Endpoint: env.Endpoint("KMS"), region: region, maxResponseBytes: maxAnswer, env: env}
 	k.Credentials = env.Credentials()
 	if k.Endpoint == "" {
 		k.Endpoint = "https://kms." + region + ".amazonaws.com"
@@ -117,39 +118,40 @@ func (k *KMS) exchange(q *http.Request, answer any) error {
 	// Allocate enough for any response that holds a plaintext. A buffer that had to grow would leave a copy of the
 	// plaintext in memory that is not wiped.
 	raw := bytes.NewBuffer(make([]byte, 0, 16<<10))
-	n, err := raw.ReadFrom(io.LimitReader(got.Body, k.maxAnswer))
+	n, err := raw.ReadFrom(io.LimitReader(got.Body, k.maxResponseBytes))
 	defer clear(raw.Bytes())
 	switch {
 	case err != nil:
 		return err
-	case n == k.maxAnswer:
+	case n == k.maxResponseBytes:
 		return errors.New("the answer is too long")
 	case got.StatusCode != http.StatusOK:
-		return parseRefusal(got, raw.Bytes())
+		return parseServiceError(got, raw.Bytes())
 	case json.Unmarshal(raw.Bytes(), answer) != nil:
 		return errors.New("the answer is not one of AWS KMS")
 	}
 	return nil
 }
 
-// Refusal is an error response from the service.
-type Refusal struct {
+// ServiceError is an error response from the service.
+type ServiceError struct {
 	Status int
 	Type   string // such as "AccessDeniedException"; empty if the response has no type
 	text   string
 }
 
 // Error returns the service's error message.
-func (r *Refusal) Error() string { return r.text }
+func (r *ServiceError) Error() string { return r.text }
 
-func parseRefusal(got *http.Response, body []byte) *Refusal {
+func parseServiceError(got *http.Response, body []byte) *ServiceError {
 	var said struct {
 		Type    string `json:"__type"`
 		Message string `json:"message"`
 	}
 	if json.Unmarshal(body, &said) != nil || said.Type == "" {
-		return &Refusal{Status: got.StatusCode, text: kms.Printable(got.Status)}
+		return &ServiceError{Status: got.StatusCode, text: kms.Printable(got.Status)}
 	}
 	name := kms.Printable(said.Type[strings.LastIndexByte(said.Type, '#')+1:])
-	return &Refusal{Status: got.StatusCode, Type: name, text: strings.TrimSuffix(name+": "+kms.Printable(said.Message), ": ")}
+	return &ServiceError{Status: got.StatusCode, Type: name,
+		text: strings.TrimSuffix(name+": "+kms.Printable(said.Message), ": ")}
 }

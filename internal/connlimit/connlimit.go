@@ -30,7 +30,7 @@ type Budget struct {
 	mu       sync.Mutex
 	holders  []*holder            // oldest first; guarded by mu
 	bySource map[netip.Prefix]int // total size by source, with no zero entries; guarded by mu
-	taken    int                  // total size of all holders; guarded by mu
+	usedSize int                  // total size of all holders; guarded by mu
 }
 
 // holder is one connection's share of a Budget.
@@ -51,8 +51,8 @@ func (r *Budget) Admit(from netip.Prefix, size int, evict func()) (leave func())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bySource[from] += size
-	r.taken += size
-	for r.taken > r.capacity && len(r.holders) > 0 {
+	r.usedSize += size
+	for r.usedSize > r.capacity && len(r.holders) > 0 {
 		out := slices.MaxFunc(r.holders, func(a, b *holder) int { return r.bySource[a.from] - r.bySource[b.from] })
 		r.remove(out)
 		out.evict()
@@ -72,15 +72,15 @@ func (r *Budget) remove(g *holder) {
 		return
 	}
 	r.holders = slices.Delete(r.holders, i, i+1)
-	r.taken -= g.size
+	r.usedSize -= g.size
 	if r.bySource[g.from] -= g.size; r.bySource[g.from] == 0 {
 		delete(r.bySource, g.from)
 	}
 }
 
-// Taken returns how much of the capacity is reserved.
-func (r *Budget) Taken() int {
+// Used returns how much of the capacity is reserved.
+func (r *Budget) Used() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.taken
+	return r.usedSize
 }

@@ -27,7 +27,7 @@ func TestWhoHoldsMostMakesRoom(t *testing.T) {
 	for _, leave := range leaves {
 		leave()
 	}
-	if r.Taken() != 0 || len(r.bySource) != 0 || len(r.holders) != 0 {
+	if r.Used() != 0 || len(r.bySource) != 0 || len(r.holders) != 0 {
 		t.Errorf("after all have left: %+v", r)
 	}
 }

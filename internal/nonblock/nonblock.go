@@ -25,18 +25,18 @@ const (
 // Writer queues its input for a background goroutine to write. It is safe for concurrent use. Each Write must consist
 // of whole lines.
 type Writer struct {
-	to     io.Writer
-	notice func(lost uint64) []byte // formats the line that reports lost lines; may be nil
-	lost   atomic.Uint64
-	wake   chan struct{} // buffered 1
-	done   chan struct{} // closed when the queue has been drained after Close
+	to               io.Writer
+	formatLostNotice func(lost uint64) []byte // formats the line that reports lost lines; may be nil
+	lostLines        atomic.Uint64
+	wake             chan struct{} // buffered 1
+	done             chan struct{} // closed when the queue has been drained after Close
 
 	mu    sync.Mutex
 	queue []byte // guarded by mu
-	// dropped counts the lines that did not fit in the queue. While it is not zero, all new lines are dropped too. It
-	// is guarded by mu.
-	dropped uint64
-	closed  bool // guarded by mu
+	// droppedLines counts the lines that did not fit in the queue. While it is not zero, all new lines are dropped too.
+	// It is guarded by mu.
+	droppedLines uint64
+	closed       bool // guarded by mu
 }
 
 // New returns a Writer for one of this process's streams. It makes the process ignore SIGPIPE, so that writing to
@@ -44,7 +44,7 @@ type Writer struct {
 // nil, it formats a line with the number of lost lines, which is written in their place.
 func New(to io.Writer, notice func(lost uint64) []byte) *Writer {
 	signal.Ignore(syscall.SIGPIPE)
-	w := &Writer{to: to, notice: notice, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	w := &Writer{to: to, formatLostNotice: notice, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	go w.run()
 	return w
 }
@@ -52,8 +52,8 @@ func New(to io.Writer, notice func(lost uint64) []byte) *Writer {
 // Write implements io.Writer. It never blocks or fails; lines that cannot be written are counted as lost.
 func (w *Writer) Write(p []byte) (int, error) {
 	w.mu.Lock()
-	if w.closed || w.dropped > 0 || len(w.queue)+len(p) > maxQueue {
-		w.dropped += w.countLost(p)
+	if w.closed || w.droppedLines > 0 || len(w.queue)+len(p) > maxQueue {
+		w.droppedLines += w.countLost(p)
 	} else {
 		w.queue = append(w.queue, p...)
 	}
@@ -63,7 +63,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 }
 
 // Lost returns how many lines were lost so far.
-func (w *Writer) Lost() uint64 { return w.lost.Load() }
+func (w *Writer) Lost() uint64 { return w.lostLines.Load() }
 
 // Close waits up to two seconds for the queue to drain. Later writes are lost.
 func (w *Writer) Close() error {
@@ -90,7 +90,7 @@ func (w *Writer) signal() {
 // countLost counts the lines of text as lost and returns their number.
 func (w *Writer) countLost(text []byte) uint64 {
 	n := uint64(bytes.Count(text, []byte{'\n'}))
-	w.lost.Add(n)
+	w.lostLines.Add(n)
 	return n
 }
 
@@ -102,8 +102,8 @@ func (w *Writer) run() {
 	for range w.wake {
 		for {
 			w.mu.Lock()
-			text, dropped, closed := w.queue, w.dropped, w.closed
-			w.queue, w.dropped = spare[:0], 0
+			text, dropped, closed := w.queue, w.droppedLines, w.closed
+			w.queue, w.droppedLines = spare[:0], 0
 			w.mu.Unlock()
 			failed := unreported > 0 && !w.writeNotice(unreported)
 			if !failed {
@@ -126,10 +126,10 @@ func (w *Writer) run() {
 
 // writeNotice writes the line that reports lost lines, and returns whether that succeeded.
 func (w *Writer) writeNotice(lost uint64) bool {
-	if w.notice == nil {
+	if w.formatLostNotice == nil {
 		return true
 	}
-	_, err := w.to.Write(w.notice(lost))
+	_, err := w.to.Write(w.formatLostNotice(lost))
 	return err == nil
 }
 
@@ -151,13 +151,13 @@ func (w *Writer) write(text []byte) (lost uint64) {
 	return lost
 }
 
-// Brief returns a writer for a process's final messages. A write normally blocks until the reader accepts it. But a
-// process that has called New must never hang on its reader, so there a write waits at most two seconds.
-func Brief(to io.Writer) io.Writer { return brief{to} }
+// ExitWriter returns a writer for a process's final messages. A write normally blocks until the reader accepts it. But
+// a process that has called New must never hang on its reader, so there a write waits at most two seconds.
+func ExitWriter(to io.Writer) io.Writer { return exitWriter{to} }
 
-type brief struct{ to io.Writer }
+type exitWriter struct{ to io.Writer }
 
-func (b brief) Write(p []byte) (int, error) {
+func (b exitWriter) Write(p []byte) (int, error) {
 	if !signal.Ignored(syscall.SIGPIPE) {
 		return b.to.Write(p)
 	}

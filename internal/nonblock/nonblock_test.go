@@ -187,12 +187,12 @@ func TestBrief(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{more: make(chan error)}
 		time.AfterFunc(time.Second, func() { close(r.more) })
-		if fmt.Fprintln(Brief(r), "the end"); r.String() != "the end\n" {
+		if fmt.Fprintln(ExitWriter(r), "the end"); r.String() != "the end\n" {
 			t.Errorf("%q", r.String())
 		}
 		stuck := &reader{more: make(chan error)}
 		begun := time.Now()
-		if fmt.Fprintln(Brief(stuck), "the end"); time.Since(begun) != closeTimeout {
+		if fmt.Fprintln(ExitWriter(stuck), "the end"); time.Since(begun) != closeTimeout {
 			t.Errorf("it took %v", time.Since(begun))
 		}
 		close(stuck.more)

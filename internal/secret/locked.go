@@ -74,9 +74,9 @@ func (l *Locked) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted
 // LogValue implements slog.LogValuer. It returns "[redacted]".
 func (l *Locked) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// probeSize is the amount of memory that Harden tries to lock. It is more than a node needs for its root key, keyring
-// and unseal attempts.
-const probeSize = 64 << 10
+// lockProbeSize is the amount of memory that Harden tries to lock. It is more than a node needs for its root key,
+// keyring and unseal attempts.
+const lockProbeSize = 64 << 10
 
 // Harden protects the process's memory. It disables core dumps and, where the system supports it, keeps other processes
 // of the same user from reading the memory. Unless allowUnlocked is true, it also checks that memory can be locked.
@@ -85,7 +85,7 @@ func Harden(allowUnlocked bool) error {
 	if err := platform.Harden(); err != nil {
 		return fmt.Errorf("secret: %w", err)
 	}
-	probe, err := NewLocked(probeSize, allowUnlocked)
+	probe, err := NewLocked(lockProbeSize, allowUnlocked)
 	if err != nil {
 		return err
 	}

@@ -6,11 +6,11 @@ import (
 	"unicode/utf8"
 )
 
-// Hidden reports whether r is invisible but affects the display. Control characters move the cursor or set a terminal's
-// title, and format characters end lines, change the writing direction or have no width. Zero-width joiners and
-// non-joiners are allowed, because Persian text and emoji need them. Runes above U+FFFF never count as hidden, because
-// Shown escapes a rune with four hex digits.
-func Hidden(r rune) bool {
+// IsInvisible reports whether r is invisible but affects the display. Control characters move the cursor or set a
+// terminal's title, and format characters end lines, change the writing direction or have no width. Zero-width joiners
+// and non-joiners are allowed, because Persian text and emoji need them. Runes above U+FFFF never count as hidden,
+// because Shown escapes a rune with four hex digits.
+func IsInvisible(r rune) bool {
 	switch {
 	case r < 0x7f:
 		return r < ' '
@@ -21,9 +21,9 @@ func Hidden(r rune) bool {
 	}
 }
 
-// Shown returns b with each invisible rune (see Hidden) replaced by a \uXXXX escape, so that b is safe to print. If b
-// is JSON, the escapes do not change its meaning. Tabs and line endings are kept.
-func Shown(b []byte) []byte {
+// EscapeInvisible returns b with each invisible rune (see IsInvisible) replaced by a \uXXXX escape, so that b is safe
+// to print. If b is JSON, the escapes do not change its meaning. Tabs and line endings are kept.
+func EscapeInvisible(b []byte) []byte {
 	var out []byte // nil until something has to be replaced
 	start := 0
 	for i := 0; i < len(b); {
@@ -32,7 +32,8 @@ func Shown(b []byte) []byte {
 			r, size = utf8.DecodeRune(b[i:])
 		}
 		wrong := r == utf8.RuneError && size == 1
-		if kept := r == '\t' || r == '\n' || r == '\r' && i+1 < len(b) && b[i+1] == '\n'; wrong || !kept && Hidden(r) {
+		if kept := r == '\t' || r == '\n' || r == '\r' && i+1 < len(b) && b[i+1] == '\n'; wrong || !kept &&
+			IsInvisible(r) {
 			out = append(out, b[start:i]...)
 			switch {
 			case wrong:

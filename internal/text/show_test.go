@@ -22,7 +22,7 @@ func TestShown(t *testing.T) {
 		"one\u2028two":          `one\u2028two`,
 		"\xff\x9b31m":           "��31m",
 	} {
-		if got := string(text.Shown([]byte(raw))); got != want {
+		if got := string(text.EscapeInvisible([]byte(raw))); got != want {
 			t.Errorf("%q is shown as %q, not as %q", raw, got, want)
 		}
 	}
@@ -40,12 +40,12 @@ func FuzzShown(f *testing.F) {
 		if err := json.Unmarshal(document, &want); err != nil {
 			t.Fatal(err)
 		}
-		shown := text.Shown(document)
+		shown := text.EscapeInvisible(document)
 		if err := json.Unmarshal(shown, &got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%s became %s: %v", document, shown, err)
 		}
-		for _, r := range string(text.Shown([]byte(s))) {
-			if r != '\t' && r != '\n' && r != '\r' && text.Hidden(r) {
+		for _, r := range string(text.EscapeInvisible([]byte(s))) {
+			if r != '\t' && r != '\n' && r != '\r' && text.IsInvisible(r) {
 				t.Fatalf("%q is shown with %q", s, r)
 			}
 		}

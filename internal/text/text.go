@@ -56,10 +56,10 @@ func Decode(raw []byte) ([]byte, error) {
 }
 
 var (
-	begin, end = []byte("-----BEGIN "), []byte("-----END ")
+	pemBegin, pemEnd = []byte("-----BEGIN "), []byte("-----END ")
 
-	// gluedBlocks matches the point where a file without a final newline was joined to the next file.
-	gluedBlocks = regexp.MustCompile("-----[" + blanks + "]*-----BEGIN ")
+	// joinedBlocksPattern matches the point where a file without a final newline was joined to the next file.
+	joinedBlocksPattern = regexp.MustCompile("-----[" + blanks + "]*-----BEGIN ")
 )
 
 // blanks holds the characters that editors and web pages leave around a line.
@@ -70,10 +70,10 @@ const blanks = " \t\u00a0\uFEFF"
 // place, so that stored data stays readable.
 func PEM(raw []byte) ([]byte, error) {
 	decoded, err := Decode(raw)
-	if err != nil || !bytes.Contains(decoded, begin) {
+	if err != nil || !bytes.Contains(decoded, pemBegin) {
 		return decoded, err
 	}
-	decoded = gluedBlocks.ReplaceAll(decoded, []byte("-----\n-----BEGIN "))
+	decoded = joinedBlocksPattern.ReplaceAll(decoded, []byte("-----\n-----BEGIN "))
 	decoded = bytes.ReplaceAll(decoded, []byte("\r\n"), []byte("\n"))
 	lines := bytes.Split(bytes.ReplaceAll(decoded, []byte("\r"), []byte("\n")), []byte("\n"))
 	for i, line := range lines {
@@ -82,25 +82,25 @@ func PEM(raw []byte) ([]byte, error) {
 	return bytes.Join(lines, []byte("\n")), nil
 }
 
-// WholePEM is like PEM, but rejects a damaged block. Use it for new input. Parsers skip a damaged block silently, so
+// StrictPEM is like PEM, but rejects a damaged block. Use it for new input. Parsers skip a damaged block silently, so
 // nobody would notice the damage until the block is needed.
-func WholePEM(raw []byte) ([]byte, error) {
+func StrictPEM(raw []byte) ([]byte, error) {
 	blocks, err := PEM(raw)
 	if err != nil {
 		return nil, err
 	}
-	if bytes.IndexByte(raw, 0) >= 0 && bytes.Contains(raw, begin) {
+	if bytes.IndexByte(raw, 0) >= 0 && bytes.Contains(raw, pemBegin) {
 		return nil, errors.New("begins in UTF-16 and goes on in UTF-8: take each part and save it as UTF-8")
 	}
 	number, start, at := 1, -1, 0 // start is -1 between blocks
 	for line := range bytes.Lines(blocks) {
 		switch {
-		case bytes.HasPrefix(line, begin):
+		case bytes.HasPrefix(line, pemBegin):
 			if start >= 0 {
 				return nil, errDamagedBlock(number, "has no END line")
 			}
 			start = at
-		case bytes.HasPrefix(line, end):
+		case bytes.HasPrefix(line, pemEnd):
 			if start < 0 {
 				return nil, errDamagedBlock(number, "has no BEGIN line")
 			}

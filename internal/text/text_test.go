@@ -97,7 +97,7 @@ func TestDamagedBlocks(t *testing.T) {
 		"a spreadsheet's cell": {good + `"` + good + `"`, "block 2"},
 		"two encodings":        {string(utf16Of(good, binary.LittleEndian)) + good + good, "save it as UTF-8"},
 	} {
-		_, err := WholePEM([]byte(c.content))
+		_, err := StrictPEM([]byte(c.content))
 		if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want %q", name, err, c.says)
 		}
@@ -112,7 +112,7 @@ func FuzzPEM(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if whole, err := WholePEM(raw); err == nil && !bytes.Equal(whole, once) {
+		if whole, err := StrictPEM(raw); err == nil && !bytes.Equal(whole, once) {
 			t.Errorf("the check changed %q into %q", once, whole)
 		}
 		if len(once) > 2*len(raw)+16 {

@@ -30,26 +30,27 @@ type ID struct {
 //
 // Later versions start with the same four fields, and any further data starts with a hyphen.
 const (
-	length       = 55
-	traceOffset  = 3
-	parentOffset = 36
-	flagsOffset  = 53
+	traceparentLength = 55
+	traceOffset       = 3
+	parentOffset      = 36
+	flagsOffset       = 53
 )
 
 // Parse parses the value of a traceparent header. It returns false if the header must be ignored.
 func Parse(s string) (id ID, ok bool) {
-	if len(s) < length || s[2] != '-' || s[parentOffset-1] != '-' || s[flagsOffset-1] != '-' {
+	if len(s) < traceparentLength || s[2] != '-' || s[parentOffset-1] != '-' || s[flagsOffset-1] != '-' {
 		return ID{}, false
 	}
 	var version, flags [1]byte
 	if !decodeHex(version[:], s[:2]) || !decodeHex(id.Trace[:], s[traceOffset:parentOffset-1]) ||
-		!decodeHex(id.Parent[:], s[parentOffset:flagsOffset-1]) || !decodeHex(flags[:], s[flagsOffset:length]) {
+		!decodeHex(id.Parent[:], s[parentOffset:flagsOffset-1]) ||
+		!decodeHex(flags[:], s[flagsOffset:traceparentLength]) {
 		return ID{}, false
 	}
 	switch {
 	case version[0] == 0xff, id.Trace == [16]byte{}, id.Parent == [8]byte{}:
 		return ID{}, false
-	case len(s) > length && (version[0] == 0 || s[length] != '-'):
+	case len(s) > traceparentLength && (version[0] == 0 || s[traceparentLength] != '-'):
 		return ID{}, false
 	}
 	id.Flags = flags[0]
@@ -99,11 +100,11 @@ type requestContext struct {
 	Request Request
 }
 
-type key struct{}
+type contextKey struct{}
 
 // Value implements context.Context.
 func (c *requestContext) Value(k any) any {
-	if k == (key{}) {
+	if k == (contextKey{}) {
 		return &c.Request
 	}
 	return c.Context.Value(k)
@@ -114,7 +115,7 @@ func With(ctx context.Context, r Request) context.Context { return &requestConte
 
 // From returns the Request that ctx carries, or the zero value if there is none.
 func From(ctx context.Context) Request {
-	if r, ok := ctx.Value(key{}).(*Request); ok {
+	if r, ok := ctx.Value(contextKey{}).(*Request); ok {
 		return *r
 	}
 	return Request{}

@@ -51,7 +51,7 @@ func At(path string) *Device { return &Device{path: path, busy: make(chan struct
 
 // Public implements Key.
 func (d *Device) Public(ctx context.Context) (*ecdh.PublicKey, error) {
-	point, err := d.use(ctx, func(k loadedKey) ([]byte, error) { return k.public.Bytes(), nil })
+	point, err := d.runWithKey(ctx, func(k loadedKey) ([]byte, error) { return k.public.Bytes(), nil })
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (d *Device) Public(ctx context.Context) (*ecdh.PublicKey, error) {
 
 // ECDH implements Key.
 func (d *Device) ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error) {
-	return d.use(ctx, func(k loadedKey) ([]byte, error) {
+	return d.runWithKey(ctx, func(k loadedKey) ([]byte, error) {
 		// Check the public key before starting a session, because the session's salt is encrypted to it. An attacker on
 		// the TPM's bus could have substituted another key.
 		if !k.public.Equal(own) {
@@ -85,7 +85,7 @@ func (d *Device) ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte,
 		}
 		defer secret.Wipe(shared.X.Buffer)
 		defer secret.Wipe(shared.Y.Buffer)
-		return padded(shared.X), nil
+		return padCoordinate(shared.X), nil
 	})
 }
 
@@ -98,9 +98,9 @@ type loadedKey struct {
 	public *ecdh.PublicKey
 }
 
-// use loads the key into the TPM and runs f, in a separate goroutine. A TPM command cannot be interrupted, so if ctx
-// ends, use returns and leaves the goroutine running.
-func (d *Device) use(ctx context.Context, f func(loadedKey) ([]byte, error)) ([]byte, error) {
+// runWithKey loads the key into the TPM and runs f, in a separate goroutine. A TPM command cannot be interrupted, so if
+// ctx ends, use returns and leaves the goroutine running.
+func (d *Device) runWithKey(ctx context.Context, f func(loadedKey) ([]byte, error)) ([]byte, error) {
 	type result struct {
 		out []byte
 		err error
@@ -162,14 +162,15 @@ func withKey(t transport.TPM, f func(loadedKey) ([]byte, error)) (out []byte, er
 	if err != nil {
 		return nil, err
 	}
-	if k.public, err = ecdh.P256().NewPublicKey(slices.Concat([]byte{4}, padded(point.X), padded(point.Y))); err != nil {
+	if k.public, err = ecdh.P256().NewPublicKey(slices.Concat([]byte{4}, padCoordinate(point.X),
+		padCoordinate(point.Y))); err != nil {
 		return nil, err
 	}
 	return f(k)
 }
 
-// padded returns a copy of a coordinate, restoring any leading zeros that the TPM omitted.
-func padded(c tpm2.TPM2BECCParameter) []byte {
+// padCoordinate returns a copy of a coordinate, restoring any leading zeros that the TPM omitted.
+func padCoordinate(c tpm2.TPM2BECCParameter) []byte {
 	return slices.Concat(make([]byte, max(0, coordinateSize-len(c.Buffer))), c.Buffer)
 }
 

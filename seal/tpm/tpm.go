@@ -62,7 +62,7 @@ func Decrypt(ctx context.Context, key Key, label string, ciphertext []byte) (sec
 	if err != nil {
 		return nil, errMalformed
 	}
-	e := &exchange{ctx: ctx, key: key, own: own}
+	e := &keyExchanger{ctx: ctx, key: key, own: own}
 	defer func() { e.shared.Wipe() }()
 	recipient, err := hpke.NewDHKEMPrivateKey(e)
 	if err != nil {
@@ -78,8 +78,8 @@ func Decrypt(ctx context.Context, key Key, label string, ciphertext []byte) (sec
 	return plaintext, nil
 }
 
-// exchange adapts a Key to ecdh.KeyExchanger for one use.
-type exchange struct {
+// keyExchanger adapts a Key to ecdh.KeyExchanger for one use.
+type keyExchanger struct {
 	ctx    context.Context
 	key    Key
 	own    *ecdh.PublicKey
@@ -87,10 +87,10 @@ type exchange struct {
 	err    error
 }
 
-func (e *exchange) PublicKey() *ecdh.PublicKey { return e.own }
-func (e *exchange) Curve() ecdh.Curve          { return ecdh.P256() }
+func (e *keyExchanger) PublicKey() *ecdh.PublicKey { return e.own }
+func (e *keyExchanger) Curve() ecdh.Curve          { return ecdh.P256() }
 
-func (e *exchange) ECDH(remote *ecdh.PublicKey) ([]byte, error) {
+func (e *keyExchanger) ECDH(remote *ecdh.PublicKey) ([]byte, error) {
 	e.shared, e.err = e.key.ECDH(e.ctx, e.own, remote)
 	return e.shared, e.err
 }

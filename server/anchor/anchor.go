@@ -46,16 +46,16 @@ type Node struct {
 type Keeper struct {
 	node   Node          // set by Start
 	wakeUp chan struct{} // capacity 1
-	// start is the head of this node's trail that the replicated state held when the node was first unsealed. It is nil
-	// until then. Only the anchor method uses it.
-	start *chain.Head
-	// compared is set once the audit files found at startup have been checked against start. Only the anchor method
-	// uses it.
-	compared bool
-	// signed is the latest head that was signed and written to disk, but is not in the replicated state yet. Its Seq is
-	// 0 if there is no such head. Only the anchor method uses it.
-	signed        chain.Head
-	lastSignedSeq atomic.Uint64 // sequence number of the signed head when anchor last ran
+	// startupAnchor is the head of this node's trail that the replicated state held when the node was first unsealed.
+	// It is nil until then. Only the anchor method uses it.
+	startupAnchor *chain.Head
+	// startupChecked is set once the audit files found at startup have been checked against start. Only the anchor
+	// method uses it.
+	startupChecked bool
+	// unanchoredHead is the latest head that was signed and written to disk, but is not in the replicated state yet.
+	// Its Seq is 0 if there is no such head. Only the anchor method uses it.
+	unanchoredHead chain.Head
+	lastSignedSeq  atomic.Uint64 // sequence number of the signed head when anchor last ran
 
 	mu       sync.Mutex  // Sealing waits for mu, so no I/O is done while holding it.
 	signer   *headSigner // guarded by mu; nil while sealed and until the key is loaded
@@ -74,7 +74,7 @@ func (a *Keeper) Start(n Node) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { a.run(ctx) })
-	running.Go(func() { a.probe(ctx) })
+	running.Go(func() { a.watchAuditLog(ctx) })
 	return func() error {
 		cancel()
 		running.Wait()
@@ -87,10 +87,10 @@ func (a *Keeper) Start(n Node) (stop func() error) {
 	}
 }
 
-// probe checks the audit log every probeEvery until ctx ends. If the log is blocked, probe tests whether it works
-// again, so that recovery does not depend on a request arriving. If the log has signed a new head on its own, for
+// watchAuditLog checks the audit log every probeEvery until ctx ends. If the log is blocked, probe tests whether it
+// works again, so that recovery does not depend on a request arriving. If the log has signed a new head on its own, for
 // example when it rotated a file, probe wakes the Keeper to store that head.
-func (a *Keeper) probe(ctx context.Context) {
+func (a *Keeper) watchAuditLog(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,20 +140,20 @@ func (a *Keeper) anchor(ctx context.Context) (time.Duration, error) {
 		return anchorEvery, nil
 	}
 	if err := a.loadSigner(ctx); err != nil {
-		return anchorRetry, unlessSealed(err)
+		return anchorRetry, ignoreSealedError(err)
 	}
-	if err := a.compare(); err != nil {
+	if err := a.checkStartupTrail(); err != nil {
 		return anchorRetry, err
 	}
-	if err := a.sign(); err != nil || a.signed.Seq == 0 {
+	if err := a.sign(); err != nil || a.unanchoredHead.Seq == 0 {
 		return anchorEvery, err // Wait the full interval, because each attempt may write a head record.
 	}
-	if err := a.node.Service.AnchorAudit(ctx, a.signed); err != nil {
-		return anchorRetry, unlessSealed(err)
+	if err := a.node.Service.AnchorAudit(ctx, a.unanchoredHead); err != nil {
+		return anchorRetry, ignoreSealedError(err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.anchored, a.signed = a.signed, chain.Head{}
+	a.anchored, a.unanchoredHead = a.unanchoredHead, chain.Head{}
 	if a.node.Audit.Stats().HeadSeq > a.anchored.Seq { // A later head was signed in the meantime.
 		a.Wake()
 	}
@@ -164,17 +164,17 @@ func (a *Keeper) anchor(ctx context.Context) (time.Duration, error) {
 // each write a new audit record.
 func (a *Keeper) sign() error {
 	defer func() { a.lastSignedSeq.Store(a.node.Audit.Stats().HeadSeq) }()
-	if a.signed.Seq > 0 && time.Since(time.UnixMilli(a.signed.Time)).Abs() < anchorEvery {
+	if a.unanchoredHead.Seq > 0 && time.Since(time.UnixMilli(a.unanchoredHead.Time)).Abs() < anchorEvery {
 		return nil
 	}
 	head, signed, err := a.node.Audit.SignHead()
 	if err == nil && signed {
-		a.signed = head
+		a.unanchoredHead = head
 	}
 	return err
 }
 
-func unlessSealed(err error) error {
+func ignoreSealedError(err error) error {
 	if kms.CodeOf(err) == kms.CodeSealed {
 		return nil
 	}
@@ -195,10 +195,10 @@ func (a *Keeper) loadSigner(ctx context.Context) error {
 		return err
 	}
 	defer clear(anchor.Seed)
-	if a.start == nil {
-		a.start = &chain.Head{Seq: anchor.Seq, Hash: hashOf(anchor), Time: anchor.Signed}
+	if a.startupAnchor == nil {
+		a.startupAnchor = &chain.Head{Seq: anchor.Seq, Hash: hashOf(anchor), Time: anchor.Signed}
 	}
-	if err := a.compare(); err != nil {
+	if err := a.checkStartupTrail(); err != nil {
 		return err
 	}
 	view := a.node.Catalog.View()
@@ -225,36 +225,38 @@ func hashOf(a *kms.AuditAnchor) (h chain.Hash) {
 	return h
 }
 
-// compare checks the audit files found at startup against a.start, the head that the cluster had stored, and writes the
-// result to the trail. A head is on disk before the cluster stores it, so the files must contain the head's record.
+// checkStartupTrail checks the audit files found at startup against a.startupAnchor, the head that the cluster had
+// stored, and writes the result to the trail. A head is on disk before the cluster stores it, so the files must contain
+// the head's record.
 //
 // compare looks only at the last record of the files, and logs an error if that shows a mismatch. The full verification
 // is left to the offline check. If a file that may contain the record is still being opened, compare leaves the
 // comparison to a later call.
-func (a *Keeper) compare() error {
-	if a.compared || a.start.Seq == 0 {
+func (a *Keeper) checkStartupTrail() error {
+	if a.startupChecked || a.startupAnchor.Seq == 0 {
 		return nil
 	}
 	found, all := a.node.Audit.Found()
 	missing := uint64(0)
 	switch {
-	case a.start.Seq > found.Seq:
-		missing = a.start.Seq - found.Seq
-	case a.start.Seq == found.Seq && a.start.Hash != found.Hash:
+	case a.startupAnchor.Seq > found.Seq:
+		missing = a.startupAnchor.Seq - found.Seq
+	case a.startupAnchor.Seq == found.Seq && a.startupAnchor.Hash != found.Hash:
 		missing = 1 // The record exists but has a different hash.
 	}
 	if missing > 0 && !all {
 		a.node.Log.Warn("audit records that this node had signed are missing from its readable audit files",
-			"records", missing, "up_to", a.start.Seq)
+			"records", missing, "up_to", a.startupAnchor.Seq)
 		return nil
 	}
 	if missing > 0 {
 		a.node.Log.Error("audit records that this node had signed are not in its audit file: they were cut off or rewritten",
-			"records", missing, "up_to", a.start.Seq, "signed", kms.Time(a.start.Time))
+			"records", missing, "up_to", a.startupAnchor.Seq, "signed", kms.Time(a.startupAnchor.Time))
 	}
-	err := a.node.Audit.Event(eventAnchor, audit.Int("anchorSeq", int64(a.start.Seq)), audit.Pair{Key: "anchorHash", Value: a.start.Hash.String()},
-		audit.Int("anchorTime", a.start.Time), audit.Int("missing", int64(missing)))
-	a.compared = err == nil
+	err := a.node.Audit.Event(eventAnchor, audit.Int("anchorSeq", int64(a.startupAnchor.Seq)),
+		audit.Pair{Key: "anchorHash", Value: a.startupAnchor.Hash.String()},
+		audit.Int("anchorTime", a.startupAnchor.Time), audit.Int("missing", int64(missing)))
+	a.startupChecked = err == nil
 	return err
 }
 

@@ -54,9 +54,9 @@ type Unsealer struct {
 	AllowUnlocked bool
 	Logger        *slog.Logger
 
-	inputs      attemptInputs // This field and the next two are owned by Run.
-	nextAttempt time.Time     // earliest time of the next call to the provider
-	failed      int           // failed attempts since the inputs last changed
+	inputs         attemptInputs // This field and the next two are owned by Run.
+	nextAttempt    time.Time     // earliest time of the next call to the provider
+	failedAttempts int           // failed attempts since the inputs last changed
 
 	mu               sync.Mutex
 	state            ceremony.AutoUnseal // guarded by mu
@@ -113,7 +113,7 @@ func (u *Unsealer) check(ctx context.Context) {
 		return
 	}
 	if now := (attemptInputs{u.Node.Sealed(), c.MAC, epoch}); now != u.inputs {
-		u.inputs, u.nextAttempt, u.failed = now, time.Time{}, 0
+		u.inputs, u.nextAttempt, u.failedAttempts = now, time.Time{}, 0
 	}
 	if time.Now().Before(u.nextAttempt) {
 		return
@@ -151,8 +151,8 @@ func (u *Unsealer) check(ctx context.Context) {
 	}
 	wait := testEvery
 	if err != nil {
-		wait = min(minRetryDelay<<min(u.failed, 10), maxRetryDelay)
-		u.failed++
+		wait = min(minRetryDelay<<min(u.failedAttempts, 10), maxRetryDelay)
+		u.failedAttempts++
 	}
 	// Add jitter, so that nodes that lost power together do not call the provider at the same time.
 	u.nextAttempt = time.Now().Add(wait/2 + rand.N(wait/2))

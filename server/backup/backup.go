@@ -28,9 +28,9 @@ import (
 )
 
 const (
-	stagedPartSize = 128_000 // bytes in each record of a staged backup (one uploaded for a restore)
-	maxStaged      = 1 << 20 // limit on the parts of an uploaded backup; more than fit in a node's memory
-	maxListed      = 1000    // limit on the differences in each list of a response
+	stagedPartSize       = 128_000 // bytes in each record of a staged backup (one uploaded for a restore)
+	maxStagedParts       = 1 << 20 // limit on the parts of an uploaded backup; more than fit in a node's memory
+	maxListedDifferences = 1000    // limit on the differences in each list of a response
 
 	abandonedAfter = 24 * time.Hour
 )
@@ -47,10 +47,10 @@ type Keeper struct {
 	Clock func() int64
 	// ClusterID returns the id of the cluster that the node's data directory belongs to, or "" if it has none yet.
 	ClusterID func() string
-	// Reach returns the timestamps, in Unix ms, of the oldest command in this node's Raft log and of its oldest
+	// OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's Raft log and of its oldest
 	// snapshot. A value is 0 if there is no such data.
-	Reach   func() (log, snapshots int64, err error)
-	Backups *Schedule // nil if this node makes no scheduled backups
+	OldestTimes func() (log, snapshots int64, err error)
+	Backups     *Schedule // nil if this node makes no scheduled backups
 
 	Name, Version, Partition string
 	PreviousDir              string // directory in which the state is saved before a restore; created on demand
@@ -71,7 +71,7 @@ func (k *Keeper) SaveSnapshot() *ceremony.SnapshotAnswer {
 func (k *Keeper) Copies() ceremony.Copies {
 	c := ceremony.Copies{Node: k.Name}
 	var err error
-	if c.Log, c.Snapshots, err = k.Reach(); err != nil {
+	if c.Log, c.Snapshots, err = k.OldestTimes(); err != nil {
 		k.Logger.Warn("the age of this node's oldest log entry and snapshot cannot be determined", "error", err)
 		c.Trouble = true
 	}
@@ -100,7 +100,7 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 		return 0, err
 	}
 	if q.Part == 0 { // Only one restore can be staged at a time, so drop the parts left by any other.
-		k.drop(ctx, func(id fsm.ID) bool { return !strings.HasPrefix(string(id), string(stage[:])) })
+		k.dropStagedParts(ctx, func(id fsm.ID) bool { return !strings.HasPrefix(string(id), string(stage[:])) })
 	}
 	const each = ceremony.StagedBytes / stagedPartSize
 	var writing sync.WaitGroup
@@ -128,7 +128,8 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 
 // parseStage parses name, the hexadecimal id of an uploaded backup. It also checks that parts is in range.
 func parseStage(name string, parts int) (id fsm.StageID, err error) {
-	if raw, err := hex.DecodeString(name); err != nil || copy(id[:], raw) != len(id) || len(raw) != len(id) || parts < 0 || parts > maxStaged {
+	if raw, err := hex.DecodeString(name); err != nil || copy(id[:], raw) != len(id) || len(raw) != len(id) ||
+		parts < 0 || parts > maxStagedParts {
 		return id, kms.Errorf(kms.CodeValidation, "There is no such part of a staged state.")
 	}
 	return id, nil
@@ -164,12 +165,12 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	case err != nil:
 		return nil, 0, err
 	case q.Drill:
-		return answer, k.drop(ctx, func(fsm.ID) bool { return true }), nil
-	case !agrees(q, answer):
+		return answer, k.dropStagedParts(ctx, func(fsm.ID) bool { return true }), nil
+	case !differencesAccepted(q, answer):
 		return answer, 0, nil
 	}
 	var fence []fsm.Guard
-	if k.hasKeys() {
+	if k.isInitialized() {
 		fence, err = k.fence(ctx)
 		defer func() {
 			if answer == nil || !answer.Restored {
@@ -181,7 +182,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 			// k.fence blocked new keys and secrets.
 			answer, err = k.previewRestore(from)
 		}
-		if err != nil || !agrees(q, answer) {
+		if err != nil || !differencesAccepted(q, answer) {
 			return answer, 0, err
 		}
 		if err := k.savePrevious(ctx, answer); err != nil {
@@ -189,7 +190,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		}
 	}
 	to := fsm.Switch{Stage: from.id, Parts: from.parts, Hash: from.manifest.Hash}
-	index, err := k.switchTo(ctx, now, to, from.manifest.Epoch, fence)
+	index, err := k.replaceState(ctx, now, to, from.manifest.Epoch, fence)
 	if kms.CodeOf(err) == kms.CodeOutcomeUnknown && answer.PreviousState != "" {
 		err = kms.Errorf(kms.CodeOutcomeUnknown, "The restore may have taken place: then all nodes are sealed. "+
 			"The state before it is saved on %s as %s.", k.Name, answer.PreviousState).WithCause(err)
@@ -201,9 +202,9 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	return answer, index, nil
 }
 
-// agrees reports whether the restore may go ahead: either answer lists no differences between the backup and the
-// current state, or the caller has accepted them in q.
-func agrees(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
+// differencesAccepted reports whether the restore may go ahead: either answer lists no differences between the backup
+// and the current state, or the caller has accepted them in q.
+func differencesAccepted(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
 	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
 
@@ -222,8 +223,9 @@ func checkRestoreAllowed(v *fsm.View) error {
 	return nil
 }
 
-// mayRestore refuses a backup of another cluster, because nodes, key shares and ciphertexts are bound to their cluster.
-func (k *Keeper) mayRestore(m *archive.Manifest) error {
+// checkSameCluster refuses a backup of another cluster, because nodes, key shares and ciphertexts are bound to their
+// cluster.
+func (k *Keeper) checkSameCluster(m *archive.Manifest) error {
 	bound := k.ClusterID()
 	if bound == "" || bound == hex.EncodeToString(m.ClusterID[:]) {
 		return nil
@@ -234,11 +236,11 @@ func (k *Keeper) mayRestore(m *archive.Manifest) error {
 }
 
 // previewRestore reports what restoring the backup would bring back and what would be lost.
-func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
+func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAnswer, error) {
 	m, then := from.manifest, from.View()
 	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
 		At: m.Time(), Keys: int(m.Keys), Unreadable: then.Unreadable()}
-	if !k.hasKeys() { // A new cluster has nothing to compare with.
+	if !k.isInitialized() { // A new cluster has nothing to compare with.
 		return answer, nil
 	}
 	hold, err := k.Catalog.Hold()
@@ -249,7 +251,7 @@ func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, 
 	now, list := hold.View(), sha256.New()
 	findRevived(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "back %q\n", d)
-		if len(answer.Revived) == maxListed {
+		if len(answer.Revived) == maxListedDifferences {
 			answer.Others++
 		} else {
 			answer.Revived = append(answer.Revived, ceremony.Revived(d))
@@ -257,7 +259,7 @@ func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, 
 	})
 	findLost(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "lost %q\n", d)
-		if len(answer.Lost) == maxListed {
+		if len(answer.Lost) == maxListedDifferences {
 			answer.OthersLost++
 		} else {
 			answer.Lost = append(answer.Lost, d)
@@ -277,11 +279,11 @@ func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, 
 	return answer, hold.Err()
 }
 
-func (k *Keeper) hasKeys() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
+func (k *Keeper) isInitialized() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
-// switchTo replaces the cluster's state with the uploaded backup that s names. It fails if the cluster was initialized
-// or restored after the view now was taken, or if a rekey was begun or finished since then.
-func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
+// replaceState replaces the cluster's state with the uploaded backup that s names. It fails if the cluster was
+// initialized or restored after the view now was taken, or if a rekey was begun or finished since then.
+func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
 	uint64, error) {
 	var random [4]byte
 	if _, err := rand.Read(random[:]); err != nil {
@@ -293,7 +295,7 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	if hold, err := k.Catalog.Hold(); err == nil {
 		unchanged = append(unchanged, hold.View().IDs().Rekey())
 		hold.Release()
-	} else if k.hasKeys() {
+	} else if k.isInitialized() {
 		return 0, err
 	}
 	for _, ref := range unchanged {
@@ -333,7 +335,7 @@ func (k *Keeper) DropAbandoned(ctx context.Context) error {
 		return false
 	})
 	if abandoned {
-		k.drop(ctx, func(fsm.ID) bool { return true })
+		k.dropStagedParts(ctx, func(fsm.ID) bool { return true })
 	}
 	return nil
 }
@@ -341,13 +343,13 @@ func (k *Keeper) DropAbandoned(ctx context.Context) error {
 // dropStage deletes all parts of the uploaded backup with the given name.
 func (k *Keeper) dropStage(ctx context.Context, name string) {
 	if stage, err := parseStage(name, 0); err == nil {
-		k.drop(ctx, func(id fsm.ID) bool { return strings.HasPrefix(string(id), string(stage[:])) })
+		k.dropStagedParts(ctx, func(id fsm.ID) bool { return strings.HasPrefix(string(id), string(stage[:])) })
 	}
 }
 
-// drop deletes the parts of uploaded backups for which the function which returns true. It returns the log index of the
-// last deletion.
-func (k *Keeper) drop(ctx context.Context, which func(fsm.ID) bool) (index uint64) {
+// dropStagedParts deletes the parts of uploaded backups for which the function which returns true. It returns the log
+// index of the last deletion.
+func (k *Keeper) dropStagedParts(ctx context.Context, which func(fsm.ID) bool) (index uint64) {
 	v := k.FSM.View()
 	if v.Count(fsm.KindStaged) == 0 {
 		return 0

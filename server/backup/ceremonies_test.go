@@ -57,9 +57,9 @@ func worldAt(t *testing.T, level uint32) *world {
 		Name: w.node.Name, Version: "test", Partition: "aws", AllowUnlocked: true, Logger: slog.New(slog.DiscardHandler),
 		Clock:       w.Now,
 		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
-		Reach:       func() (int64, int64, error) { return 0, 0, nil },
+		OldestTimes: func() (int64, int64, error) { return 0, 0, nil },
 	}
-	w.node.Break(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
+	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
 	w.key = w.node.CreateKey(w.Root)
 	w.saved = w.save()
 	return w

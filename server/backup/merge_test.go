@@ -332,13 +332,13 @@ func TestInterruptedMerge(t *testing.T) {
 	w := newWorld(t)
 	keys := []string{w.node.CreateKey(w.Root), w.node.CreateKey(w.Root)}
 	previous := w.rollBack()
-	w.node.Break(servicetest.Faults{ReadStaged: w.keeper.ReadStaged,
+	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged,
 		AfterPropose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeOutcomeUnknown, "The leader is gone.") }})
 	_, err := w.tryMerge(previous, ceremony.MergeSnapshotRequest{Yes: true})
 	if kms.CodeOf(err) != kms.CodeOutcomeUnknown || !strings.Contains(err.Error(), "run it again") {
 		t.Fatal(err)
 	}
-	w.node.Break(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
+	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
 	w.merge(previous)
 	for _, key := range keys {
 		w.enable(key)

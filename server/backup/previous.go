@@ -26,8 +26,8 @@ const (
 	// KeepPrevious is how long a previous state is kept. It equals the default waiting period for deleting a key.
 	KeepPrevious = 30 * 24 * time.Hour
 
-	// previousSpare is the disk space that must remain free for the log after a previous state is saved.
-	previousSpare = 32 << 20
+	// minFreeBytesAfterSave is the disk space that must remain free for the log after a previous state is saved.
+	minFreeBytesAfterSave = 32 << 20
 
 	// A restore blocks new keys and secrets while it saves the current state (see Keeper.fence). The leader ends the
 	// block after fenceTime, plus fenceTimePerRecord for each record that must be saved.
@@ -95,7 +95,8 @@ func (k *Keeper) savePrevious(ctx context.Context, answer *ceremony.RestoreSnaps
 		err = platform.SyncDir(filepath.Dir(k.PreviousDir))
 	}
 	if err == nil {
-		err = store.Directory{Path: k.PreviousDir, Spare: previousSpare}.Put(ctx, name.String(), write, verify)
+		err = store.Directory{Path: k.PreviousDir, MinFreeBytes: minFreeBytesAfterSave}.Put(ctx, name.String(), write,
+			verify)
 	}
 	if err != nil {
 		return kms.Errorf(kms.CodeConflict, "Nothing was restored, because %s could not save the present state first: "+

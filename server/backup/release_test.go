@@ -19,8 +19,8 @@ func TestNoBackupBeforeRelease(t *testing.T) {
 	}
 	w.node.Unseal()
 	dir := t.TempDir()
-	s := &backup.Schedule{Keeper: w.keeper, Place: store.Directory{Path: dir}, Every: time.Hour,
-		Turn: func() (bool, bool) { return true, true }, Tell: func(string, string) {}, Logger: w.keeper.Logger}
+	s := &backup.Schedule{Keeper: w.keeper, Store: store.Directory{Path: dir}, Every: time.Hour,
+		MayBackUp: func() (bool, bool) { return true, true }, OnEvent: func(string, string) {}, Logger: w.keeper.Logger}
 	for want, waits := range []bool{true, false} {
 		s.Look(t.Context())
 		if files, err := os.ReadDir(dir); err != nil || len(files) != want || s.State().AwaitsRelease != waits {

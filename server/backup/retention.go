@@ -17,7 +17,7 @@ const gapGracePeriod = 24 * time.Hour
 // inventory lists this cluster's scheduled backups in a store. An epoch is the time from one restore or recovery of the
 // cluster to the next.
 type inventory struct {
-	dated       []archive.Name // from this epoch, oldest first
+	current     []archive.Name // from this epoch, oldest first
 	future      []archive.Name // from this epoch, but dated in the future
 	hidden      []archive.Name // from this epoch; deleted, but the bucket still has a version
 	otherEpochs []archive.Name // from other epochs, hidden or not
@@ -37,15 +37,15 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 		case n.IsFuture(own.Made):
 			st.future = append(st.future, n)
 		default:
-			st.dated = append(st.dated, n)
+			st.current = append(st.current, n)
 		}
 	}
 	for _, f := range files {
 		add(f.Name, false)
 	}
-	slices.SortFunc(st.dated, archive.Name.Compare)
+	slices.SortFunc(st.current, archive.Name.Compare)
 	var hidden []string
-	if hidden, st.hiddenErr = s.Place.Hidden(ctx); st.hiddenErr != nil && ctx.Err() == nil {
+	if hidden, st.hiddenErr = s.Store.Hidden(ctx); st.hiddenErr != nil && ctx.Err() == nil {
 		s.Logger.WarnContext(ctx, "cannot check whether the backup store keeps versions of removed backups",
 			"error", st.hiddenErr)
 	}
@@ -58,7 +58,7 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 // recordOldest records how far back the backups go, for 'destruction status'.
 func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	oldest, kept := own.Made, time.Time{} // Start from now, because another node may make a backup right after this.
-	for _, n := range st.dated {
+	for _, n := range st.current {
 		oldest = earlier(oldest, n.Made)
 	}
 	for _, n := range st.hidden {
@@ -83,7 +83,7 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 		}
 	}
 	for n, since := range s.misdated {
-		if slices.Contains(st.future, n) || slices.Contains(st.dated, n) {
+		if slices.Contains(st.future, n) || slices.Contains(st.current, n) {
 			oldest = earlier(oldest, since)
 		} else {
 			delete(s.misdated, n)
@@ -91,7 +91,7 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.listed, s.oldest, s.oldestKept = st.hiddenErr == nil, oldest, kept
+	s.listed, s.oldest, s.oldestBeforeRestore = st.hiddenErr == nil, oldest, kept
 	s.versionsUnseen = errors.Is(st.hiddenErr, store.ErrVersionsUnseen)
 }
 
@@ -102,10 +102,10 @@ func (s *Schedule) expired(own, n archive.Name) bool {
 		s.Keeper.FSM.View().Clock().Elapsed(n.Made.UnixMilli(), n.Made.Add(s.Retain).UnixMilli())
 }
 
-// afterGap reports whether scheduled backups resumed less than a day ago, after a gap in their dates. Such a gap may
-// mean that the clocks have jumped ahead, which makes every good backup look expired. afterGap looks only at the store,
-// because at early levels the cluster does not record clock jumps itself.
-func (s *Schedule) afterGap(ctx context.Context, own archive.Name, dated []archive.Name) bool {
+// recentlyResumed reports whether scheduled backups resumed less than a day ago, after a gap in their dates. Such a gap
+// may mean that the clocks have jumped ahead, which makes every good backup look expired. recentlyResumed looks only at
+// the store, because at early levels the cluster does not record clock jumps itself.
+func (s *Schedule) recentlyResumed(ctx context.Context, own archive.Name, dated []archive.Name) bool {
 	within := func(made time.Time) bool { return own.Made.Sub(made) <= gapGracePeriod+2*s.Every }
 	for _, n := range slices.Backward(dated) {
 		if own.Made.Sub(n.Made) < gapGracePeriod {
@@ -114,7 +114,7 @@ func (s *Schedule) afterGap(ctx context.Context, own archive.Name, dated []archi
 		if within(n.Made) {
 			return false
 		}
-		if m, err := ReadManifest(ctx, s.Place, n); !isDamaged(err) {
+		if m, err := ReadManifest(ctx, s.Store, n); !isDamaged(err) {
 			return err != nil || !within(time.UnixMilli(m.Made))
 		}
 	}
@@ -138,34 +138,34 @@ func ReadManifest(ctx context.Context, p store.Store, n archive.Name) (*archive.
 // removeExpired removes expired backups. It is called after a newer backup has been verified.
 func (s *Schedule) removeExpired(ctx context.Context, made archive.Name, st *inventory) {
 	fresh := func(n archive.Name) bool { return !s.expired(made, n) }
-	old := slices.DeleteFunc(slices.Clone(st.dated), fresh)
+	old := slices.DeleteFunc(slices.Clone(st.current), fresh)
 	all := slices.Concat(old, slices.DeleteFunc(slices.Clone(st.hidden), fresh))
-	if len(all) > 0 && s.afterGap(ctx, made, st.dated) {
+	if len(all) > 0 && s.recentlyResumed(ctx, made, st.current) {
 		s.Logger.WarnContext(ctx, "old backups are kept for another day, because backups were missed or the clocks "+
 			"jumped")
 		all, old = nil, nil
 	}
 	// A future-dated backup expires together with the first backup whose state is at least as recent.
 	if len(old) > 0 && len(st.future) > 0 {
-		if last, err := ReadManifest(ctx, s.Place, old[len(old)-1]); err == nil {
+		if last, err := ReadManifest(ctx, s.Store, old[len(old)-1]); err == nil {
 			for _, n := range st.future {
-				if m, err := ReadManifest(ctx, s.Place, n); err == nil && m.Index <= last.Index {
+				if m, err := ReadManifest(ctx, s.Store, n); err == nil && m.Index <= last.Index {
 					all = append(all, n)
 				}
 			}
 		}
 	}
 	for _, n := range all {
-		switch err := s.Place.Purge(ctx, n.String()); {
+		switch err := s.Store.Purge(ctx, n.String()); {
 		case err == nil:
-			s.Tell(EventRemoved, n.String())
+			s.OnEvent(EventRemoved, n.String())
 			s.Logger.InfoContext(ctx, "an old backup was removed", "file", n.String())
 		case !errors.Is(err, fs.ErrNotExist): // ErrNotExist means that another node removed the backup first.
 			s.Logger.WarnContext(ctx, "an old backup could not be removed", "file", n.String(), "error", err)
 		}
 	}
 	// List the store again, because the results of the deletions do not prove that the files are gone.
-	if files, err := s.Place.List(ctx); err == nil {
+	if files, err := s.Store.List(ctx); err == nil {
 		s.recordOldest(made, s.takeInventory(ctx, made, files))
 	}
 }

@@ -47,7 +47,7 @@ func (l *lockingStore) Purge(ctx context.Context, name string) error {
 	err := l.Remove(ctx, name)
 	if l.locked {
 		l.hidden = append(l.hidden, name)
-		return errors.Join(store.ErrKept, err)
+		return errors.Join(store.ErrVersionRemains, err)
 	}
 	return nil
 }

@@ -113,7 +113,7 @@ func describeRevival(was, is any) (what, name, how string) {
 		return "identity provider", was.Name, back("is as it was then")
 	case *kms.Secret:
 		if now, there := is.(*kms.Secret); there {
-			how = secretRevives(was, now)
+			how = describeSecretRevival(was, now)
 		}
 		return "secret", was.Name, back(how)
 	case *kms.Policy:
@@ -146,9 +146,9 @@ func describeKeyRevival(was, now *kms.Key) string {
 	return strings.Join(all, " and ")
 }
 
-// secretRevives describes what comes back when a restore replaces the current secret (now) with the backup's secret
-// (was). Versions that the backup lacks are reported by describeSecretLoss instead.
-func secretRevives(was, now *kms.Secret) string {
+// describeSecretRevival describes what comes back when a restore replaces the current secret (now) with the backup's
+// secret (was). Versions that the backup lacks are reported by describeSecretLoss instead.
+func describeSecretRevival(was, now *kms.Secret) string {
 	var all []string
 	if slices.ContainsFunc(was.Versions, func(v kms.SecretVersion) bool {
 		later := now.Version(v.Version)

@@ -40,21 +40,21 @@ const (
 // runs 'lockstep operator snapshot release'.
 type Schedule struct {
 	Keeper *Keeper
-	Place  store.Store
+	Store  store.Store
 	Every  time.Duration
 	Retain time.Duration // how long backups are kept; 0 means forever
-	// Turn reports whether this node may make a backup now, and whether it is the leader.
-	Turn func() (may, leads bool)
-	// Tell is called with EventSaved or EventRemoved and the name of the backup.
-	Tell   func(event, file string)
-	Logger *slog.Logger
+	// MayBackUp reports whether this node may make a backup now, and whether it is the leader.
+	MayBackUp func() (may, leads bool)
+	// OnEvent is called with EventSaved or EventRemoved and the name of the backup.
+	OnEvent func(event, file string)
+	Logger  *slog.Logger
 
-	// next is the earliest time of the next attempt. It and the fields below, up to mu, are owned by Run.
-	next         time.Time
-	listedAt     time.Time    // when the store was last listed
-	waitingSince time.Time    // when this node started waiting for the leader's backup
-	failed       int          // failures since the last success
-	lastVerified archive.Name // the last backup that was read back and verified
+	// nextAttempt is the earliest time of the next attempt. It and the fields below, up to mu, are owned by Run.
+	nextAttempt    time.Time
+	listedAt       time.Time    // when the store was last listed
+	waitingSince   time.Time    // when this node started waiting for the leader's backup
+	failedAttempts int          // failures since the last success
+	lastVerified   archive.Name // the last backup that was read back and verified
 	// listedFor is the name that a new backup would have had when the store was last listed. It shows whether the
 	// cluster was restored since.
 	listedFor archive.Name
@@ -62,19 +62,20 @@ type Schedule struct {
 	// creation time.
 	misdated map[archive.Name]time.Time
 
-	mu             sync.Mutex
-	began          time.Time    // began is the time at which Run started. It and the fields below are guarded by mu.
-	newest         archive.Name // the newest backup; zero if none is known
-	bytes          int64
-	failure        string    // why the last attempt failed; "" if a backup has been made since
-	listed         bool      // whether the store has been listed successfully
-	oldest         time.Time // creation time of the oldest backup that retention may remove
-	oldestKept     time.Time // creation time of this cluster's oldest backup from before a restore
-	others         int       // number of backups in the store, counted while this node has no cluster
-	versionsUnseen bool      // whether the store has object versions that this node cannot list
+	mu sync.Mutex
+	// began is the time at which Run started. It and the fields below are guarded by mu.
+	startedAt           time.Time
+	newest              archive.Name // the newest backup; zero if none is known
+	newestSize          int64
+	failure             string    // why the last attempt failed; "" if a backup has been made since
+	listed              bool      // whether the store has been listed successfully
+	oldest              time.Time // creation time of the oldest backup that retention may remove
+	oldestBeforeRestore time.Time // creation time of this cluster's oldest backup from before a restore
+	foreignBackups      int       // number of backups in the store, counted while this node has no cluster
+	versionsUnseen      bool      // whether the store has object versions that this node cannot list
 }
 
-// The events that are passed to Schedule.Tell.
+// The events that are passed to Schedule.OnEvent.
 const (
 	EventSaved   = "BackupSaved" // a backup was saved and verified
 	EventRemoved = "BackupRemoved"
@@ -87,8 +88,9 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due := s.began
-	a := &ceremony.BackupAnswer{Bytes: s.bytes, Failure: s.failure, Found: s.others, VersionsUnseen: s.versionsUnseen}
+	due := s.startedAt
+	a := &ceremony.BackupAnswer{Bytes: s.newestSize, Failure: s.failure, Found: s.foreignBackups,
+		VersionsUnseen: s.versionsUnseen}
 	a.AwaitsRelease = s.awaitsRelease()
 	began := archive.Name{Epoch: s.Keeper.FSM.View().Epoch()}.EpochStart()
 	if !due.IsZero() && began.After(due) && began.Before(time.Now()) {
@@ -121,7 +123,7 @@ func (s *Schedule) reportOldest(c *ceremony.Copies) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.Trouble = c.Trouble || !s.listed
-	removed, kept := s.oldest, s.oldestKept
+	removed, kept := s.oldest, s.oldestBeforeRestore
 	if s.Retain == 0 {
 		removed, kept = time.Time{}, earlier(removed, kept)
 	}
@@ -144,7 +146,7 @@ func earlier(a, b time.Time) time.Time {
 // Run makes backups until ctx ends.
 func (s *Schedule) Run(ctx context.Context) {
 	s.mu.Lock()
-	s.began = time.Now()
+	s.startedAt = time.Now()
 	s.mu.Unlock()
 	for {
 		s.backUpIfDue(ctx, time.Now())
@@ -160,23 +162,23 @@ func (s *Schedule) Run(ctx context.Context) {
 func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 	own := archive.Name{Cluster: s.Keeper.ClusterID(), Epoch: s.Keeper.FSM.View().Epoch(),
 		Made: now.UTC().Truncate(time.Second), Node: s.Keeper.Name}
-	may, leads := s.Turn()
+	may, leads := s.MayBackUp()
 	may = may && !s.awaitsRelease()
 	if now.Before(s.listedAt) { // The clock was set back.
-		s.listedAt, s.next, s.waitingSince = time.Time{}, time.Time{}, time.Time{}
+		s.listedAt, s.nextAttempt, s.waitingSince = time.Time{}, time.Time{}, time.Time{}
 	}
-	if now.Before(s.next) || s.hasCurrent(own) || !may && now.Sub(s.listedAt) < relistInterval &&
+	if now.Before(s.nextAttempt) || s.hasCurrent(own) || !may && now.Sub(s.listedAt) < relistInterval &&
 		own.SameHistory(s.listedFor) {
 		return
 	}
 	s.listedAt, s.listedFor = now, own
 	if own.Cluster == "" {
-		s.countOthers(ctx)
+		s.countForeignBackups(ctx)
 		return
 	}
 	files, err := s.list(ctx, own)
 	if err == nil {
-		s.reread(ctx, own)
+		s.verifyNewest(ctx, own)
 	}
 	switch {
 	case err != nil:
@@ -185,17 +187,17 @@ func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 		return
 	case !leads && s.waitingSince.IsZero():
 		wait := min(s.Every/4, maxLeaderWait)
-		s.waitingSince, s.next = now, now.Add(wait+rand.N(wait))
+		s.waitingSince, s.nextAttempt = now, now.Add(wait+rand.N(wait))
 		return
 	default:
 		err = s.save(ctx, own)
 	}
 	s.waitingSince = time.Time{}
 	if err != nil {
-		s.fail(ctx, now, err)
+		s.recordFailure(ctx, now, err)
 		return
 	}
-	s.failed = 0
+	s.failedAttempts = 0
 	s.removeExpired(ctx, own, files)
 }
 
@@ -208,19 +210,19 @@ func (s *Schedule) hasCurrent(own archive.Name) bool {
 		!s.newest.Made.Before(own.Made.Truncate(s.Every))
 }
 
-// countOthers counts the backups in the store. It is called on a node that belongs to no cluster yet. If backups exist,
-// the operator may want to restore one instead of creating a new cluster.
-func (s *Schedule) countOthers(ctx context.Context) {
-	files, err := s.Place.List(ctx)
+// countForeignBackups counts the backups in the store. It is called on a node that belongs to no cluster yet. If
+// backups exist, the operator may want to restore one instead of creating a new cluster.
+func (s *Schedule) countForeignBackups(ctx context.Context) {
+	files, err := s.Store.List(ctx)
 	if err != nil && ctx.Err() == nil {
 		s.Logger.WarnContext(ctx, "the backup store cannot be read", "error", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.others = 0
+	s.foreignBackups = 0
 	for _, f := range files {
 		if strings.HasSuffix(f.Name, archive.Suffix) {
-			s.others++
+			s.foreignBackups++
 		}
 	}
 }
@@ -228,7 +230,7 @@ func (s *Schedule) countOthers(ctx context.Context) {
 // list lists the backups in the store and records the newest. It ignores backups that a wrong clock dated in the
 // future.
 func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, error) {
-	files, err := s.Place.List(ctx)
+	files, err := s.Store.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -246,17 +248,17 @@ func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, erro
 	return st, nil
 }
 
-// reread verifies the newest backup if this node made it before its last restart, because the node may have been killed
-// before verifying it. If the backup cannot be read, reread forgets it, so that a new backup is made. If it is damaged,
-// reread also removes it.
-func (s *Schedule) reread(ctx context.Context, own archive.Name) {
+// verifyNewest verifies the newest backup if this node made it before its last restart, because the node may have been
+// killed before verifying it. If the backup cannot be read, reread forgets it, so that a new backup is made. If it is
+// damaged, reread also removes it.
+func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name) {
 	s.mu.Lock()
 	newest := s.newest
 	s.mu.Unlock()
 	if newest.Node != own.Node || newest == s.lastVerified {
 		return
 	}
-	c, err := s.Place.Open(ctx, newest.String())
+	c, err := s.Store.Open(ctx, newest.String())
 	if err == nil {
 		_, err = verify(c, c.Size())
 		err = errors.Join(err, c.Close())
@@ -267,7 +269,7 @@ func (s *Schedule) reread(ctx context.Context, own archive.Name) {
 	}
 	s.Logger.ErrorContext(ctx, "the newest backup cannot be read", "file", newest.String(), "error", err)
 	if isDamaged(err) {
-		if err := s.Place.Remove(ctx, newest.String()); err != nil {
+		if err := s.Store.Remove(ctx, newest.String()); err != nil {
 			s.Logger.WarnContext(ctx, "a damaged backup could not be removed", "file", newest.String(), "error", err)
 		}
 	}
@@ -316,13 +318,13 @@ func (s *Schedule) setNewest(newest archive.Name, bytes int64) {
 	if newest.Made.After(s.newest.Made) {
 		s.failure = ""
 	}
-	s.newest, s.bytes, s.others = newest, bytes, 0
+	s.newest, s.newestSize, s.foreignBackups = newest, bytes, 0
 }
 
 // save makes a backup. The backup counts only after it has been read back and verified.
 func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	began := time.Now()
-	if err := s.Place.Sweep(ctx, func(file string) bool {
+	if err := s.Store.Sweep(ctx, func(file string) bool {
 		n, ok := archive.ParseName(file)
 		return ok && n.Cluster == own.Cluster && n.Node == own.Node
 	}); err != nil {
@@ -330,7 +332,7 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	}
 	var written *archive.Manifest
 	var bytes int64
-	err := s.Place.Put(ctx, own.String(), func(w io.Writer) (err error) {
+	err := s.Store.Put(ctx, own.String(), func(w io.Writer) (err error) {
 		written, err = s.Keeper.Write(w)
 		return err
 	}, func(r io.ReaderAt, size int64) error {
@@ -346,20 +348,20 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	}
 	s.lastVerified = own
 	s.setNewest(own, bytes)
-	s.Tell(EventSaved, own.String())
+	s.OnEvent(EventSaved, own.String())
 	s.Logger.InfoContext(ctx, "a backup was made and verified", "file", own.String(), "bytes", bytes, "keys", written.Keys, "index", written.Index, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
-// fail records a failed attempt and delays the next attempt with exponential backoff. An attempt that ended because the
-// node was sealed or stopped does not count as a failure.
-func (s *Schedule) fail(ctx context.Context, now time.Time, err error) {
+// recordFailure records a failed attempt and delays the next attempt with exponential backoff. An attempt that ended
+// because the node was sealed or stopped does not count as a failure.
+func (s *Schedule) recordFailure(ctx context.Context, now time.Time, err error) {
 	if ctx.Err() != nil || kms.CodeOf(err) == kms.CodeSealed {
 		return
 	}
-	wait := min(minRetryDelay<<min(s.failed, 10), maxRetryDelay)
-	s.failed++
-	s.next = now.Add(wait)
+	wait := min(minRetryDelay<<min(s.failedAttempts, 10), maxRetryDelay)
+	s.failedAttempts++
+	s.nextAttempt = now.Add(wait)
 	s.mu.Lock()
 	s.failure = publicFailureReason(err)
 	s.mu.Unlock()

@@ -66,8 +66,10 @@ type node struct {
 func newNode(t *testing.T, name string, where store.Store, leads bool) *node {
 	n := &node{leads: leads}
 	n.may.Store(true)
-	n.Schedule = &Schedule{Keeper: keeper(t, name), Place: where, Every: 24 * time.Hour, Retain: 72 * time.Hour, Logger: slog.New(slog.DiscardHandler),
-		Turn: func() (bool, bool) { return n.may.Load(), n.leads }, Tell: func(event, file string) { n.told = append(n.told, event+" "+file) }}
+	n.Schedule = &Schedule{Keeper: keeper(t, name), Store: where, Every: 24 * time.Hour, Retain: 72 * time.Hour,
+		Logger:    slog.New(slog.DiscardHandler),
+		MayBackUp: func() (bool, bool) { return n.may.Load(), n.leads },
+		OnEvent:   func(event, file string) { n.told = append(n.told, event+" "+file) }}
 	return n
 }
 
@@ -292,7 +294,7 @@ func (f *flippingStore) Put(ctx context.Context, name string, write func(io.Writ
 	check func(io.ReaderAt, int64) error) error {
 	d := f.Directory
 	if f.full.Load() {
-		d.Spare = 1 << 62
+		d.MinFreeBytes = 1 << 62
 	}
 	return d.Put(ctx, name, func(w io.Writer) error { return write(&bitFlipper{w, f.flip.Load()}) }, check)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// staged is an uploaded backup that has been decrypted, record by record, with its own key shares.
-type staged struct {
+// stagedBackup is an uploaded backup that has been decrypted, record by record, with its own key shares.
+type stagedBackup struct {
 	*catalog.Catalog // The caller must seal the catalog.
 	manifest         *archive.Manifest
 	id               fsm.StageID
@@ -24,7 +24,7 @@ type staged struct {
 // openStaged loads and decrypts the backup that was uploaded under the name q.Stage. If unsigned is true, the backup's
 // MAC is not checked.
 func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.RestoreSnapshotRequest, unsigned bool) (
-	*staged, error) {
+	*stagedBackup, error) {
 	id, err := parseStage(q.Stage, q.Parts)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 	if err := checkRestoreAllowed(now); err != nil {
 		return nil, err
 	}
-	s := &staged{id: id}
+	s := &stagedBackup{id: id}
 	for ; ; s.parts++ {
 		if _, there := now.Revision(fsm.KindStaged, id.PartID(s.parts)); !there {
 			break
@@ -47,7 +47,7 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 		return nil, kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.",
 			err)
 	}
-	if err := k.mayRestore(manifest); err != nil {
+	if err := k.checkSameCluster(manifest); err != nil {
 		return nil, err
 	}
 	barrier, err := k.openBarrier(state.View(), q, unsigned)
@@ -67,7 +67,7 @@ func (k *Keeper) openBarrier(v *fsm.View, q *ceremony.RestoreSnapshotRequest, un
 		shares[i] = string(q.KeyShares[i])
 	}
 	if !unsigned {
-		return archive.Prove(v, q.Proof, shares, k.AllowUnlocked)
+		return archive.UnlockAndAuthenticate(v, q.Proof, shares, k.AllowUnlocked)
 	}
 	c, err := archive.SealConfig(v)
 	if err != nil {

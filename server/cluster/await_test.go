@@ -55,7 +55,7 @@ func TestAwaitAllNamesTheCutOff(t *testing.T) {
 	if f.r.Lease() != nil {
 		t.Fatal("the cut-off member has no lease; the test shows nothing")
 	}
-	c.pass(testBound + drift(testBound))
+	c.pass(testBound + maxClockDrift(testBound))
 	if awaiting, err := other.r.AwaitAll(context.Background(), out.Index); err != nil || len(awaiting) > 0 {
 		t.Fatalf("awaiting %v, %v", awaiting, err)
 	}
@@ -76,19 +76,19 @@ func TestAwaitAllHeldAndSealed(t *testing.T) {
 	if awaiting, err := c.leader().r.AwaitAll(ctx, out.Index); err != nil || !slices.Equal(awaiting, []string{f.name}) {
 		t.Fatalf("awaiting %v, %v; want %s", awaiting, err, f.name)
 	}
-	before := f.r.lease.seals.Load()
+	before := f.r.lease.dropCount.Load()
 	f.opened.sealed.Store(true)
 	if awaiting, err := c.leader().r.AwaitAll(context.Background(), out.Index); err != nil || len(awaiting) > 0 {
 		t.Fatalf("awaiting %v, %v, with a sealed member", awaiting, err)
 	}
-	if f.r.Lease() == nil || f.r.lease.seals.Load() == before {
+	if f.r.Lease() == nil || f.r.lease.dropCount.Load() == before {
 		t.Fatal("a member that reported itself sealed kept its lease")
 	}
 	// A poll that was sent before the node reported itself sealed yields no lease, even if the node has been unsealed
 	// since.
 	f.opened.sealed.Store(false)
 	f.r.dropLease()
-	f.r.renew(pollResult{sent: f.clock.Boot(), bound: time.Hour, seals: before})
+	f.r.renewLease(pollResult{sentAt: f.clock.Boot(), bound: time.Hour, dropCount: before})
 	if l := f.r.lease.current.Load(); l != nil && l.bound == time.Hour {
 		t.Fatal("a poll from before the seal renewed the lease")
 	}
@@ -110,7 +110,7 @@ func TestAwaitAllCountsTheRemoved(t *testing.T) {
 	if awaiting, err := leader.r.AwaitAll(ctx, out.Index); err != nil || !slices.Equal(awaiting, []string{f.name}) {
 		t.Fatalf("awaiting %v, %v; want the removed %s", awaiting, err, f.name)
 	}
-	c.pass(testBound + drift(testBound))
+	c.pass(testBound + maxClockDrift(testBound))
 	if awaiting, err := leader.r.AwaitAll(context.Background(), out.Index); err != nil || len(awaiting) > 0 {
 		t.Fatalf("awaiting %v, %v", awaiting, err)
 	}
@@ -191,13 +191,13 @@ func (n *testNode) forget(bound time.Duration) {
 	n.bound.Store(int64(bound))
 	l := &n.r.longBound
 	l.mu.Lock()
-	l.bound, l.seen = 0, 0
+	l.bound, l.lastInForce = 0, 0
 	l.mu.Unlock()
 	g := n.r.leadership.Load()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	clear(g.members)
-	g.since = n.clock.Boot() - time.Second
+	g.electedAt = n.clock.Boot() - time.Second
 }
 
 // The longest possible lease is known from the settings, so the leader must decrypt them before it starts counting.
@@ -252,8 +252,8 @@ func TestLongestBoundOfTheReports(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, h := range leader.r.leaseHolders(leader.r.leadership.Load()) {
-		if h.id == far.r.nodeID && h.until-leader.clock.Boot() < testBound/2 {
-			t.Fatalf("the unheard member is awaited for %v", h.until-leader.clock.Boot())
+		if h.id == far.r.nodeID && h.leaseEnd-leader.clock.Boot() < testBound/2 {
+			t.Fatalf("the unheard member is awaited for %v", h.leaseEnd-leader.clock.Boot())
 		}
 	}
 }
@@ -280,9 +280,9 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 	}
 	c.settled()
 	for _, n := range c.nodes {
-		newly := &leadership{since: n.clock.Boot(), members: map[string]*contact{}}
+		newly := &leadership{electedAt: n.clock.Boot(), members: map[string]*contact{}}
 		for _, h := range n.r.leaseHolders(newly) {
-			if wait := h.until - newly.since; wait > 2*bound {
+			if wait := h.leaseEnd - newly.electedAt; wait > 2*bound {
 				t.Errorf("%s, just elected, awaits %s for %v under a bound of %v", n.name, h.name, wait, bound)
 			}
 		}
@@ -294,40 +294,41 @@ func TestLoweredBound(t *testing.T) {
 	const long, short, contactTime = time.Minute, time.Second, 5 * time.Second
 	g := &leadership{members: map[string]*contact{}}
 	ms := func(d time.Duration) int64 { return d.Milliseconds() }
-	g.note("a", pollRequest{Bound: ms(long), Sent: 1}, 0, contactTime)
-	g.note("a", pollRequest{Bound: ms(short), Sent: 3}, time.Second, contactTime)
-	if until := g.members["a"].until; until != time.Second+short+drift(short) {
+	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 1}, 0, contactTime)
+	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 3}, time.Second, contactTime)
+	if until := g.members["a"].leaseEnd; until != time.Second+short+maxClockDrift(short) {
 		t.Errorf("a report shortened the lease to %v", until)
 	}
-	g.note("a", pollRequest{Bound: ms(long), Sent: 2}, 2*time.Second, contactTime) // an older poll that arrives late
-	if until := g.members["a"].until; until < 2*time.Second+long {
+	// an older poll that arrives late
+	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 2}, 2*time.Second, contactTime)
+	if until := g.members["a"].leaseEnd; until < 2*time.Second+long {
 		t.Errorf("an overtaken report counts to %v only", until)
 	}
-	g.note("a", pollRequest{Bound: ms(short), Sent: 2}, 2*time.Second, contactTime)
-	if until := g.members["a"].until; until < 2*time.Second+long {
+	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 2}, 2*time.Second, contactTime)
+	if until := g.members["a"].leaseEnd; until < 2*time.Second+long {
 		t.Errorf("an overtaken shorter report shortened the lease to %v", until)
 	}
 
 	state := fsm.New(fsm.Options{})
 	r := &Node{cfg: Config{Opened: &testOpened{f: state}}, fsm: state}
-	first := pollResult{sent: 1, bound: long, lowered: r.lease.report(long)}
-	r.renew(first)
-	stale := pollResult{sent: 2, bound: long, lowered: r.lease.report(long)}
-	low := pollResult{sent: 3, bound: short, lowered: r.lease.report(short)}
+	first := pollResult{sentAt: 1, bound: long, boundDecreases: r.lease.noteReportedBound(long)}
+	r.renewLease(first)
+	stale := pollResult{sentAt: 2, bound: long, boundDecreases: r.lease.noteReportedBound(long)}
+	low := pollResult{sentAt: 3, bound: short, boundDecreases: r.lease.noteReportedBound(short)}
 	if l := r.lease.current.Load(); l.bound != short {
 		t.Errorf("the lease lasts %v after a shorter bound was reported", l.bound)
 	}
-	again := pollResult{sent: 4, bound: long, lowered: r.lease.report(long)}
-	r.renew(stale)
-	if l := r.lease.current.Load(); l.sent != 1 || l.bound != short {
+	again := pollResult{sentAt: 4, bound: long, boundDecreases: r.lease.noteReportedBound(long)}
+	r.renewLease(stale)
+	if l := r.lease.current.Load(); l.requestedAt != 1 || l.bound != short {
 		t.Errorf("a poll from before a shorter bound gave the lease %+v", *l)
 	}
-	r.renew(low)
-	if l := r.lease.current.Load(); l.sent != 3 || l.bound != short {
+	r.renewLease(low)
+	if l := r.lease.current.Load(); l.requestedAt != 3 || l.bound != short {
 		t.Errorf("the poll with the shorter bound gave the lease %+v", *l)
 	}
-	r.renew(again)
-	if l := r.lease.current.Load(); l.sent != 4 || l.bound != long {
+	r.renewLease(again)
+	if l := r.lease.current.Load(); l.requestedAt != 4 || l.bound != long {
 		t.Errorf("the poll after it gave the lease %+v", *l)
 	}
 }

@@ -85,9 +85,9 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 		switch {
 		case !heard:
 			away = append(away, string(s.Address))
-		case answer.NodeID != string(s.ID) || answer.Doubt == consensus.Forgot:
+		case answer.NodeID != string(s.ID) || answer.Doubt == consensus.DoubtDataLost:
 			lost = append(lost, string(s.Address))
-		case answer.Doubt == consensus.Copied:
+		case answer.Doubt == consensus.DoubtCopied:
 			moved = append(moved, string(s.Address))
 		}
 	}
@@ -109,7 +109,7 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 	case whole+len(away) >= need:
 		return fmt.Sprintf("no leader is elected before %d of these nodes are back with their own data: %s. The data directories of %s were emptied or may be old copies, and cannot stand in for them",
 			need-whole, strings.Join(away, ", "), strings.Join(lost, ", "))
-	case own.Doubt != consensus.Sure && whole+len(away) > 0:
+	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.
 		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. Start all other nodes, and go by what they say"
 	}

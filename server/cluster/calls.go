@@ -92,6 +92,7 @@ func callLeader[T any](ctx context.Context, n *Node, leader, method string, requ
 
 // register installs the RPC handlers. Raft must already be running.
 func (n *Node) register() {
+	n.registerLevels()
 	rpc.Handle(n.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) {
 		return n.status(), nil
 	})
@@ -163,7 +164,7 @@ func atLeader[Q, A any](ctx context.Context, n *Node, method string, q Q, local 
 	A, error) {
 	for {
 		var a A
-		err := error(n.noLeader())
+		err := error(n.noLeaderError())
 		if n.leadership.Load() != nil {
 			a, err = local(ctx, q)
 		} else if leader := n.raft.LeaderName(); leader != "" && leader != n.name {

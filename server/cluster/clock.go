@@ -38,16 +38,16 @@ func (n *Node) noteOwnClock(g *leadership) {
 	n.noteClock(g, n.nodeID, n.clock.Wall().UnixMilli(), n.clock.Boot())
 }
 
-// stamp returns the timestamp, in Unix ms, for a log entry that the leader appends now.
-func (n *Node) stamp(g *leadership) int64 {
+// nextTimestamp returns the timestamp, in Unix ms, for a log entry that the leader appends now.
+func (n *Node) nextTimestamp(g *leadership) int64 {
 	voters := n.voterIDs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.clocks.Next(voters, n.clock.Boot())
 }
 
-// median returns the voters' median clock at this moment.
-func (n *Node) median(g *leadership) int64 { return n.medianAt(g, n.clock.Boot()) }
+// votersMedianTime returns the voters' median clock at this moment.
+func (n *Node) votersMedianTime(g *leadership) int64 { return n.medianAt(g, n.clock.Boot()) }
 
 func (n *Node) medianAt(g *leadership, boot time.Duration) int64 {
 	voters := n.voterIDs()
@@ -64,7 +64,7 @@ func (n *Node) LogNow() int64 { return max(n.fsm.View().LogTime(), n.Clock()) }
 // returns the time of the last applied log entry.
 func (n *Node) Clock() int64 {
 	if g := n.leadership.Load(); g != nil {
-		return n.median(g)
+		return n.votersMedianTime(g)
 	}
 	if line := n.medianClock.Load(); line != nil {
 		return line.At(n.clock.Boot())
@@ -72,9 +72,9 @@ func (n *Node) Clock() int64 {
 	return n.fsm.View().LogTime()
 }
 
-// Ahead returns how far the time of the last applied log entry is ahead of the voters' clocks, or 0 if the difference
-// is within fsm.TimeAhead.
-func (n *Node) Ahead() time.Duration {
+// LogTimeAhead returns how far the time of the last applied log entry is ahead of the voters' clocks, or 0 if the
+// difference is within fsm.TimeAhead.
+func (n *Node) LogTimeAhead() time.Duration {
 	if ahead := n.fsm.View().LogTime() - n.Clock(); ahead > fsm.TimeAhead {
 		return time.Duration(ahead) * time.Millisecond
 	}
@@ -96,12 +96,13 @@ func (n *Node) clockOK() bool {
 	return known && offset.Abs() <= clockTolerance
 }
 
-// calm reports whether at least Timing.Calm has passed since the last election and the last clock jump.
-func (n *Node) calm(g *leadership) bool {
+// clocksSettled reports whether at least Timing.SettleDelay has passed since the last election and the last clock jump.
+func (n *Node) clocksSettled(g *leadership) bool {
 	now := n.clock.Boot()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return now-g.since >= n.timing.Calm && (g.clocks.Jumped == 0 || now-g.clocks.Jumped >= n.timing.Calm)
+	return now-g.electedAt >= n.timing.SettleDelay &&
+		(g.clocks.JumpedAt == 0 || now-g.clocks.JumpedAt >= n.timing.SettleDelay)
 }
 
 // Due reports, on the leader, whether a majority of the voters agree that t (Unix milliseconds) has passed. It returns
@@ -109,7 +110,7 @@ func (n *Node) calm(g *leadership) bool {
 // must check Due before it is proposed.
 func (n *Node) Due(t int64) bool {
 	g := n.leadership.Load()
-	if g == nil || !n.clockOK() || !n.calm(g) {
+	if g == nil || !n.clockOK() || !n.clocksSettled(g) {
 		return false
 	}
 	voters := n.voterIDs()

@@ -198,13 +198,15 @@ func TestLeaseNeedsTheCatalog(t *testing.T) {
 	wantKind(t, f.r.Confirm(context.Background()), rpc.KindCannotConfirm)
 	c.pass(testBound)
 	for range 3 { // Polls after the write succeed, but do not renew the lease.
-		before := f.r.lease.fresh.Load()
-		c.until("another poll", func() bool { return f.r.lease.fresh.Load() > before })
+		before := f.r.lease.confirmedAt.Load()
+		c.until("another poll", func() bool { return f.r.lease.confirmedAt.Load() > before })
 		wantKind(t, f.r.Lease(), rpc.KindNoLease)
 	}
-	sent := f.r.lease.current.Load().sent
+	sent := f.r.lease.current.Load().requestedAt
 	f.opened.held.Store(0)
-	c.until("the lease returns", func() bool { return f.r.Lease() == nil && f.r.lease.current.Load().sent > sent })
+	c.until("the lease returns", func() bool {
+		return f.r.Lease() == nil && f.r.lease.current.Load().requestedAt > sent
+	})
 }
 
 // A leader that was deposed without noticing, here because it hangs in a write, must not hand out read indexes.

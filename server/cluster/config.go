@@ -45,20 +45,20 @@ type Config struct {
 	Identity  *Identity
 	Transport *transport.Transport
 	Opened    Opened
-	// Bound returns the current value of the setting revocation_bound, which is how long a lease lasts. It is called
-	// for every lease check. The default is 60 s.
-	Bound func() time.Duration
-	// Longest returns how long a lease may last on any node. That exceeds Bound for a while after revocation_bound was
-	// lowered, because some nodes may not know the new value yet. The default is Bound.
-	Longest func() time.Duration
-	// Unfit returns a reason why this node should not lead even though its log is healthy, or "". The default always
-	// returns "".
-	Unfit      func() string
-	Clock      Clock
-	Timing     Timing
-	Log        storage.LogOptions // OnTrouble and OnRecovered are set by the node itself
-	Logger     *slog.Logger
-	RaftLogger *slog.Logger // logger for Raft's own messages; nil means Logger
+	// RevocationBound returns the current value of the setting revocation_bound, which is how long a lease lasts. It is
+	// called for every lease check. The default is 60 s.
+	RevocationBound func() time.Duration
+	// LongestRevocationBound returns how long a lease may last on any node. That exceeds Bound for a while after
+	// revocation_bound was lowered, because some nodes may not know the new value yet. The default is Bound.
+	LongestRevocationBound func() time.Duration
+	// UnfitReason returns a reason why this node should not lead even though its log is healthy, or "". The default
+	// always returns "".
+	UnfitReason func() string
+	Clock       Clock
+	Timing      Timing
+	Log         storage.LogOptions // OnTrouble and OnRecovered are set by the node itself
+	Logger      *slog.Logger
+	RaftLogger  *slog.Logger // logger for Raft's own messages; nil means Logger
 	// Events is called for each Event. It must not block, and may be nil.
 	Events func(Event)
 	// ApplyHook is a test hook that is called with every entry before this node applies it. The hook may modify the
@@ -81,19 +81,19 @@ type Timing struct {
 	Confirm time.Duration // timeout of Confirm: 1 s
 	PollGap time.Duration // minimum time between the calls to the leader that Confirm triggers: 5 ms
 
-	Join       time.Duration // interval between attempts to form or join the cluster: 250 ms
-	Contact    time.Duration // a member heard from within this time counts as alive and is not replaced: 5 s
-	Stable     time.Duration // time in contact after which a new member is promoted: 10 s
-	Checkpoint time.Duration // interval between digest comparisons: 1 min
-	Schedule   time.Duration // interval between checks for scheduled work: 1 min
-	Calm       time.Duration // pause in scheduled work after an election or a clock jump: 5 min
-	Duty       time.Duration // interval between the leader's checks of membership and its own health: 200 ms
-	// Stall is the longest pause of the leader, such as a suspend, that still counts toward the waiting period of a
-	// deletion. The default is 15 min.
-	Stall time.Duration
-	// Soak is how long every member must have run a release before the cluster moves to that release's format level
-	// automatically. The default is 24 h.
-	Soak time.Duration
+	Join           time.Duration // interval between attempts to form or join the cluster: 250 ms
+	Contact        time.Duration // a member heard from within this time counts as alive and is not replaced: 5 s
+	PromotionDelay time.Duration // time in contact after which a new member is promoted: 10 s
+	Checkpoint     time.Duration // interval between digest comparisons: 1 min
+	Schedule       time.Duration // interval between checks for scheduled work: 1 min
+	SettleDelay    time.Duration // pause in scheduled work after an election or a clock jump: 5 min
+	LeaderTick     time.Duration // interval between the leader's checks of membership and its own health: 200 ms
+	// MaxLeaderPause is the longest pause of the leader, such as a suspend, that still counts toward the waiting period
+	// of a deletion. The default is 15 min.
+	MaxLeaderPause time.Duration
+	// LevelDelay is how long every member must have run a release before the cluster moves to that release's format
+	// level automatically. The default is 24 h.
+	LevelDelay time.Duration
 }
 
 func (t Timing) withDefaults() Timing {
@@ -113,13 +113,13 @@ func (t Timing) withDefaults() Timing {
 	set(&t.PollGap, 5*time.Millisecond)
 	set(&t.Join, 250*time.Millisecond)
 	set(&t.Contact, 5*time.Second)
-	set(&t.Stable, 10*time.Second)
+	set(&t.PromotionDelay, 10*time.Second)
 	set(&t.Checkpoint, time.Minute)
 	set(&t.Schedule, time.Minute)
-	set(&t.Calm, 5*time.Minute)
-	set(&t.Duty, 200*time.Millisecond)
-	set(&t.Stall, fsm.ClockSlack*time.Millisecond)
-	set(&t.Soak, 24*time.Hour)
+	set(&t.SettleDelay, 5*time.Minute)
+	set(&t.LeaderTick, 200*time.Millisecond)
+	set(&t.MaxLeaderPause, fsm.ClockSlack*time.Millisecond)
+	set(&t.LevelDelay, 24*time.Hour)
 	if t.TrailingLogs == 0 {
 		t.TrailingLogs = 200_000
 	}

@@ -74,14 +74,14 @@ func (d digests) newest() (index uint64) {
 	return index
 }
 
-// report builds this node's status report for the leader.
-func (n *Node) report() pollRequest {
+// statusReport builds this node's status report for the leader.
+func (n *Node) statusReport() pollRequest {
 	bound := n.ownBound()
 	n.longBound.note(bound, n.clock.Boot())
 	v := n.fsm.View()
 	q := pollRequest{
 		Bound: bound.Milliseconds(), Sealed: bound == 0, Applied: v.Index(),
-		Trouble: n.unhealthyReason(), Quarantined: n.quarantined() != "",
+		Trouble: n.unhealthyReason(), Quarantined: n.whyQuarantined() != "",
 	}
 	index, digest := v.Checkpoint()
 	if index == 0 {
@@ -93,24 +93,24 @@ func (n *Node) report() pollRequest {
 
 // unhealthyReason returns the reason why this node should not lead, or "" if it is healthy.
 func (n *Node) unhealthyReason() string {
-	if why := n.quarantined(); why != "" {
+	if why := n.whyQuarantined(); why != "" {
 		return why
 	}
 	if why := n.diskTrouble(); why != "" {
 		return why
 	}
-	if d := n.raft.Doubt(); d != consensus.Sure {
+	if d := n.raft.Doubt(); d != consensus.NoDoubt {
 		return d.String()
 	}
 	if n.resigned.Load() {
 		return stoppingReason
 	}
-	return n.cfg.Unfit()
+	return n.cfg.UnfitReason()
 }
 
-// verdict records the state digest that a member reported in q, and returns the result of comparing all digests for the
-// same log index.
-func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
+// recordDigest records the state digest that a member reported in q, and returns the result of comparing all digests
+// for the same log index.
+func (n *Node) recordDigest(g *leadership, id string, q pollRequest) verdict {
 	if q.CheckIndex == 0 {
 		return verdict{}
 	}
@@ -123,29 +123,29 @@ func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	} else {
 		g.digests.note(id, q.CheckIndex, q.CheckDigest)
 	}
-	return g.digests.judge(q.CheckIndex, voters, n.awaited(g))
+	return g.digests.judge(q.CheckIndex, voters, n.digestExpected(g))
 }
 
-// awaited returns a function that reports whether a voter's digest is still expected, which is the case if the voter is
-// alive and healthy. The caller must hold g.mu.
-func (n *Node) awaited(g *leadership) func(id string) bool {
+// digestExpected returns a function that reports whether a voter's digest is still expected, which is the case if the
+// voter is alive and healthy. The caller must hold g.mu.
+func (n *Node) digestExpected(g *leadership) func(id string) bool {
 	now := n.clock.Boot()
 	return func(id string) bool {
 		c := g.members[id]
 		if c == nil {
-			return now-g.since <= n.timing.Contact
+			return now-g.electedAt <= n.timing.Contact
 		}
-		return now-c.last <= n.timing.Contact && c.report.Trouble == ""
+		return now-c.lastPollAt <= n.timing.Contact && c.report.Trouble == ""
 	}
 }
 
-// judge compares the newest state digests that the leader has received. If they differ and none has a majority, writes
-// are blocked until a majority agrees again.
-func (n *Node) judge(g *leadership) {
+// compareDigests compares the newest state digests that the leader has received. If they differ and none has a
+// majority, writes are blocked until a majority agrees again.
+func (n *Node) compareDigests(g *leadership) {
 	voters := n.voterIDs()
 	g.mu.Lock()
 	index := g.digests.newest()
-	v := g.digests.judge(index, voters, n.awaited(g))
+	v := g.digests.judge(index, voters, n.digestExpected(g))
 	g.mu.Unlock()
 	if index != 0 {
 		n.updateSplit(v)
@@ -154,11 +154,11 @@ func (n *Node) judge(g *leadership) {
 
 func (n *Node) updateSplit(v verdict) {
 	switch {
-	case v.Split && n.split.CompareAndSwap(false, true):
+	case v.Split && n.digestSplit.CompareAndSwap(false, true):
 		n.log.Error("no majority of the nodes agrees on the state digest",
 			"checkpoint", v.Index, "consequence", splitReason)
 		n.emit(Event{Name: EventSplit, Reason: splitReason})
-	case v.Majority != nil && n.split.CompareAndSwap(true, false):
+	case v.Majority != nil && n.digestSplit.CompareAndSwap(true, false):
 		n.log.Info("a majority of the nodes agrees on the state digest again", "checkpoint", v.Index)
 		n.emit(Event{Name: EventSplitEnded})
 	}
@@ -174,13 +174,15 @@ func (n *Node) applyVerdict(q pollRequest, v verdict) {
 	}
 }
 
-// keepAdvice tells the operator what to do with the data directory of a node that differs from the others. The advice
-// never destroys the last copy of any data, because the majority may be wrong.
-const keepAdvice = "its data directory may be the only one that has what the others lack: stop the node, move the directory away and keep it, start the node to let it join anew, and compare the two with 'lockstep operator fsck --compare'"
+// quarantineAdvice tells the operator what to do with the data directory of a node that differs from the others. The
+// advice never destroys the last copy of any data, because the majority may be wrong.
+const quarantineAdvice = "its data directory may be the only one that has what the others lack: stop the node, " +
+	"move the directory away and keep it, start the node to let it join anew, " +
+	"and compare the two with 'lockstep operator fsck --compare'"
 
 // quarantine takes this node out of service until the process ends.
 func (n *Node) quarantine(why string) {
-	why += "; " + keepAdvice
+	why += "; " + quarantineAdvice
 	if n.quarantineReason.CompareAndSwap(nil, &why) {
 		n.log.Error("this node is quarantined", "reason", why)
 		n.emit(Event{Name: EventQuarantined, Reason: why})
@@ -188,9 +190,9 @@ func (n *Node) quarantine(why string) {
 	n.dropLease()
 }
 
-// quarantined returns the reason why this node is quarantined, or "". A node whose state machine has stopped also
+// whyQuarantined returns the reason why this node is quarantined, or "". A node whose state machine has stopped also
 // counts as quarantined.
-func (n *Node) quarantined() string {
+func (n *Node) whyQuarantined() string {
 	if err := n.fsm.Err(); err != nil {
 		return "the state machine has stopped: " + err.Error()
 	}
@@ -200,17 +202,17 @@ func (n *Node) quarantined() string {
 	return ""
 }
 
-// Sound returns a KindQuarantined error if this node's state is known to be wrong, and otherwise nil.
-func (n *Node) Sound() error {
-	if why := n.quarantined(); why != "" {
+// CheckQuarantine returns a KindQuarantined error if this node's state is known to be wrong, and otherwise nil.
+func (n *Node) CheckQuarantine() error {
+	if why := n.whyQuarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
 	}
 	return nil
 }
 
-// checkpoint periodically proposes a checkpoint, at which the nodes compare their digests. It does nothing if the state
-// has not changed since the last checkpoint.
-func (n *Node) checkpoint(g *leadership) {
+// maybeCheckpoint periodically proposes a checkpoint, at which the nodes compare their digests. It does nothing if the
+// state has not changed since the last checkpoint.
+func (n *Node) maybeCheckpoint(g *leadership) {
 	now := n.clock.Boot()
 	g.mu.Lock()
 	due := now-g.lastCheckpoint >= n.timing.Checkpoint
@@ -222,7 +224,7 @@ func (n *Node) checkpoint(g *leadership) {
 	if last, _ := v.Checkpoint(); !due || last == v.Index() {
 		return
 	}
-	command := fsm.EncodeCheckpoint(n.stamp(g))
+	command := fsm.EncodeCheckpoint(n.nextTimestamp(g))
 	n.tasks.Go(func() {
 		if _, err := n.apply(g.ctx, command); err != nil && g.ctx.Err() == nil {
 			n.log.Warn("proposing a checkpoint failed", "error", err)

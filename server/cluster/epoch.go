@@ -17,15 +17,15 @@ import (
 // it. A node that learns of an epoch later than that of its own log has been left behind, and stops taking part in the
 // cluster.
 
-// leftBehind returns an error if the peer has a later epoch, which means that the cluster was restored or recovered
+// checkPeerEpoch returns an error if the peer has a later epoch, which means that the cluster was restored or recovered
 // without this node. The check runs on the outdated node and not on the peer, so that the outdated node finds out.
-func (i *Identity) leftBehind(p transport.Peer) error {
+func (i *Identity) checkPeerEpoch(p transport.Peer) error {
 	began, _ := i.cfg.Dir.Epochs()
 	if began == 0 || i.cfg.Dir.ClusterID() == "" || p.ClusterID == "" || p.Epoch <= began {
 		return nil
 	}
-	// A freshly recovered node accepts peers of any epoch, because takeOver must ask them whether they have a leader.
-	// The peers are checked again afterwards.
+	// A freshly recovered node accepts peers of any epoch, because activateRecovery must ask them whether they have a
+	// leader. The peers are checked again afterwards.
 	if i.cfg.Dir.Recovered() {
 		return nil
 	}
@@ -45,10 +45,10 @@ func describeEpochStart(epoch uint64) string {
 	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one, on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
 }
 
-// takeOver runs at the first start after 'lockstep operator recover', and makes this node's data directory the cluster
-// from now on. It refuses if the other nodes still have a leader. In that case the recovery was unnecessary, and the
-// other nodes would quarantine themselves on hearing of it.
-func (n *Node) takeOver() error {
+// activateRecovery runs at the first start after 'lockstep operator recover', and makes this node's data directory the
+// cluster from now on. It refuses if the other nodes still have a leader. In that case the recovery was unnecessary,
+// and the other nodes would quarantine themselves on hearing of it.
+func (n *Node) activateRecovery() error {
 	own := n.id.cfg
 	if !own.Dir.Recovered() {
 		return nil
@@ -92,23 +92,24 @@ func (n *Node) initEpoch() error {
 		}
 	}
 	if began, latest := dir.Epochs(); latest > began {
-		n.leaveBehind(latest, "")
+		n.quarantineOutdated(latest, "")
 	}
-	behind := n.leaveBehind
+	behind := n.quarantineOutdated
 	n.id.onLeftBehind.Store(&behind)
 	n.transport.Recheck() // Check the peers that were admitted before this node knew its epoch.
 	return nil
 }
 
-// leaveBehind permanently takes this node out of the cluster. It is called when the node learns that the cluster was
-// restored or recovered without it. Only an operator can bring the node's state back into use (see consensus.Recover).
-func (n *Node) leaveBehind(latest uint64, from string) {
+// quarantineOutdated permanently takes this node out of the cluster. It is called when the node learns that the cluster
+// was restored or recovered without it. Only an operator can bring the node's state back into use (see
+// consensus.Recover).
+func (n *Node) quarantineOutdated(latest uint64, from string) {
 	if err := n.id.cfg.Dir.SetEpochs(0, latest); err != nil {
 		n.log.Error("could not save that the cluster continued without this node; peers will report it again after a "+
 			"restart", "error",
 			err)
 	}
-	n.raft.Release()
+	n.raft.Withdraw()
 	why := "this node's data directory is from before " + describeEpochStart(latest)
 	if from != "" {
 		why += ", as node " + from + " says"

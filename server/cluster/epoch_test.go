@@ -297,11 +297,11 @@ func TestWhoIsHeededAboutALaterEpoch(t *testing.T) {
 		leader.r.LogNow())); err != nil || out.Status != fsm.Applied {
 		t.Fatal(out, err)
 	}
-	if err := leader.r.id.Check(removed); !rpc.WasRemoved(err) || leader.r.quarantined() != "" {
-		t.Errorf("a removed machine has put an end to a node: %v, %q", err, leader.r.quarantined())
+	if err := leader.r.id.Check(removed); !rpc.WasRemoved(err) || leader.r.whyQuarantined() != "" {
+		t.Errorf("a removed machine has put an end to a node: %v, %q", err, leader.r.whyQuarantined())
 	}
 	wantKind(t, leader.r.id.Check(p), rpc.KindQuarantined)
-	if leader.r.Lease() == nil || leader.r.quarantined() == "" {
+	if leader.r.Lease() == nil || leader.r.whyQuarantined() == "" {
 		t.Error("it goes on")
 	}
 }

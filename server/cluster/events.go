@@ -46,16 +46,16 @@ func (n *Node) emit(e Event) {
 	}
 }
 
-// condition holds what emitConditionChanges last reported about the lease and the clock. Only the keepLease goroutine
-// uses it.
-type condition struct {
+// reportedConditions holds what emitConditionChanges last reported about the lease and the clock. Only the keepLease
+// goroutine uses it.
+type reportedConditions struct {
 	leaseLost bool // EventLeaseLost was reported, and the lease has not been regained
 	hadLease  bool // the node has had a lease since it was unsealed
 	skewed    bool // EventClockOff was reported, and the clock has not recovered
 }
 
 // emitConditionChanges emits an event for each change of the lease or the clock since the last call.
-func (n *Node) emitConditionChanges(c *condition) {
+func (n *Node) emitConditionChanges(c *reportedConditions) {
 	switch err := n.Lease(); {
 	case n.cfg.Opened.Sealed(): // A sealed node has no lease and needs none.
 		c.hadLease, c.leaseLost = false, false

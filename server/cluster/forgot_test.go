@@ -105,7 +105,7 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 			c.settled()
 			c.until("everyone is a sure voter", func() bool {
 				for _, n := range c.nodes {
-					if n.r.raft.Doubt() != consensus.Sure || !n.r.raft.Has(n.r.nodeID) {
+					if n.r.raft.Doubt() != consensus.NoDoubt || !n.r.raft.HasServer(n.r.nodeID) {
 						return false
 					}
 				}
@@ -179,11 +179,12 @@ func TestRecover(t *testing.T) {
 		n.kill()
 	}
 	recover := last.recover
-	if r := recover(false); r.Name != "node2" || r.Term == 0 || !slices.Equal(r.Others, []string{"node1", "node3"}) {
+	if r := recover(false); r.Name != "node2" || r.Term == 0 ||
+		!slices.Equal(r.OtherVoters, []string{"node1", "node3"}) {
 		t.Fatalf("it would recover %+v", r)
 	}
 	recover(true)
-	if r := recover(true); r.Name != "node2" || len(r.Others) != 0 {
+	if r := recover(true); r.Name != "node2" || len(r.OtherVoters) != 0 {
 		t.Fatalf("after it was recovered there is %+v", r)
 	}
 	c.start()
@@ -209,13 +210,22 @@ func TestLack(t *testing.T) {
 		{"two down", sound("1"), nil, ""},
 		{"one empty, majority whole", sound("1"), map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, ""},
 		{"one empty, one down", sound("1"), map[string]statusAnswer{"b": sound("9")}, "before 1 of these nodes are back with their own data: c."},
-		{"one old, one down", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.Forgot}}, "before 1 of these nodes are back with their own data: c."},
-		{"itself old, one down", statusAnswer{NodeID: "1", Doubt: consensus.Forgot}, map[string]statusAnswer{"b": sound("2")}, "directories of a were"},
-		{"itself moved, one down", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("2")}, "directories of a were moved or copied, and only the others can tell whether they are up to date. Start c"},
-		{"all moved", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.Copied}, "c": {NodeID: "3", Doubt: consensus.Copied}}, ""},
-		{"one moved, one empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, "go by what they say"},
-		{"another moved, one empty", sound("1"), map[string]statusAnswer{"b": sound("9"), "c": {NodeID: "3", Doubt: consensus.Copied}}, "lockstep operator recover"},
-		{"itself moved, two empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
+		{"one old, one down", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.DoubtDataLost}},
+			"before 1 of these nodes are back with their own data: c."},
+		{"itself old, one down", statusAnswer{NodeID: "1", Doubt: consensus.DoubtDataLost},
+			map[string]statusAnswer{"b": sound("2")}, "directories of a were"},
+		{"itself moved, one down", statusAnswer{NodeID: "1", Doubt: consensus.DoubtCopied},
+			map[string]statusAnswer{"b": sound("2")},
+			"directories of a were moved or copied, and only the others can tell whether they are up to date. Start c"},
+		{"all moved", statusAnswer{NodeID: "1", Doubt: consensus.DoubtCopied},
+			map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.DoubtCopied},
+				"c": {NodeID: "3", Doubt: consensus.DoubtCopied}}, ""},
+		{"one moved, one empty", statusAnswer{NodeID: "1", Doubt: consensus.DoubtCopied},
+			map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, "go by what they say"},
+		{"another moved, one empty", sound("1"), map[string]statusAnswer{"b": sound("9"),
+			"c": {NodeID: "3", Doubt: consensus.DoubtCopied}}, "lockstep operator recover"},
+		{"itself moved, two empty", statusAnswer{NodeID: "1", Doubt: consensus.DoubtCopied},
+			map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
 		{"two empty", sound("1"), map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -276,7 +286,9 @@ func TestOldDirectoryBesideARecoveredNode(t *testing.T) {
 				}
 			}
 			old.start()
-			c.until("node2 keeps apart what it has", func() bool { return strings.Contains(old.r.quarantined(), "move the directory away and keep it") })
+			c.until("node2 keeps apart what it has", func() bool {
+				return strings.Contains(old.r.whyQuarantined(), "move the directory away and keep it")
+			})
 			if c.has(old, "new 0") || c.has(alone, "late 0") || old.r.Lease() == nil {
 				t.Error("the two states were mixed")
 			}
@@ -308,7 +320,7 @@ func TestMovedOneAfterTheOther(t *testing.T) {
 	}
 	c.until("everyone is sure", func() bool {
 		for _, n := range c.nodes {
-			if n.r.raft.Doubt() != consensus.Sure || n.r.Confirm(context.Background()) != nil {
+			if n.r.raft.Doubt() != consensus.NoDoubt || n.r.Confirm(context.Background()) != nil {
 				return false
 			}
 		}

@@ -18,8 +18,8 @@ type measurement struct {
 }
 
 // watchTime updates fsm.Clock, the replicated record of clock jumps and of periods during which the cluster was down or
-// sealed. The leader calls it every Timing.Duty. A waiting period ends only when that record says so. A clock jump
-// therefore cannot cause a deletion before a leader has noticed the jump.
+// sealed. The leader calls it every Timing.LeaderTick. A waiting period ends only when that record says so. A clock
+// jump therefore cannot cause a deletion before a leader has noticed the jump.
 func (n *Node) watchTime(g *leadership) {
 	v := n.fsm.View()
 	if !g.notingTime.CompareAndSwap(false, true) {
@@ -27,20 +27,20 @@ func (n *Node) watchTime(g *leadership) {
 	}
 	// While writes are blocked, nobody can cancel a deletion. This time must therefore not count toward waiting
 	// periods.
-	if n.checkCanPropose() != nil || n.split.Load() {
+	if n.checkCanPropose() != nil || n.digestSplit.Load() {
 		g.measured = nil
 		g.notingTime.Store(false)
 		return
 	}
 	if !level.Taken(v, level.SeenTime) {
-		g.clockStart = n.median(g)
+		g.clockStart = n.votersMedianTime(g)
 		g.notingTime.Store(false)
 		return
 	}
 	clock := v.ClockAt(g.clockStart)
 	// If there is no Clock record yet, keep any approval of overdue work that an operator gave after g.clockStart.
-	clock.Agreed = v.ClockAt(n.median(g)).Agreed
-	next, line, write := n.readTime(g, clock)
+	clock.Agreed = v.ClockAt(n.votersMedianTime(g)).Agreed
+	next, line, write := n.detectClockJump(g, clock)
 	if !write {
 		g.measured = line
 		g.notingTime.Store(false)
@@ -62,10 +62,10 @@ func (n *Node) watchTime(g *leadership) {
 	})
 }
 
-// readTime detects jumps of the voters' clocks. It compares their median with the expected time, which comes from
-// g.measured or, if that is nil, from c. It returns the updated Clock, the next value for g.measured, and whether the
-// Clock needs to be written.
-func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measurement, write bool) {
+// detectClockJump detects jumps of the voters' clocks. It compares their median with the expected time, which comes
+// from g.measured or, if that is nil, from c. It returns the updated Clock, the next value for g.measured, and whether
+// the Clock needs to be written.
+func (n *Node) detectClockJump(g *leadership, c fsm.Clock) (next fsm.Clock, line *measurement, write bool) {
 	boot := n.clock.Boot()
 	now := n.medianAt(g, boot)
 	first := c.Seen == 0
@@ -81,7 +81,7 @@ func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measu
 		expected = before.start.At(boot)
 		// A long pause means that the machine was suspended. Nobody could cancel a deletion then, so leave the pause
 		// out.
-		if boot-before.last > n.timing.Stall {
+		if boot-before.last > n.timing.MaxLeaderPause {
 			expected = before.start.At(before.last)
 		}
 	}
@@ -96,7 +96,7 @@ func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measu
 // putClock writes the Clock directly to the leader's log, unless the Clock has changed since v.
 func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	write, guard := v.PutClock(c)
-	stamp := n.stamp(g)
+	stamp := n.nextTimestamp(g)
 	t := fsm.Txn{Event: "time.noted", Based: max(stamp, v.LogTime()), Guards: []fsm.Guard{guard},
 		Writes: []fsm.Write{write}}
 	rand.Read(t.ID[:])

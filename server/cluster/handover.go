@@ -38,19 +38,19 @@ func (n *Node) Resign(ctx context.Context) {
 	}
 }
 
-// shouldStepDown returns the reason why this node should hand leadership over, or "".
-func (n *Node) shouldStepDown() string {
+// stepDownReason returns the reason why this node should hand leadership over, or "".
+func (n *Node) stepDownReason() string {
 	switch {
 	case n.resigned.Load():
 		return stoppingReason
-	case n.quarantined() != "":
+	case n.whyQuarantined() != "":
 		return "this node is quarantined"
 	case n.diskTrouble() != "":
 		return "this node's log has trouble"
 	case n.cfg.Opened.Sealed():
 		return "this node is sealed"
 	}
-	return n.cfg.Unfit()
+	return n.cfg.UnfitReason()
 }
 
 // handOver starts transferring leadership to the best voter that was heard from recently. It makes at most one attempt
@@ -88,7 +88,7 @@ func (n *Node) successor(g *leadership, now time.Duration) (best raft.Server, ok
 	defer g.mu.Unlock()
 	for _, s := range n.raft.Voters() {
 		c := g.members[string(s.ID)]
-		if string(s.ID) == n.nodeID || c == nil || now-c.last > n.timing.Contact || c.report.Trouble != "" {
+		if string(s.ID) == n.nodeID || c == nil || now-c.lastPollAt > n.timing.Contact || c.report.Trouble != "" {
 			continue
 		}
 		q := c.report

@@ -49,7 +49,7 @@ func thisMachine(t testing.TB) world {
 		addr: func(string) string { return freeport.Addr(t) },
 		boot: systemClock{}.Boot,
 		listen: func(addr string) net.Listener {
-			if err := freeport.Await(addr); err != nil {
+			if err := freeport.WaitUntilFree(addr); err != nil {
 				t.Error(err)
 			}
 			return nil // The transport opens the listener itself.
@@ -173,10 +173,10 @@ func (o *testOpened) Sealed() bool { return o.sealed.Load() }
 func fastTiming() Timing {
 	return Timing{
 		HeartbeatTimeout: 200 * time.Millisecond, ElectionTimeout: 200 * time.Millisecond,
-		Join: 50 * time.Millisecond, Contact: 600 * time.Millisecond, Stable: 200 * time.Millisecond,
-		Checkpoint: time.Hour, Schedule: time.Hour, Calm: time.Millisecond, Duty: 50 * time.Millisecond,
+		Join: 50 * time.Millisecond, Contact: 600 * time.Millisecond, PromotionDelay: 200 * time.Millisecond,
+		Checkpoint: time.Hour, Schedule: time.Hour, SettleDelay: time.Millisecond, LeaderTick: 50 * time.Millisecond,
 		SnapshotInterval: time.Hour, Propose: time.Second, Confirm: 500 * time.Millisecond,
-		Stall: math.MaxInt64, // Days pass in one step of the clocks.
+		MaxLeaderPause: math.MaxInt64, // Days pass in one step of the clocks.
 	}
 }
 
@@ -287,10 +287,10 @@ func (n *testNode) open() error {
 	}
 	n.r, err = Open(Config{
 		Identity: id, Transport: n.transport, Opened: n.opened, Clock: n.clock, Timing: n.timing, Logger: log,
-		ApplyHook: n.mangle,
-		Events:    n.heard.add,
-		Bound:     func() time.Duration { return time.Duration(n.bound.Load()) },
-		Unfit: func() string {
+		ApplyHook:       n.mangle,
+		Events:          n.heard.add,
+		RevocationBound: func() time.Duration { return time.Duration(n.bound.Load()) },
+		UnfitReason: func() string {
 			if n.unfit.Load() {
 				return "a test says so"
 			}

@@ -33,19 +33,19 @@ type IdentityConfig struct {
 // Identity describes this node and decides which peers it accepts. It is created before the transport, because its
 // methods serve as the transport's Local, Check and Resolve hooks. It is safe for concurrent use.
 type Identity struct {
-	cfg   IdentityConfig
-	fresh atomic.Pointer[func() bool] // reports whether this node's state is recent; nil before Open
-	hint  atomic.Pointer[func(name string) (addr string, ok bool)]
+	cfg           IdentityConfig
+	stateIsRecent atomic.Pointer[func() bool] // reports whether this node's state is recent; nil before Open
+	addrHint      atomic.Pointer[func(name string) (addr string, ok bool)]
 
-	key          atomic.Pointer[[32]byte] // key hash of the certificate that this node presents
+	keyHash      atomic.Pointer[[32]byte] // key hash of the certificate that this node presents
 	needsRecheck atomic.Bool              // set when Check admitted a peer because this node's state was stale
 	pendingLevel atomic.Uint32            // the format level that this leader is moving to; 0 if none
-	departing    removalState
+	removals     removalState
 	// called when a peer shows that the cluster was restored or recovered without this node; nil before Open
 	onLeftBehind atomic.Pointer[func(latest uint64, from string)]
 
-	mu    sync.Mutex
-	tries map[string]int // number of Resolve calls by name; guarded by mu
+	mu            sync.Mutex
+	resolveCounts map[string]int // number of Resolve calls by name; guarded by mu
 }
 
 // NewIdentity returns the identity of a node.
@@ -53,19 +53,19 @@ func NewIdentity(cfg IdentityConfig) *Identity {
 	if cfg.Level == 0 {
 		cfg.Level = FeatureLevel
 	}
-	i := &Identity{cfg: cfg, tries: map[string]int{}}
+	i := &Identity{cfg: cfg, resolveCounts: map[string]int{}}
 	i.Renewed(cfg.KeyHash)
 	return i
 }
 
 // Renewed records that this node now presents a certificate with a new key, which the members have accepted (see
 // OfferKey).
-func (i *Identity) Renewed(key [32]byte) { i.key.Store(&key) }
+func (i *Identity) Renewed(key [32]byte) { i.keyHash.Store(&key) }
 
 // Hello returns the information that this node sends to its peers when connecting.
 func (i *Identity) Hello() transport.Hello {
 	_, latest := i.cfg.Dir.Epochs()
-	if i.cfg.Dir.Recovered() { // Do not tell peers of the recovery yet, because takeOver may still reject it.
+	if i.cfg.Dir.Recovered() { // Do not tell peers of the recovery yet, because activateRecovery may still reject it.
 		latest = 0
 	}
 	return transport.Hello{
@@ -76,7 +76,7 @@ func (i *Identity) Hello() transport.Hello {
 
 // Ready reports whether the node is ready to handle calls from its peers. Before that, it would answer that their
 // methods are unknown, and they would mistake it for a node of an earlier release.
-func (i *Identity) Ready() bool { return i.fresh.Load() != nil }
+func (i *Identity) Ready() bool { return i.stateIsRecent.Load() != nil }
 
 // Check decides whether to accept a peer. It always refuses a peer that belongs to another cluster, or whose release is
 // too old for the cluster's format level. It also refuses a peer if the cluster was restored or recovered without this
@@ -88,7 +88,7 @@ func (i *Identity) Check(p transport.Peer) error {
 	if own := i.cfg.Dir.ClusterID(); own != "" && p.ClusterID != "" && own != p.ClusterID {
 		return rpc.Errorf(rpc.KindRefused, "node %s belongs to another cluster", p.Name)
 	}
-	if err := i.leftBehind(p); err != nil {
+	if err := i.checkPeerEpoch(p); err != nil {
 		return err
 	}
 	if p.NodeID == i.cfg.Dir.NodeID() {
@@ -97,11 +97,11 @@ func (i *Identity) Check(p transport.Peer) error {
 	if err := i.checkPeerLevel(p.Name, p.Version, p.FeatureLevel); err != nil {
 		return err
 	}
-	if fresh := i.fresh.Load(); fresh == nil || !(*fresh)() {
+	if fresh := i.stateIsRecent.Load(); fresh == nil || !(*fresh)() {
 		i.needsRecheck.Store(true)
 		return nil
 	}
-	if p.Dialed && i.departing.has(p.NodeID) {
+	if p.Dialed && i.removals.has(p.NodeID) {
 		return nil
 	}
 	return membership.CheckPeer(i.cfg.FSM.View(), p)
@@ -117,7 +117,7 @@ func (i *Identity) Resolve(name string) (string, error) {
 			known = append(known, addr)
 		}
 	}
-	if hint := i.hint.Load(); hint != nil {
+	if hint := i.addrHint.Load(); hint != nil {
 		if addr, ok := (*hint)(name); ok {
 			add(addr)
 		}
@@ -135,21 +135,21 @@ func (i *Identity) Resolve(name string) (string, error) {
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.tries[name]++
-	return known[i.tries[name]%len(known)], nil
+	i.resolveCounts[name]++
+	return known[i.resolveCounts[name]%len(known)], nil
 }
 
 // Hint sets an additional source of addresses for Resolve. A nil function removes it.
 func (i *Identity) Hint(addr func(name string) (string, bool)) {
 	if addr == nil {
-		i.hint.Store(nil)
+		i.addrHint.Store(nil)
 		return
 	}
-	i.hint.Store(&addr)
+	i.addrHint.Store(&addr)
 }
 
-// expected reports whether name is on the list of expected peers.
-func (i *Identity) expected(name string) bool {
+// isExpectedPeer reports whether name is on the list of expected peers.
+func (i *Identity) isExpectedPeer(name string) bool {
 	return slices.ContainsFunc(i.cfg.Peers, func(p Peer) bool { return p.Name == name })
 }
 
@@ -168,7 +168,7 @@ func (i *Identity) listHash() string {
 // record returns the membership record that this node should have.
 func (i *Identity) record() membership.Node {
 	return membership.Node{
-		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.key.Load()[:],
+		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.keyHash.Load()[:],
 		APIAddr: i.cfg.APIAddr, PeerAddr: i.cfg.PeerAddr, Version: i.cfg.Version, FeatureLevel: i.cfg.Level, Replica: i.cfg.Replica,
 	}
 }

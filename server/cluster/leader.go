@@ -22,14 +22,14 @@ const maxConcurrentJoins = 1 << 10
 // leadership holds the state that a node has only while it leads. It is created when Raft elects this node and
 // discarded when another node leads, so none of it outlives the term.
 type leadership struct {
-	ctx    context.Context // canceled when the leadership ends
-	cancel context.CancelFunc
-	term   uint64
-	since  time.Duration // Clock.Boot when this node noticed its election
+	ctx       context.Context // canceled when the leadership ends
+	cancel    context.CancelFunc
+	term      uint64
+	electedAt time.Duration // Clock.Boot when this node noticed its election
 
-	roster membership.Cache // membership cache for the leader's duties, which run several times a second
+	memberCache membership.Cache // membership cache for the leader's duties, which run several times a second
 
-	working      atomic.Bool // scheduled work is running
+	runningJobs  atomic.Bool // scheduled work is running
 	reconciling  atomic.Bool // membership is being reconciled
 	raisingLevel atomic.Bool // a move to the next format level is in progress
 	notingTime   atomic.Bool // watchTime is checking or recording the time
@@ -59,16 +59,15 @@ type leadership struct {
 // contact holds the leader's information about one member, taken from the member's periodic status reports (polls). Its
 // times are readings of Clock.Boot.
 type contact struct {
-	since  time.Duration // time of the first poll since the member was last out of contact
-	last   time.Duration // time of the last poll
-	until  time.Duration // time by which every lease granted to the member has expired
-	report pollRequest
+	firstPollAt time.Duration // time of the first poll since the member was last out of contact
+	lastPollAt  time.Duration // time of the last poll
+	leaseEnd    time.Duration // time by which every lease granted to the member has expired
+	report      pollRequest
 }
 
 // leaderLoop tracks Raft's leadership. When this node is elected, it creates the leader's state with newLeadership, and
-// calls duties every Timing.Duty.
+// calls duties every Timing.LeaderTick.
 func (n *Node) leaderLoop() {
-	n.registerLevels()
 	changes := n.raft.LeaderCh()
 	var g *leadership // the current term's leadership, which may not be ready yet
 	end := func() {
@@ -81,7 +80,7 @@ func (n *Node) leaderLoop() {
 	for {
 		var duty <-chan time.Time // The channel stays nil on a follower, which has no periodic work.
 		if g != nil {
-			duty = tick.Next(n.timing.Duty)
+			duty = tick.Next(n.timing.LeaderTick)
 		}
 		select {
 		case <-n.ctx.Done():
@@ -98,7 +97,7 @@ func (n *Node) leaderLoop() {
 				end()
 				g = n.newLeadership()
 			}
-			n.duties(g)
+			n.runLeaderTasks(g)
 		}
 	}
 }
@@ -116,8 +115,8 @@ func (n *Node) endLeadership(g *leadership) {
 	}
 }
 
-// announce emits EventElected. If the leadership has already ended, neither its start nor its end is reported.
-func (n *Node) announce(g *leadership) {
+// emitElected emits EventElected. If the leadership has already ended, neither its start nor its end is reported.
+func (n *Node) emitElected(g *leadership) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ctx.Err() == nil {
@@ -128,13 +127,13 @@ func (n *Node) announce(g *leadership) {
 
 // newLeadership creates the leadership for the current term and starts a goroutine that makes it ready.
 func (n *Node) newLeadership() *leadership {
-	g := &leadership{term: n.raft.CurrentTerm(), since: n.clock.Boot(), members: map[string]*contact{},
+	g := &leadership{term: n.raft.CurrentTerm(), electedAt: n.clock.Boot(), members: map[string]*contact{},
 		digests: digests{},
 		joinSem: semaphore.NewWeighted(maxConcurrentJoins), newcomerLock: semaphore.NewWeighted(1),
 		shrinkLock: semaphore.NewWeighted(1)}
 	g.ctx, g.cancel = context.WithCancel(n.ctx)
-	g.clocks = logtime.New(n.fsm.View().LogTime(), g.since)
-	g.lastCheckpoint, g.lastScheduledRun = g.since, g.since
+	g.clocks = logtime.New(n.fsm.View().LogTime(), g.electedAt)
+	g.lastCheckpoint, g.lastScheduledRun = g.electedAt, g.electedAt
 	n.tasks.Go(func() { n.becomeReady(g) })
 	return g
 }
@@ -147,12 +146,12 @@ func (n *Node) becomeReady(g *leadership) {
 			err = n.verifyLeadership(g)
 			if err == nil && n.stillLeads(g) {
 				n.log.Info("this node is now the leader", "term", g.term)
-				g.clockStart = cmp.Or(n.LogNow(), n.median(g)) // A new cluster has no log time yet.
+				g.clockStart = cmp.Or(n.LogNow(), n.votersMedianTime(g)) // A new cluster has no log time yet.
 				n.leadership.Store(g)
 				if !n.stillLeads(g) || g.ctx.Err() != nil {
 					n.leadership.CompareAndSwap(g, nil)
 				}
-				n.announce(g)
+				n.emitElected(g)
 				return
 			}
 		}
@@ -166,20 +165,20 @@ func (n *Node) stillLeads(g *leadership) bool {
 	return n.raft.State() == raft.Leader && n.raft.CurrentTerm() == g.term
 }
 
-// duties performs the leader's periodic work at every tick. Slow tasks run in their own goroutines, at most one of each
-// kind at a time.
-func (n *Node) duties(g *leadership) {
-	if why := n.shouldStepDown(); why != "" {
+// runLeaderTasks performs the leader's periodic work at every tick. Slow tasks run in their own goroutines, at most one
+// of each kind at a time.
+func (n *Node) runLeaderTasks(g *leadership) {
+	if why := n.stepDownReason(); why != "" {
 		n.handOver(why)
 	}
 	if n.leadership.Load() != g {
 		return
 	}
 	n.noteOwnClock(g)
-	n.judge(g)
+	n.compareDigests(g)
 	n.reconcile(g)
 	n.maybeRaiseLevel(g)
-	n.checkpoint(g)
+	n.maybeCheckpoint(g)
 	n.watchTime(g)
 	n.runJobs(g)
 }
@@ -188,23 +187,23 @@ func (n *Node) duties(g *leadership) {
 // it shuts down, and completes none while its goroutine is stuck in a write.
 func await(ctx context.Context, f raft.Future) error { return rpc.Within(ctx, f.Error) }
 
-// note records the status report q of a member, and how long the member's lease may last. It must be called before the
-// leader sends the response that grants the lease.
-func (g *leadership) note(id string, q pollRequest, now, contactTime time.Duration) {
+// recordPoll records the status report q of a member, and how long the member's lease may last. It must be called
+// before the leader sends the response that grants the lease.
+func (g *leadership) recordPoll(id string, q pollRequest, now, contactTime time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := g.members[id]
 	if c == nil {
-		c = &contact{since: now}
+		c = &contact{firstPollAt: now}
 		g.members[id] = c
 	}
-	if now-c.last > contactTime {
-		c.since = now
+	if now-c.lastPollAt > contactTime {
+		c.firstPollAt = now
 	}
-	until := now + leaseOf(q) + drift(leaseOf(q))
+	until := now + leaseOf(q) + maxClockDrift(leaseOf(q))
 	if q.Sent <= c.report.Sent { // A newer report arrived first, and its lease may last longer.
-		until = max(until, c.until)
+		until = max(until, c.leaseEnd)
 	}
 	q.Sent = max(q.Sent, c.report.Sent)
-	c.last, c.report, c.until = now, q, until
+	c.lastPollAt, c.report, c.leaseEnd = now, q, until
 }

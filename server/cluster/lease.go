@@ -14,23 +14,23 @@ import (
 // rare.
 type leaseKeeper struct {
 	current atomic.Pointer[lease] // the current lease; nil if there is none
-	// fresh is the latest time (by Clock.Boot) as of which the leader has confirmed that this node's state machine is
-	// up to date. It is 0 before the first confirmation.
-	fresh atomic.Int64
-	seals atomic.Uint64 // number of times this node reported itself sealed or was quarantined
+	// confirmedAt is the latest time (by Clock.Boot) as of which the leader has confirmed that this node's state
+	// machine is up to date. It is 0 before the first confirmation.
+	confirmedAt atomic.Int64
+	dropCount   atomic.Uint64 // number of times this node reported itself sealed or was quarantined
 
-	wanted chan struct{} // requests an immediate poll; capacity 1
+	pollNow chan struct{} // requests an immediate poll; capacity 1
 
-	mu       sync.Mutex    // held to change current and seals together
-	reported time.Duration // lease duration last reported to the leader; caps every lease; guarded by mu
-	lowered  uint64        // number of times that the reported duration has decreased; guarded by mu
+	mu             sync.Mutex    // held to change current and seals together
+	reportedBound  time.Duration // lease duration last reported to the leader; caps every lease; guarded by mu
+	boundDecreases uint64        // number of times that the reported duration has decreased; guarded by mu
 }
 
 // lease certifies that this node's catalog contains every change that was acknowledged before the node asked the leader
 // for the lease.
 type lease struct {
-	sent  time.Duration // Clock.Boot when the node asked for the lease
-	bound time.Duration // duration of the lease; a revocation waits at most this long for this node
+	requestedAt time.Duration // Clock.Boot when the node asked for the lease
+	bound       time.Duration // duration of the lease; a revocation waits at most this long for this node
 }
 
 // minPoll and maxPoll limit the interval at which a node renews its lease.
@@ -45,7 +45,7 @@ func (n *Node) Lease() error {
 	if n.leaseLeft() > 0 {
 		return nil
 	}
-	return n.noLease()
+	return n.noLeaseError()
 }
 
 // leaseLeft returns the remaining duration of the lease, or 0 if there is none.
@@ -54,13 +54,13 @@ func (n *Node) leaseLeft() time.Duration {
 	if l == nil {
 		return 0
 	}
-	return max(0, l.sent+min(l.bound, n.cfg.Bound())-n.clock.Boot())
+	return max(0, l.requestedAt+min(l.bound, n.cfg.RevocationBound())-n.clock.Boot())
 }
 
-func (n *Node) noLease() error {
+func (n *Node) noLeaseError() error {
 	switch {
-	case n.quarantined() != "":
-		return rpc.Errorf(rpc.KindQuarantined, "%s", n.quarantined())
+	case n.whyQuarantined() != "":
+		return rpc.Errorf(rpc.KindQuarantined, "%s", n.whyQuarantined())
 	case n.diskTrouble() != "":
 		return rpc.Errorf(rpc.KindNoLease, "this node cannot keep up with the leader: %s", n.diskTrouble())
 	case n.rejectedReason.Load() != nil:
@@ -73,20 +73,21 @@ func (n *Node) noLease() error {
 	return rpc.Errorf(rpc.KindNoLease, "the leader has not confirmed for longer than the revocation bound that this node is up to date")
 }
 
-// renew takes a lease from p, the leader's response to a poll. The catalog must already have reached p.Index.
+// renewLease takes a lease from p, the leader's response to a poll. The catalog must already have reached p.Index.
 //
 // renew does nothing if the node has reported, since it sent the poll, that it is sealed or that its leases are
 // shorter. A leader that got such a report may complete a revocation without waiting for this lease to expire.
-func (n *Node) renew(p pollResult) {
+func (n *Node) renewLease(p pollResult) {
 	k := &n.lease
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if p.bound == 0 || p.seals != k.seals.Load() || p.lowered != k.lowered || n.cfg.Opened.Sealed() ||
-		n.quarantined() != "" {
+	if p.bound == 0 || p.dropCount != k.dropCount.Load() || p.boundDecreases != k.boundDecreases ||
+		n.cfg.Opened.Sealed() ||
+		n.whyQuarantined() != "" {
 		return
 	}
-	if old := k.current.Load(); old == nil || p.sent > old.sent {
-		k.current.Store(&lease{sent: p.sent, bound: min(p.bound, k.reported)})
+	if old := k.current.Load(); old == nil || p.sentAt > old.requestedAt {
+		k.current.Store(&lease{requestedAt: p.sentAt, bound: min(p.bound, k.reportedBound)})
 	}
 }
 
@@ -96,55 +97,55 @@ func (n *Node) ownBound() time.Duration {
 	if n.cfg.Opened.Sealed() {
 		return 0
 	}
-	bound := n.cfg.Bound()
+	bound := n.cfg.RevocationBound()
 	if n.cfg.Opened.Sealed() { // The node may have been sealed while the bound was read.
 		return 0
 	}
 	return bound
 }
 
-// report records the lease duration that this node is about to report to the leader. It shortens the current lease to
-// that duration, because from now on a revocation waits only that long for this node. It returns k.lowered, with which
-// renew detects a later decrease.
-func (k *leaseKeeper) report(bound time.Duration) (lowered uint64) {
+// noteReportedBound records the lease duration that this node is about to report to the leader. It shortens the current
+// lease to that duration, because from now on a revocation waits only that long for this node. It returns
+// k.boundDecreases, with which renew detects a later decrease.
+func (k *leaseKeeper) noteReportedBound(bound time.Duration) (lowered uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if bound < k.reported {
-		k.lowered++
+	if bound < k.reportedBound {
+		k.boundDecreases++
 	}
-	k.reported = bound
+	k.reportedBound = bound
 	if l := k.current.Load(); bound == 0 {
 		k.current.Store(nil)
 	} else if l != nil && l.bound > bound {
-		k.current.Store(&lease{sent: l.sent, bound: bound})
+		k.current.Store(&lease{requestedAt: l.requestedAt, bound: bound})
 	}
-	return k.lowered
+	return k.boundDecreases
 }
 
 // dropLease ends the lease and prevents polls in flight from granting a new lease.
 func (n *Node) dropLease() {
 	n.lease.mu.Lock()
 	defer n.lease.mu.Unlock()
-	n.lease.seals.Add(1)
+	n.lease.dropCount.Add(1)
 	n.lease.current.Store(nil)
 }
 
 // keepLease polls the leader continually, and more often while there is no lease.
 func (n *Node) keepLease() {
-	var seen condition
+	var seen reportedConditions
 	for {
 		interval := minPoll
 		p, err := n.polls.Ask(n.ctx)
 		if err == nil {
-			err = n.settlePoll(p)
+			err = n.catchUpAndRenew(p)
 		}
 		if err == nil && n.Lease() == nil || n.cfg.Opened.Sealed() {
-			interval = min(max(n.cfg.Bound()/10, minPoll), maxPoll, n.timing.Contact/4)
+			interval = min(max(n.cfg.RevocationBound()/10, minPoll), maxPoll, n.timing.Contact/4)
 		}
 		n.emitConditionChanges(&seen)
 		select {
 		case <-tick.Next(interval):
-		case <-n.lease.wanted:
+		case <-n.lease.pollNow:
 		case <-n.ctx.Done():
 			return
 		}
@@ -154,56 +155,57 @@ func (n *Node) keepLease() {
 // Unsealed makes the node request a lease immediately instead of at its next poll.
 func (n *Node) Unsealed() {
 	select {
-	case n.lease.wanted <- struct{}{}:
+	case n.lease.pollNow <- struct{}{}:
 	default:
 	}
 }
 
-// settlePoll waits until this node has applied the log up to the index in the leader's response p, and then renews the
-// lease.
-func (n *Node) settlePoll(p pollResult) error {
+// catchUpAndRenew waits until this node has applied the log up to the index in the leader's response p, and then renews
+// the lease.
+func (n *Node) catchUpAndRenew(p pollResult) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	if err := n.fsm.Wait(ctx, p.Index); err != nil {
 		return err
 	}
-	n.lease.fresh.Store(int64(p.sent))
+	n.lease.confirmedAt.Store(int64(p.sentAt))
 	if n.id.needsRecheck.Swap(false) {
 		n.transport.Recheck()
 	}
-	n.raft.CatchUp(ctx, p.Last, p.sent)
+	n.raft.CatchUp(ctx, p.Last, p.sentAt)
 	if err := n.waitView(ctx, p.Index); err != nil {
 		return err
 	}
-	n.renew(p)
+	n.renewLease(p)
 	return nil
 }
 
-// fresh reports whether this node's state is recent enough to be used for refusing peers.
-func (n *Node) fresh() bool {
-	sent := n.lease.fresh.Load()
+// stateIsRecent reports whether this node's state is recent enough to be used for refusing peers.
+func (n *Node) stateIsRecent() bool {
+	sent := n.lease.confirmedAt.Load()
 	return sent != 0 && n.clock.Boot()-time.Duration(sent) < n.timing.Contact
 }
 
 // leaseOf returns the duration of the lease that poll q may grant.
 func leaseOf(q pollRequest) time.Duration { return time.Duration(q.Bound) * time.Millisecond }
 
-// drift returns how far a member's clock may fall behind this node's clock during a lease of the given duration.
-func drift(bound time.Duration) time.Duration { return bound/500 + 10*time.Millisecond }
+// maxClockDrift returns how far a member's clock may fall behind this node's clock during a lease of the given
+// duration.
+func maxClockDrift(bound time.Duration) time.Duration { return bound/500 + 10*time.Millisecond }
 
 // longestBound remembers the longest recent revocation bound, for as long as a lease taken under it may last.
 type longestBound struct {
-	mu    sync.Mutex
-	bound time.Duration // guarded by mu
-	seen  time.Duration // boot time at which bound was last in force; guarded by mu
+	mu          sync.Mutex
+	bound       time.Duration // guarded by mu
+	lastInForce time.Duration // boot time at which bound was last in force; guarded by mu
 }
 
 // note records the current bound and returns the longest bound that a lease may still have.
 func (l *longestBound) note(bound, now time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if bound >= l.bound || now-l.seen > l.bound {
-		l.bound, l.seen = bound, now
+	if bound >= l.bound || now-l.lastInForce > l.bound {
+		l.bound, l.lastInForce = bound, now
 	}
 	return l.bound
 }

@@ -90,13 +90,13 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 		case g != nil && !n.inContact(g, string(m.ID)):
 			why = append(why, name+" is not heard of")
 		default:
-			since = max(since, n.knownSince(v, record))
+			since = max(since, n.levelSupportedSince(v, record))
 			continue
 		}
 		s.Waiting = append(s.Waiting, name)
 	}
 	if len(why) == 0 && !s.Held {
-		s.Due = since + n.timing.Soak.Milliseconds()
+		s.Due = since + n.timing.LevelDelay.Milliseconds()
 	}
 	switch {
 	case len(why) > 0:
@@ -104,14 +104,15 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 	case s.Held:
 		s.Reason = "an operator holds it, so that every node can return to the release before"
 	default:
-		s.Reason = fmt.Sprintf("it is taken once every node has run a release that knows it for %v", n.timing.Soak)
+		s.Reason = fmt.Sprintf("it is taken once every node has run a release that knows it for %v",
+			n.timing.LevelDelay)
 	}
 	return s
 }
 
-// knownSince returns the time, in Unix ms, since which a node has supported its current format level. It uses the
-// timestamp of the node's record, which is rewritten when that level changes.
-func (n *Node) knownSince(v *fsm.View, record membership.Node) int64 {
+// levelSupportedSince returns the time, in Unix ms, since which a node has supported its current format level. It uses
+// the timestamp of the node's record, which is rewritten when that level changes.
+func (n *Node) levelSupportedSince(v *fsm.View, record membership.Node) int64 {
 	rec, _ := v.Get(fsm.KindNode, fsm.ID(record.Name))
 	return rec.Stamp
 }
@@ -211,7 +212,7 @@ func (n *Node) SettleLevel(ctx context.Context) error {
 			return nil // A member is unreachable, so stop waiting.
 		}
 		if over || !transport.Pause(ctx, rpc.RetryGap) {
-			return n.noLeader()
+			return n.noLeaderError()
 		}
 	}
 }
@@ -236,8 +237,8 @@ func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error)
 }
 
 // maybeRaiseLevel moves the cluster to the next format level if no member blocks it, there is no hold, and all members
-// have run their release for Timing.Soak. That delay leaves time for a downgrade. A cluster that is not initialized yet
-// has no data to keep, and does not wait.
+// have run their release for Timing.LevelDelay. That delay leaves time for a downgrade. A cluster that is not
+// initialized yet has no data to keep, and does not wait.
 func (n *Node) maybeRaiseLevel(g *leadership) {
 	v := n.fsm.View()
 	if v.Level() >= n.id.cfg.Level || n.checkCanPropose() != nil {

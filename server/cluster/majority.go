@@ -27,9 +27,9 @@ func (n *Node) beginShrink(ctx context.Context, g *leadership) (end func(), err 
 	return func() { g.shrinkLock.Release(1) }, nil
 }
 
-// mayLoseVote returns an error if the cluster needs the named voter for its majority. If the voter is this leader, it
-// transfers leadership instead, and keeps serving until its successor removes or demotes it.
-func (n *Node) mayLoseVote(ctx context.Context, g *leadership, name, why string) error {
+// prepareVoteRemoval returns an error if the cluster needs the named voter for its majority. If the voter is this
+// leader, it transfers leadership instead, and keeps serving until its successor removes or demotes it.
+func (n *Node) prepareVoteRemoval(ctx context.Context, g *leadership, name, why string) error {
 	s, ok := n.raftServer(name)
 	if !ok || s.Suffrage != raft.Voter {
 		return nil
@@ -68,7 +68,7 @@ func (n *Node) remainingVoters(g *leadership, s raft.Server) (all, counted []raf
 		}
 		all = append(all, v)
 		c := g.members[string(v.ID)]
-		well := c != nil && now-c.last <= n.timing.Contact && c.report.Trouble == ""
+		well := c != nil && now-c.lastPollAt <= n.timing.Contact && c.report.Trouble == ""
 		if string(v.ID) == n.nodeID {
 			well = n.unhealthyReason() == ""
 		}
@@ -89,7 +89,7 @@ func (n *Node) looksRemovable(g *leadership, s raft.Server) bool {
 // checkMajority calls the nodes that will be voters after the change c, and returns an error unless a majority of them
 // responds. Their status reports are not enough, because a dead node's last report stays valid for Timing.Contact.
 func (n *Node) checkMajority(ctx context.Context, g *leadership, c configChange) error {
-	if c.deed == promote {
+	if c.action == promote {
 		voters := append(slices.Clone(n.raft.Voters()), c.server)
 		return n.askMajority(ctx, g, voters, voters, "with node "+string(c.server.Address)+" as a voter")
 	}
@@ -103,13 +103,13 @@ func (n *Node) checkMajority(ctx context.Context, g *leadership, c configChange)
 // checkRemovable is like checkMajority, but checks an operator's request to remove or demote s before the record is
 // written. Voters whose own removal or demotion is pending do not count.
 func (n *Node) checkRemovable(ctx context.Context, g *leadership, s raft.Server) error {
-	for !n.looksRemovable(g, s) && n.clock.Boot()-g.since < n.timing.Contact/2 { // A new leader has no reports yet.
+	for !n.looksRemovable(g, s) && n.clock.Boot()-g.electedAt < n.timing.Contact/2 { // A new leader has no reports yet.
 		if g.ctx.Err() != nil || !transport.Pause(ctx, rpc.RetryGap) {
 			return rpc.Errorf(rpc.KindNotLeader, "node %s has not heard from the voters yet", n.name)
 		}
 	}
 	all, counted := n.remainingVoters(g, s)
-	for _, c := range planChanges(all, g.roster.All(n.fsm.View())) {
+	for _, c := range planChanges(all, g.memberCache.All(n.fsm.View())) {
 		counted = slices.DeleteFunc(counted, func(v raft.Server) bool { return v.ID == c.server.ID })
 	}
 	return n.askMajority(ctx, g, all, counted, "without node "+string(s.Address))

@@ -113,7 +113,7 @@ func TestDeadNodeIsNotPromoted(t *testing.T) {
 		}
 		c.kill(first.name)
 		s, _ := leader.r.raftServer(first.name)
-		g, base := leader.r.leadership.Load(), leader.r.raft.Configured()
+		g, base := leader.r.leadership.Load(), leader.r.raft.ConfigIndex()
 		wantKind(c.t, leader.r.applyChange(context.Background(), g, base, configChange{s, promote}), rpc.KindRefused)
 		if s, _ = leader.r.raftServer(first.name); s.Suffrage == raft.Voter {
 			c.t.Fatal("a dead node got a vote")

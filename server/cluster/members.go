@@ -78,7 +78,7 @@ func (n *Node) membersSeen(g *leadership) []Member {
 			g.mu.Lock()
 			if c := g.members[m.ID]; c != nil {
 				m.Sealed, m.Applied = c.report.Sealed, c.report.Applied
-				if now-c.last <= n.timing.Contact {
+				if now-c.lastPollAt <= n.timing.Contact {
 					m.Healthy, m.Trouble = c.report.Trouble == "", c.report.Trouble
 				}
 			}
@@ -152,7 +152,7 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if err := membership.CheckKeyNotRemoved(v, next.Name, next.KeyHash); err != nil {
 		return membership.Node{}, err
 	}
-	if !known && !n.id.expected(next.Name) {
+	if !known && !n.id.isExpectedPeer(next.Name) {
 		return membership.Node{}, rpc.Errorf(rpc.KindRefused,
 			"node %s is not expected; 'lockstep operator allow %s' lets it join", next.Name, next.Name)
 	}
@@ -211,7 +211,7 @@ func (n *Node) countedNames(g *leadership) map[string]bool {
 	for _, s := range n.raft.Servers() {
 		names[string(s.Address)] = true
 	}
-	for name, n := range g.roster.All(n.fsm.View()) {
+	for name, n := range g.memberCache.All(n.fsm.View()) {
 		if n.NodeID != "" && !n.Removed {
 			names[name] = true
 		}
@@ -242,9 +242,9 @@ func (n *Node) inContact(g *leadership, id string) bool {
 	now := n.clock.Boot()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	last := g.since
+	last := g.electedAt
 	if c := g.members[id]; c != nil {
-		last = c.last
+		last = c.lastPollAt
 	}
 	return now-last <= n.timing.Contact
 }
@@ -288,7 +288,7 @@ func (n *Node) addToRaft(ctx context.Context, g *leadership, record membership.N
 // the configuration is the one at index base or a later one.
 func (n *Node) pruneRaftConfig(ctx context.Context, g *leadership, record membership.Node) (base uint64, err error) {
 	for {
-		base = n.raft.Configured()
+		base = n.raft.ConfigIndex()
 		changes := planChanges(n.raft.Servers(), map[string]membership.Node{record.Name: record})
 		if len(changes) == 0 {
 			return base, nil
@@ -311,7 +311,7 @@ const (
 // configChange is one change to Raft's configuration.
 type configChange struct {
 	server raft.Server
-	deed   action
+	action action
 }
 
 // planChanges returns the changes that make Raft's configuration match the node records. A server is to be removed if
@@ -337,7 +337,7 @@ func (n *Node) applyChange(ctx context.Context, g *leadership, base uint64, c co
 	if err := n.checkMajority(ctx, g, c); err != nil {
 		return err
 	}
-	if c.deed == promote {
+	if c.action == promote {
 		n.log.Info("a member becomes a voter", "node", c.server.Address, "id", c.server.ID)
 		err := raftError(await(ctx, n.raft.AddVoter(c.server.ID, c.server.Address, base, n.timing.Propose)))
 		if err == nil {
@@ -348,7 +348,7 @@ func (n *Node) applyChange(ctx context.Context, g *leadership, base uint64, c co
 	if string(c.server.ID) == n.nodeID { // A leader does not remove itself. It leaves that to its successor.
 		return n.yieldLeadership(ctx, "this node was removed or demoted")
 	}
-	if c.deed == demote {
+	if c.action == demote {
 		n.log.Info("a member loses its vote", "node", c.server.Address, "id", c.server.ID)
 		err := raftError(await(ctx, n.raft.DemoteVoter(c.server.ID, base, n.timing.Propose)))
 		if err == nil {
@@ -379,7 +379,7 @@ func raftError(err error) error {
 // reconcile brings Raft's configuration in line with the node records and promotes stable non-voters, one change at a
 // time.
 func (n *Node) reconcile(g *leadership) {
-	base := n.raft.Configured()
+	base := n.raft.ConfigIndex()
 	changes := n.pendingChanges(g)
 	if len(changes) == 0 || n.checkCanPropose() != nil || !g.reconciling.CompareAndSwap(false, true) {
 		return
@@ -394,26 +394,27 @@ func (n *Node) reconcile(g *leadership) {
 
 // pendingChanges lists the configuration changes that are needed and are safe to make now.
 func (n *Node) pendingChanges(g *leadership) []configChange {
-	removals := slices.DeleteFunc(planChanges(n.raft.Servers(), g.roster.All(n.fsm.View())), func(c configChange) bool {
-		return !n.looksRemovable(g, c.server)
-	})
+	removals := slices.DeleteFunc(planChanges(n.raft.Servers(), g.memberCache.All(n.fsm.View())),
+		func(c configChange) bool {
+			return !n.looksRemovable(g, c.server)
+		})
 	return append(removals, n.promotions(g)...)
 }
 
 const maxPromotionLag = 1000 // how many commands a non-voter may lag behind and still be promoted
 
-// promotions lists the non-voters that have been in contact for Timing.Stable and have caught up.
+// promotions lists the non-voters that have been in contact for Timing.PromotionDelay and have caught up.
 func (n *Node) promotions(g *leadership) (changes []configChange) {
-	now, applied, records := n.clock.Boot(), n.fsm.View().Index(), g.roster.All(n.fsm.View())
+	now, applied, records := n.clock.Boot(), n.fsm.View().Index(), g.memberCache.All(n.fsm.View())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range n.raft.Servers() {
 		c := g.members[string(s.ID)]
 		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Voteless() || c == nil || c.report.Trouble != "" ||
-			now-c.last > n.timing.Contact {
+			now-c.lastPollAt > n.timing.Contact {
 			continue
 		}
-		if now-c.since >= n.timing.Stable && c.report.Applied+maxPromotionLag >= applied {
+		if now-c.firstPollAt >= n.timing.PromotionDelay && c.report.Applied+maxPromotionLag >= applied {
 			changes = append(changes, configChange{server: s})
 		}
 	}
@@ -507,7 +508,7 @@ func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (ui
 	}
 	index := v.Index()
 	if !record.Removed || record.Allowed {
-		if err := n.mayLoseVote(ctx, g, name, "this node is being removed"); err != nil {
+		if err := n.prepareVoteRemoval(ctx, g, name, "this node is being removed"); err != nil {
 			return 0, err
 		}
 		record.Removed, record.Allowed, record.Demoted = true, false, false

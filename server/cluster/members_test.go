@@ -76,7 +76,7 @@ func TestWipedFirstNodeFormsNothing(t *testing.T) {
 	}
 	c.start("node3")
 	c.settled()
-	if !c.nodes["node1"].r.raft.Has(id) {
+	if !c.nodes["node1"].r.raft.HasServer(id) {
 		t.Fatal("node1 is in another cluster than node2")
 	}
 	if err := c.nodes["node1"].r.Confirm(context.Background()); err != nil {
@@ -188,7 +188,7 @@ func TestLeaderIsRemoved(t *testing.T) {
 		return err == nil
 	})
 	next := c.leader(old.name)
-	if len(next.r.raft.Servers()) != 2 || next.r.raft.Has(old.r.nodeID) {
+	if len(next.r.raft.Servers()) != 2 || next.r.raft.HasServer(old.r.nodeID) {
 		t.Fatalf("servers: %v", next.r.raft.Servers())
 	}
 	if in := removed.Load(); in <= term {
@@ -256,9 +256,9 @@ func TestCheck(t *testing.T) {
 	wantKind(t, leader.r.id.Check(peerOf(f, leader.r.nodeID)), rpc.KindRefused)
 
 	// A node with a stale view rejects no peer, because the peer may have been allowed in the meantime.
-	leader.r.lease.fresh.Store(0)
+	leader.r.lease.confirmedAt.Store(0)
 	never := func() bool { return false }
-	leader.r.id.fresh.Store(&never)
+	leader.r.id.stateIsRecent.Store(&never)
 	if err := leader.r.id.Check(otherKey); err != nil {
 		t.Fatal(err)
 	}
@@ -282,7 +282,7 @@ func TestPlan(t *testing.T) {
 		{"unknown", membership.Node{Name: "z", NodeID: "8"}, 0},
 	} {
 		changes := planChanges(servers, map[string]membership.Node{tt.record.Name: tt.record})
-		if len(changes) != tt.want || tt.want == 1 && (changes[0].server.ID != "2" || changes[0].deed != remove) {
+		if len(changes) != tt.want || tt.want == 1 && (changes[0].server.ID != "2" || changes[0].action != remove) {
 			t.Errorf("%s: %v", tt.name, changes)
 		}
 	}
@@ -380,17 +380,17 @@ func TestStaleStepIsRefused(t *testing.T) {
 	c.start() // The nodes now know their configuration only from a snapshot.
 	leader = c.settled()
 	f := c.follower()
-	base := leader.r.raft.Configured()
+	base := leader.r.raft.ConfigIndex()
 	gone := raft.Server{ID: raft.ServerID(f.r.nodeID), Address: raft.ServerAddress(f.name), Suffrage: raft.Voter}
 	if _, err := leader.r.Remove(context.Background(), f.name); err != nil {
 		t.Fatal(err)
 	}
 	g := leader.r.leadership.Load()
-	if now := leader.r.raft.Configured(); base == 0 || now <= base {
+	if now := leader.r.raft.ConfigIndex(); base == 0 || now <= base {
 		t.Fatalf("the configuration is at %d, was at %d", now, base)
 	}
 	if err := leader.r.applyChange(context.Background(), g, base, configChange{server: gone}); err == nil ||
-		leader.r.raft.Has(f.r.nodeID) {
+		leader.r.raft.HasServer(f.r.nodeID) {
 		t.Fatalf("a removed member was promoted: %v", err)
 	}
 }

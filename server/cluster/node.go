@@ -33,21 +33,21 @@ type Node struct {
 	raft     *consensus.Node
 	proposer *propose.Proposer
 
-	ctx    context.Context // canceled by Close
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
-	closed sync.Once
+	ctx       context.Context // canceled by Close
+	cancel    context.CancelFunc
+	tasks     sync.WaitGroup
+	closeOnce sync.Once
 
 	// set while this node is the leader and has applied all previously acknowledged entries
 	leadership      atomic.Pointer[leadership]
-	rounds          *rpc.Shared[uint64]     // runs readIndexRound for concurrent callers
+	readIndexRounds *rpc.Shared[uint64]     // runs readIndexRound for concurrent callers
 	polls           *rpc.Shared[pollResult] // this node's polls of the leader
-	waiters         atomic.Int64            // number of Confirm calls in progress
-	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxWaiters
+	pendingConfirms atomic.Int64            // number of Confirm calls in progress
+	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxPendingConfirms
 
 	lease            leaseKeeper
 	quarantineReason atomic.Pointer[string] // why this node is quarantined; never cleared once set
-	split            atomic.Bool            // no majority of the nodes agrees on a state digest
+	digestSplit      atomic.Bool            // no majority of the nodes agrees on a state digest
 	// why the leader does not count this node as a member; nil if it does
 	rejectedReason atomic.Pointer[string]
 	// names the nodes that must return before an election can succeed; nil or "" if no voter has lost its data
@@ -58,7 +58,7 @@ type Node struct {
 	lastHandover  atomic.Int64                   // boot time of the last attempt to transfer leadership
 	resigned      atomic.Bool                    // this node is stopping and will not lead again
 	// the last certificate key that OfferKey has recorded in the cluster; nil if there was none since startup
-	offered atomic.Pointer[keyOffer]
+	offeredKey atomic.Pointer[keyOffer]
 
 	mu   sync.Mutex
 	jobs []job // guarded by mu
@@ -70,14 +70,14 @@ func Open(cfg Config) (*Node, error) {
 	if cfg.Identity == nil || cfg.Transport == nil || cfg.Opened == nil {
 		return nil, rpc.Errorf(rpc.KindInvalid, "Identity, Transport and Opened are required")
 	}
-	if cfg.Bound == nil {
-		cfg.Bound = func() time.Duration { return time.Minute }
+	if cfg.RevocationBound == nil {
+		cfg.RevocationBound = func() time.Duration { return time.Minute }
 	}
-	if cfg.Unfit == nil {
-		cfg.Unfit = func() string { return "" }
+	if cfg.UnfitReason == nil {
+		cfg.UnfitReason = func() string { return "" }
 	}
-	if cfg.Longest == nil {
-		cfg.Longest = cfg.Bound
+	if cfg.LongestRevocationBound == nil {
+		cfg.LongestRevocationBound = cfg.RevocationBound
 	}
 	if cfg.Clock == nil {
 		cfg.Clock = systemClock{}
@@ -94,11 +94,11 @@ func Open(cfg Config) (*Node, error) {
 		clock: cfg.Clock, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.lease.wanted = make(chan struct{}, 1)
-	n.rounds = rpc.NewShared(n.ctx, 0, n.readIndexRound)
+	n.lease.pollNow = make(chan struct{}, 1)
+	n.readIndexRounds = rpc.NewShared(n.ctx, 0, n.readIndexRound)
 	n.polls = rpc.NewShared(n.ctx, n.timing.PollGap, n.poll)
 	n.proposer = propose.New(n.ctx, n.proposerConfig())
-	err := n.takeOver()
+	err := n.activateRecovery()
 	if err != nil {
 		n.cancel()
 		return nil, err
@@ -111,15 +111,15 @@ func Open(cfg Config) (*Node, error) {
 		n.cancel()
 		return nil, errors.Join(err, n.raft.Close())
 	}
-	fresh := n.fresh
+	fresh := n.stateIsRecent
 	n.register()
-	n.id.fresh.Store(&fresh)
+	n.id.stateIsRecent.Store(&fresh)
 	n.tasks.Go(n.leaderLoop)
 	n.tasks.Go(n.proposer.Run)
 	n.tasks.Go(n.keepLease)
 	n.tasks.Go(n.joinLoop)
 	n.tasks.Go(n.watchMembers)
-	go n.raft.Introduce() // Close must not wait for this goroutine, because it writes to a disk that may hang.
+	go n.raft.RunProgressReports() // Close must not wait for this goroutine, because it writes to a disk that may hang.
 	return n, nil
 }
 
@@ -131,12 +131,12 @@ func (n *Node) raftConfig() consensus.Config {
 	times.TrailingLogs, times.SnapshotThreshold, times.SnapshotInterval = t.TrailingLogs, t.SnapshotThreshold, t.SnapshotInterval
 	c := consensus.Config{
 		Name: n.name, Dir: own.Dir, FSM: n.fsm, Transport: n.transport, Boot: n.clock.Boot,
-		Raft: times, Ask: t.Confirm, Remind: t.Join, Contact: t.Contact,
+		Raft: times, ReportTimeout: t.Confirm, ReportInterval: t.Join, Contact: t.Contact,
 		SnapshotBytes: t.SnapshotBytes, TrailingBytes: t.TrailingBytes,
 		Log: n.cfg.Log, Logger: n.log, RaftLogger: n.cfg.RaftLogger,
-		Quarantined: n.quarantined, Quarantine: n.quarantine, ApplyHook: n.cfg.ApplyHook,
-		Forgot: func(member, why string) { n.emit(Event{Name: EventForgot, Member: member, Reason: why}) },
-		Trouble: func(err error) {
+		Quarantined: n.whyQuarantined, Quarantine: n.quarantine, ApplyHook: n.cfg.ApplyHook,
+		OnDataLoss: func(member, why string) { n.emit(Event{Name: EventForgot, Member: member, Reason: why}) },
+		OnLogTrouble: func(err error) {
 			if err == nil {
 				n.emit(Event{Name: EventDiskWell})
 				return
@@ -154,7 +154,7 @@ func (n *Node) raftConfig() consensus.Config {
 // returns.
 func (n *Node) Close() error {
 	var err error
-	n.closed.Do(func() {
+	n.closeOnce.Do(func() {
 		n.Resign(n.ctx)
 		n.cancel()
 		n.proposer.Close()
@@ -186,7 +186,7 @@ func (n *Node) currentLeadership() (*leadership, error) {
 	return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", n.name)
 }
 
-func (n *Node) noLeader() *rpc.Error {
+func (n *Node) noLeaderError() *rpc.Error {
 	switch {
 	case n.diskTrouble() != "":
 		return rpc.Errorf(rpc.KindNoQuorum, "no leader: %s", n.diskTrouble())

@@ -48,8 +48,8 @@ func (n *Node) checkCanPropose() error {
 	switch {
 	case n.ctx.Err() != nil:
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
-	case n.quarantined() != "":
-		return rpc.Errorf(rpc.KindQuarantined, "%s", n.quarantined())
+	case n.whyQuarantined() != "":
+		return rpc.Errorf(rpc.KindQuarantined, "%s", n.whyQuarantined())
 	case n.diskTrouble() != "":
 		return rpc.Errorf(rpc.KindDisk, "this node takes no changes: %s", n.diskTrouble())
 	}
@@ -58,17 +58,17 @@ func (n *Node) checkCanPropose() error {
 
 func (n *Node) proposerConfig() propose.Config {
 	return propose.Config{
-		Name: n.name, FSM: n.fsm, Boot: n.clock.Boot, Timeout: n.timing.Propose, Refuses: n.checkCanPropose,
-		Log: n.enqueue,
-		Split: func() error {
-			if n.split.Load() {
+		Name: n.name, FSM: n.fsm, Boot: n.clock.Boot, Timeout: n.timing.Propose, CheckCanPropose: n.checkCanPropose,
+		Submit: n.enqueue,
+		CheckDigestSplit: func() error {
+			if n.digestSplit.Load() {
 				return rpc.Errorf(rpc.KindSplit, "%s", splitReason)
 			}
 			return nil
 		},
-		Leads: func() func() int64 {
+		LeaderClock: func() func() int64 {
 			if g := n.leadership.Load(); g != nil {
-				return func() int64 { return n.stamp(g) }
+				return func() int64 { return n.nextTimestamp(g) }
 			}
 			return nil
 		},

@@ -83,35 +83,35 @@ func (n *Node) confirmTerm(g *leadership, s raft.Server) bool {
 // pollResult is the result of one poll of the leader.
 type pollResult struct {
 	pollAnswer
-	sent  time.Duration // Clock.Boot when the poll was sent
-	bound time.Duration // revocation bound reported in the poll
-	seals uint64        // leaseKeeper.seals when the poll was sent
+	sentAt    time.Duration // Clock.Boot when the poll was sent
+	bound     time.Duration // revocation bound reported in the poll
+	dropCount uint64        // leaseKeeper.dropCount when the poll was sent
 
-	lowered uint64 // leaseKeeper.lowered when the poll was sent
+	boundDecreases uint64 // leaseKeeper.boundDecreases when the poll was sent
 }
 
 // poll reports this node's status to the leader, and learns up to which index it must apply the log to renew its lease.
 func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	p := pollResult{sent: n.clock.Boot(), seals: n.lease.seals.Load()}
-	q := n.report()
-	q.Sent = int64(p.sent)
+	p := pollResult{sentAt: n.clock.Boot(), dropCount: n.lease.dropCount.Load()}
+	q := n.statusReport()
+	q.Sent = int64(p.sentAt)
 	p.bound = leaseOf(q)
-	p.lowered = n.lease.report(p.bound)
+	p.boundDecreases = n.lease.noteReportedBound(p.bound)
 	var err error
 	if n.leadership.Load() != nil {
 		p.pollAnswer, err = n.servePoll(ctx, transport.Peer{Hello: n.id.Hello()}, q)
 	} else if leader := n.raft.LeaderName(); leader != "" && leader != n.name {
 		p.pollAnswer, err = callLeader[pollAnswer](ctx, n, leader, methodPoll, q)
 	} else {
-		err = n.noLeader()
+		err = n.noLeaderError()
 	}
 	if err != nil {
 		return pollResult{}, n.noteRejection(err)
 	}
 	n.rejectedReason.Store(nil)
-	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sent + n.clock.Boot()) / 2})
+	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sentAt + n.clock.Boot()) / 2})
 	n.applyVerdict(q, p.Verdict)
 	return p, nil
 }
@@ -132,37 +132,38 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 	if !q.Sealed {
 		n.longBound.note(leaseOf(q), now)
 	}
-	g.note(p.NodeID, q, now, n.timing.Contact)
+	g.recordPoll(p.NodeID, q, now, n.timing.Contact)
 	last := n.raft.LastIndex()
-	index, err := n.rounds.Ask(ctx)
+	index, err := n.readIndexRounds.Ask(ctx)
 	if err != nil {
 		return pollAnswer{}, err
 	}
-	return pollAnswer{Index: index, Median: n.median(g), Verdict: n.verdict(g, p.NodeID, q), Last: last}, nil
+	return pollAnswer{Index: index, Median: n.votersMedianTime(g), Verdict: n.recordDigest(g, p.NodeID, q), Last: last},
+		nil
 }
 
-const maxWaiters = 4096 // limit on concurrent Confirm calls
+const maxPendingConfirms = 4096 // limit on concurrent Confirm calls
 
 // Confirm returns nil once this node shows every change that was acknowledged anywhere before the call. If that cannot
 // be confirmed within Timing.Confirm, it returns KindCannotConfirm.
 func (n *Node) Confirm(ctx context.Context) error {
-	if err := n.Sound(); err != nil {
+	if err := n.CheckQuarantine(); err != nil {
 		return err
 	}
-	if n.waiters.Add(1) > maxWaiters {
-		n.waiters.Add(-1)
+	if n.pendingConfirms.Add(1) > maxPendingConfirms {
+		n.pendingConfirms.Add(-1)
 		n.refusedConfirms.Add(1)
 		return rpc.Errorf(rpc.KindCannotConfirm, "too many requests wait for a confirmation")
 	}
-	defer n.waiters.Add(-1)
+	defer n.pendingConfirms.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	last := error(n.noLeader())
+	last := error(n.noLeaderError())
 	for {
 		p, err := n.polls.Ask(ctx)
 		if err == nil {
 			if err = n.waitView(ctx, p.Index); err == nil {
-				n.renew(p)
+				n.renewLease(p)
 				return nil
 			}
 			return n.contextError(rpc.KindCannotConfirm, "this node has not caught up with the leader")

@@ -58,8 +58,8 @@ func (n *Node) Removed() error {
 func (n *Node) stopServing(why string) {
 	n.dropLease()
 	if n.cfg.Opened.Sealed() {
-		n.id.departing.eventEmitted.Store(false)
-	} else if n.id.departing.eventEmitted.CompareAndSwap(false, true) {
+		n.id.removals.eventEmitted.Store(false)
+	} else if n.id.removals.eventEmitted.CompareAndSwap(false, true) {
 		n.log.Warn("this node was removed from the cluster and will be sealed", "because", why)
 		n.emit(Event{Name: EventRemoved, Reason: why})
 	}
@@ -94,7 +94,7 @@ func (n *Node) isKnownMember(p transport.Peer) bool {
 // and this key.
 func (n *Node) Trusted(p transport.Peer) error {
 	switch {
-	case !n.fresh():
+	case !n.stateIsRecent():
 		return rpc.Errorf(rpc.KindCannotConfirm, "this node has not heard lately who is a member")
 	case !n.isKnownMember(p):
 		return n.errNotMember(p)
@@ -119,9 +119,9 @@ func (n *Node) sendRemovalNotice(ctx context.Context, h leaseHolder) bool {
 	if !transport.ValidName(h.name) || h.id == n.nodeID {
 		return false
 	}
-	n.id.departing.add(h.id, 1) // This stops Check from refusing the connection.
+	n.id.removals.add(h.id, 1) // This stops Check from refusing the connection.
 	defer func() {
-		n.id.departing.add(h.id, -1)
+		n.id.removals.add(h.id, -1)
 		n.transport.Recheck()
 	}()
 	for {

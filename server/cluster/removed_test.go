@@ -47,10 +47,10 @@ func TestStaleAdmissionIsTakenBack(t *testing.T) {
 		return err == nil
 	}
 	c.until("the removed node is refused", func() bool { return !ask() })
-	real := leader.r.id.fresh.Load()
+	real := leader.r.id.stateIsRecent.Load()
 	stale := func() bool { return false }
-	leader.r.id.fresh.Store(&stale)
+	leader.r.id.stateIsRecent.Store(&stale)
 	c.until("the removed node comes in", ask)
-	leader.r.id.fresh.Store(real)
+	leader.r.id.stateIsRecent.Store(real)
 	c.until("it is refused again", func() bool { return !ask() })
 }

@@ -15,8 +15,8 @@ import (
 
 // keyOffer is a certificate key that the members have recorded as this node's next key.
 type keyOffer struct {
-	key   [32]byte
-	since time.Duration // Clock.Boot just after the key was recorded
+	key         [32]byte
+	committedAt time.Duration // Clock.Boot just after the key was recorded
 }
 
 // OfferKey makes the members accept the key of a new certificate for this node, in addition to the current key. It
@@ -26,15 +26,15 @@ type keyOffer struct {
 // The wait is Timing.Contact, because a node refuses unknown keys only if its state was up to date within that time.
 // After the wait, every node either knows the new key or is too far behind to refuse it.
 func (n *Node) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, err error) {
-	o := n.offered.Load()
-	if o == nil || o.key != key || !bytes.Equal(membership.Offered(n.fsm.View(), n.name), key[:]) {
+	o := n.offeredKey.Load()
+	if o == nil || o.key != key || !bytes.Equal(membership.OfferedKey(n.fsm.View(), n.name), key[:]) {
 		if err := n.writeOffer(ctx, key[:]); err != nil {
 			return 0, err
 		}
 		o = &keyOffer{key, n.clock.Boot()}
-		n.offered.Store(o)
+		n.offeredKey.Store(o)
 	}
-	return max(0, o.since+n.timing.Contact+drift(n.timing.Contact)-n.clock.Boot()), nil
+	return max(0, o.committedAt+n.timing.Contact+maxClockDrift(n.timing.Contact)-n.clock.Boot()), nil
 }
 
 // Renewed records that this node now presents the certificate whose key it offered.
@@ -50,7 +50,7 @@ func (n *Node) writeOffer(ctx context.Context, key []byte) error {
 		v := n.fsm.View()
 		record, _, _ := membership.Find(v, n.name)
 		switch {
-		case bytes.Equal(membership.Offered(v, n.name), key):
+		case bytes.Equal(membership.OfferedKey(v, n.name), key):
 			return nil
 		case !record.Same(n.id.record()): // The leader will soon update this node's record.
 			if !transport.Pause(ctx, rpc.RetryGap) {

@@ -18,7 +18,7 @@ import (
 func (n *testNode) offerNewKey() (old [32]byte) {
 	t := n.c.t
 	t.Helper()
-	old = *n.r.id.key.Load()
+	old = *n.r.id.keyHash.Load()
 	n.recertify()
 	key := [32]byte(keyHash(t.(*testing.T), n.cert))
 	n.c.until("the members accept the key of "+n.name, func() bool {
@@ -69,7 +69,7 @@ func TestRenewedKeys(t *testing.T) {
 				for _, other := range c.others(n) {
 					p.KeyHash = before.([32]byte)
 					c.until("the old key is refused", func() bool { return rpc.KindOf(other.r.id.Check(p)) == rpc.KindRefused })
-					p.KeyHash = *n.r.id.key.Load()
+					p.KeyHash = *n.r.id.keyHash.Load()
 					if err := other.r.id.Check(p); err != nil {
 						t.Error(err)
 					}
@@ -124,7 +124,7 @@ func TestOfferTakesTheContactTime(t *testing.T) {
 	n.opened.sealed.Store(true) // Being sealed does not prevent a renewal.
 	key := [32]byte{1}
 	wait, err := n.r.OfferKey(context.Background(), key)
-	if full := n.timing.Contact; err != nil || wait < full/2 || wait > full+drift(full) {
+	if full := n.timing.Contact; err != nil || wait < full/2 || wait > full+maxClockDrift(full) {
 		t.Fatalf("%s, %v", wait, err)
 	}
 	c.pass(wait)

@@ -24,7 +24,7 @@ func (c *testCluster) waitPromotable(n *testNode) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		m := g.members[n.r.nodeID]
-		return m != nil && m.last-m.since > 2*n.timing.Stable
+		return m != nil && m.lastPollAt-m.firstPollAt > 2*n.timing.PromotionDelay
 	})
 }
 

@@ -30,7 +30,7 @@ func (n *Node) runJobs(g *leadership) {
 		g.lastScheduledRun = now
 	}
 	g.mu.Unlock()
-	if !due || !n.mayRunJobs() || !g.working.CompareAndSwap(false, true) {
+	if !due || !n.mayRunJobs() || !g.runningJobs.CompareAndSwap(false, true) {
 		return
 	}
 	n.mu.Lock()
@@ -38,7 +38,7 @@ func (n *Node) runJobs(g *leadership) {
 		n.jobs...)
 	n.mu.Unlock()
 	n.tasks.Go(func() {
-		defer g.working.Store(false)
+		defer g.runningJobs.Store(false)
 		for _, j := range jobs {
 			if err := j.run(g.ctx); err != nil && g.ctx.Err() == nil {
 				n.log.Warn("scheduled work failed", "job", j.name, "error", err)
@@ -49,7 +49,7 @@ func (n *Node) runJobs(g *leadership) {
 
 // mayRunJobs reports whether this leader may run scheduled jobs.
 func (n *Node) mayRunJobs() bool {
-	if n.checkCanPropose() != nil || n.split.Load() || n.cfg.Opened.Sealed() {
+	if n.checkCanPropose() != nil || n.digestSplit.Load() || n.cfg.Opened.Sealed() {
 		return false
 	}
 	if offset, known := n.clockOffset(); !known || offset.Abs() > clockTolerance {
@@ -64,10 +64,11 @@ func (n *Node) mayRunJobs() bool {
 func (n *Node) dropTombstones(ctx context.Context, g *leadership) error {
 	for {
 		count, oldest := n.fsm.View().Tombstones()
-		if count == 0 || n.Ahead() > 0 || !n.Elapsed(oldest, oldest+fsm.TombstoneAge+time.Second.Milliseconds()) {
+		if count == 0 || n.LogTimeAhead() > 0 ||
+			!n.Elapsed(oldest, oldest+fsm.TombstoneAge+time.Second.Milliseconds()) {
 			return nil
 		}
-		done, err := n.apply(ctx, fsm.EncodeDropTombstones(n.stamp(g)))
+		done, err := n.apply(ctx, fsm.EncodeDropTombstones(n.nextTimestamp(g)))
 		if dropped, ok := done.(fsm.Dropped); err != nil || !ok || !dropped.More {
 			return err
 		}

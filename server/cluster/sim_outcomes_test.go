@@ -75,7 +75,9 @@ func (c *simCluster) waitAllVoters() {
 	c.run()
 	time.Sleep(simReportDelay) // A node learns from the others that it has lost data.
 	c.until("everyone votes", func() bool {
-		return !slices.ContainsFunc(c.running(), func(n *testNode) bool { return n.r.raft.Doubt() != consensus.Sure || !c.isVoter(n) })
+		return !slices.ContainsFunc(c.running(), func(n *testNode) bool {
+			return n.r.raft.Doubt() != consensus.NoDoubt || !c.isVoter(n)
+		})
 	})
 	c.writeEverywhere(fmt.Sprint("whole ", len(c.acked)))
 }
@@ -152,7 +154,9 @@ func TestOutcomeMajorityForgotUnnoticed(t *testing.T) {
 		c.leader().put("on the old state")
 		c.run(few...)
 		for _, name := range few {
-			c.until(name+" keeps what it has", func() bool { return strings.Contains(c.nodes[name].r.quarantined(), keepAdvice) })
+			c.until(name+" keeps what it has", func() bool {
+				return strings.Contains(c.nodes[name].r.whyQuarantined(), quarantineAdvice)
+			})
 		}
 		c.recoverFrom(few[0])
 	})
@@ -220,7 +224,7 @@ func TestOutcomePromotedUnseen(t *testing.T) {
 	bothSizes(t, func(c *simCluster, few, _ []string) {
 		c.killAll()
 		for _, n := range c.nodes {
-			n.timing.Stable = time.Hour // The test promotes the node itself.
+			n.timing.PromotionDelay = time.Hour // The test promotes the node itself.
 		}
 		c.waitAllVoters()
 		leader := c.leader()

@@ -43,7 +43,8 @@ func (n *Node) Stats() Stats {
 		LastSnapshot: number("last_snapshot_index"), FSMPending: int(number("fsm_pending")),
 		Healthy: -1, HealthyVoters: -1, Sealed: -1, Log: n.raft.LogStats(),
 		Queues: append(n.proposer.Queues(), propose.Queue{
-			Name: "confirmations", Depth: int(min(n.waiters.Load(), maxWaiters)), Limit: maxWaiters,
+			Name: "confirmations", Depth: int(min(n.pendingConfirms.Load(), maxPendingConfirms)),
+			Limit:   maxPendingConfirms,
 			Refused: n.refusedConfirms.Load(),
 		}),
 	}
@@ -57,7 +58,7 @@ func (n *Node) Stats() Stats {
 }
 
 // OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot.
-func (n *Node) OldestTimes() (log, snapshots int64, err error) { return n.raft.Reach() }
+func (n *Node) OldestTimes() (log, snapshots int64, err error) { return n.raft.OldestTimes() }
 
 func (n *Node) countMembers(s *Stats) {
 	g := n.leadership.Load()

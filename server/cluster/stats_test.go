@@ -22,7 +22,7 @@ func TestStats(t *testing.T) {
 		s.LastLog < s.Commit || s.Applied > s.Commit || s.LeaderChanges == 0 {
 		t.Errorf("the leader: %+v", s)
 	}
-	if left := leader.r.Status().Lease; left <= 0 || left > leader.r.cfg.Bound() {
+	if left := leader.r.Status().Lease; left <= 0 || left > leader.r.cfg.RevocationBound() {
 		t.Errorf("the lease holds for %s", left)
 	}
 	before := map[*testNode]uint64{}
@@ -53,15 +53,16 @@ func TestQueuesAreCounted(t *testing.T) {
 	c := newCluster(t, "node1")
 	c.start()
 	n := c.settled()
-	if q := n.r.Stats().Queues; len(q) != 4 || n.queued("proposals").Limit == 0 || n.queued("confirmations") != (propose.Queue{Name: "confirmations", Limit: maxWaiters}) {
+	if q := n.r.Stats().Queues; len(q) != 4 || n.queued("proposals").Limit == 0 ||
+		n.queued("confirmations") != (propose.Queue{Name: "confirmations", Limit: maxPendingConfirms}) {
 		t.Errorf("%v", q)
 	}
-	n.r.waiters.Add(maxWaiters)
+	n.r.pendingConfirms.Add(maxPendingConfirms)
 	wantKind(t, n.r.Confirm(context.Background()), rpc.KindCannotConfirm)
-	if q := n.queued("confirmations"); q.Depth != maxWaiters || q.Refused != 1 {
+	if q := n.queued("confirmations"); q.Depth != maxPendingConfirms || q.Refused != 1 {
 		t.Errorf("%v", q)
 	}
-	n.r.waiters.Add(-maxWaiters)
+	n.r.pendingConfirms.Add(-maxPendingConfirms)
 }
 
 // A node that has not heard from a leader since it started does not know how old its view is.

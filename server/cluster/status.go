@@ -31,7 +31,7 @@ type Status struct {
 // CatchingUp reports whether there is a leader (possibly this node), and this node has not yet caught up with the
 // leader's log since starting.
 func (n *Node) CatchingUp() bool {
-	return n.lease.fresh.Load() == 0 && n.raft.LeaderName() != "" && n.Sound() == nil
+	return n.lease.confirmedAt.Load() == 0 && n.raft.LeaderName() != "" && n.CheckQuarantine() == nil
 }
 
 // Status returns the current state of this node.
@@ -39,12 +39,12 @@ func (n *Node) Status() Status {
 	s := Status{
 		Leader: n.leadership.Load() != nil, LeaderName: n.raft.LeaderName(), Term: n.raft.CurrentTerm(),
 		Applied: n.fsm.View().Index(), Opened: n.cfg.Opened.OpenedIndex(), Lag: -time.Second,
-		Quarantined: n.quarantined(), DiskTrouble: n.diskTrouble(), Split: n.split.Load(),
-		Member: n.raft.Has(n.nodeID) && n.rejectedReason.Load() == nil, ClockOK: n.clockOK(),
+		Quarantined: n.whyQuarantined(), DiskTrouble: n.diskTrouble(), Split: n.digestSplit.Load(),
+		Member: n.raft.HasServer(n.nodeID) && n.rejectedReason.Load() == nil, ClockOK: n.clockOK(),
 	}
 	s.ClockOffset, _ = n.clockOffset()
 	s.Lease = n.leaseLeft()
-	if sent := n.lease.fresh.Load(); sent != 0 {
+	if sent := n.lease.confirmedAt.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
 	// A node that cannot write its log does not act as the leader, even if Raft, which may be stuck in a write, still
@@ -70,7 +70,7 @@ func (n *Node) advice(s Status) string {
 		return s.Quarantined
 	case s.Split:
 		return splitReason
-	case outcast != nil && n.raft.Doubt() != consensus.Sure:
+	case outcast != nil && n.raft.Doubt() != consensus.NoDoubt:
 		// Prefer the refusal to the list of awaited voters. This node's data may be an old copy, so that list may be
 		// wrong.
 		return *outcast
@@ -78,7 +78,7 @@ func (n *Node) advice(s Status) string {
 		return *lacking
 	case outcast != nil:
 		return *outcast
-	case n.raft.Doubt() != consensus.Sure:
+	case n.raft.Doubt() != consensus.NoDoubt:
 		return n.raft.Doubt().String()
 	}
 	return ""

@@ -53,7 +53,7 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 	event := "node.promoted"
 	if !q.Vote && !record.Demoted {
 		event = "node.demoted"
-		if err := n.mayLoseVote(ctx, g, q.Name, "this node is being demoted"); err != nil {
+		if err := n.prepareVoteRemoval(ctx, g, q.Name, "this node is being demoted"); err != nil {
 			return 0, err
 		}
 	}
@@ -84,7 +84,7 @@ func (n *Node) serveLead(ctx context.Context, q leadRequest) (string, error) {
 		return n.name, nil
 	}
 	to, err := n.chooseSuccessor(g, q.Name)
-	for err != nil && n.clock.Boot()-g.since <= n.timing.Contact && g.ctx.Err() == nil &&
+	for err != nil && n.clock.Boot()-g.electedAt <= n.timing.Contact && g.ctx.Err() == nil &&
 		transport.Pause(ctx, rpc.RetryGap) {
 		to, err = n.chooseSuccessor(g, q.Name) // Some members may not have had time to contact this new leader.
 	}
@@ -126,7 +126,7 @@ func (n *Node) cannotLeadReason(g *leadership, s raft.Server) string {
 	switch {
 	case s.Suffrage != raft.Voter:
 		return "it has no vote"
-	case c == nil || n.clock.Boot()-c.last > n.timing.Contact:
+	case c == nil || n.clock.Boot()-c.lastPollAt > n.timing.Contact:
 		return "it is not heard of"
 	case c.report.Trouble != "":
 		return c.report.Trouble

@@ -35,7 +35,7 @@ func TestVotesAreTakenAndGiven(t *testing.T) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		m := g.members[old.r.nodeID]
-		return m != nil && m.last-m.since > 2*next.timing.Stable
+		return m != nil && m.lastPollAt-m.firstPollAt > 2*next.timing.PromotionDelay
 	})
 	if votes(old) {
 		t.Error("a node that was demoted got a vote by coming back empty")

@@ -58,9 +58,9 @@ func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
 // leaseHolder is a current or former member that may still hold a lease and serve from an old view.
 type leaseHolder struct {
 	id, name string
-	until    time.Duration // Clock.Boot by which any lease that the node holds has expired
+	leaseEnd time.Duration // Clock.Boot by which any lease that the node holds has expired
 	// The node was removed or replaced. It gets a removal notice, and will load no further changes.
-	gone bool
+	removed bool
 }
 
 // awaitAll carries out AwaitAll on the leader. It waits only for leases that were granted before the call. To get a
@@ -101,8 +101,8 @@ func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 // leaseHolders lists the members, and the former members that left within the longest lease. If this leader has not
 // heard from a node, it assumes a full lease from the start of its own leadership.
 func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
-	bound := max(n.cfg.Longest(), n.longBound.note(n.ownBound(), n.clock.Boot()))
-	full := bound + drift(bound)
+	bound := max(n.cfg.LongestRevocationBound(), n.longBound.note(n.ownBound(), n.clock.Boot()))
+	full := bound + maxClockDrift(bound)
 	seen := map[string]bool{}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -111,11 +111,11 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 			return
 		}
 		seen[id] = true
-		h := leaseHolder{id: id, name: name, until: g.since + full, gone: gone}
+		h := leaseHolder{id: id, name: name, leaseEnd: g.electedAt + full, removed: gone}
 		// If the member has polled this leader, use the lease recorded then. Polling also cuts any lease from an
 		// earlier leader to the same duration.
 		if c := g.members[id]; c != nil {
-			h.until = c.until
+			h.leaseEnd = c.leaseEnd
 		}
 		all = append(all, h)
 	}
@@ -135,7 +135,7 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 		}
 	}
 	for id, c := range g.members { // Include nodes removed during this leadership, whatever the records say.
-		if c.until > n.clock.Boot() {
+		if c.leaseEnd > n.clock.Boot() {
 			add(id, "an earlier member", true)
 		}
 	}
@@ -149,12 +149,12 @@ func (n *Node) awaitHolder(ctx context.Context, h leaseHolder, index uint64) boo
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		if h.gone && n.sendRemovalNotice(ctx, h) || !h.gone && n.awaitOpened(ctx, h, index) {
+		if h.removed && n.sendRemovalNotice(ctx, h) || !h.removed && n.awaitOpened(ctx, h, index) {
 			close(asked)
 		}
 	}()
 	for {
-		left := h.until - n.clock.Boot()
+		left := h.leaseEnd - n.clock.Boot()
 		if left <= 0 {
 			return true
 		}

@@ -28,12 +28,14 @@ import (
 const Expiry = time.Hour
 
 const (
-	// maxOwn limits the collections of the cluster's own shares. Only share holders can start such a collection.
-	maxOwn = 32
-	// maxForeign and maxForeignPerSource limit the collections of a share set that the caller describes, such as the
-	// set of an old backup. Anybody can invent such a set, so these collections do not count against maxOwn.
-	maxForeign          = 8
-	maxForeignPerSource = 2
+	// maxOwnCollections limits the collections of the cluster's own shares. Only share holders can start such a
+	// collection.
+	maxOwnCollections = 32
+	// maxForeignCollections and maxForeignPerSource limit the collections of a share set that the caller describes,
+	// such as the set of an old backup. Anybody can invent such a set, so these collections do not count against
+	// maxOwnCollections.
+	maxForeignCollections = 8
+	maxForeignPerSource   = 2
 
 	shareSlotSize = 128 // bytes reserved for one share
 	labelLength   = 6
@@ -80,7 +82,7 @@ type collection struct {
 	terms           ceremony.Terms
 	subject, source string
 	threshold       int
-	numbers         []int
+	shareNumbers    []int
 	mem             *secret.Locked // one zero-padded slot of shareSlotSize bytes per entry of numbers
 	expiresAt       time.Time
 	timer           *time.Timer
@@ -125,7 +127,7 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 		if !one.addShares(s.Shares) {
 			return nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was submitted before, and counts once. "+
 				"%d of %d shares are there; the others have to come from other holders.",
-				len(one.numbers), one.threshold)
+				len(one.shareNumbers), one.threshold)
 		}
 		if one.full() {
 			one.expiresAt = time.Now().Add(Expiry)
@@ -170,7 +172,8 @@ func (c *Collector) begin(s *Submission) (*collection, error) {
 			ofSource++
 		}
 	}
-	if alike >= maxOwn || s.Source != "" && (alike >= maxForeign || ofSource >= maxForeignPerSource) {
+	if alike >= maxOwnCollections || s.Source != "" &&
+		(alike >= maxForeignCollections || ofSource >= maxForeignPerSource) {
 		return nil, kms.Errorf(kms.CodeLimitExceeded, "Shares are being collected for too many ceremonies. Complete "+
 			"or cancel one, wait until one expires, or give a threshold of shares at once, without --collect.")
 	}
@@ -217,11 +220,12 @@ func (c *Collector) end(one *collection, why string) {
 func (c *Collector) describe(one *collection) ceremony.Collection {
 	at := one.expiresAt.UTC().Truncate(time.Second)
 	return ceremony.Collection{ID: one.id, Label: one.id[:labelLength], Ceremony: one.terms.Kind, Terms: one.terms.List,
-		Threshold: one.threshold, Progress: len(one.numbers), Submitted: slices.Sorted(slices.Values(one.numbers)),
-		Node: c.cfg.Node, ExpiresAt: &at}
+		Threshold: one.threshold, Progress: len(one.shareNumbers),
+		Submitted: slices.Sorted(slices.Values(one.shareNumbers)),
+		Node:      c.cfg.Node, ExpiresAt: &at}
 }
 
-func (one *collection) full() bool { return len(one.numbers) == one.threshold }
+func (one *collection) full() bool { return len(one.shareNumbers) == one.threshold }
 
 func (one *collection) slot(i int) []byte {
 	return one.mem.Bytes()[i*shareSlotSize : (i+1)*shareSlotSize]
@@ -230,16 +234,16 @@ func (one *collection) slot(i int) []byte {
 // addShares copies in the shares that the collection does not have yet, and reports whether there were any.
 func (one *collection) addShares(shares map[int]kms.SensitiveString) (took bool) {
 	for _, number := range slices.Sorted(maps.Keys(shares)) {
-		if !one.full() && !slices.Contains(one.numbers, number) {
-			copy(one.slot(len(one.numbers)), shares[number])
-			one.numbers, took = append(one.numbers, number), true
+		if !one.full() && !slices.Contains(one.shareNumbers, number) {
+			copy(one.slot(len(one.shareNumbers)), shares[number])
+			one.shareNumbers, took = append(one.shareNumbers, number), true
 		}
 	}
 	return took
 }
 
 func (one *collection) shares() []kms.SensitiveString {
-	all := make([]kms.SensitiveString, len(one.numbers))
+	all := make([]kms.SensitiveString, len(one.shareNumbers))
 	for i := range all {
 		all[i] = kms.SensitiveString(strings.TrimRight(string(one.slot(i)), "\x00"))
 	}

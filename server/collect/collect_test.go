@@ -62,10 +62,11 @@ func TestTicketHoldsForItsTermsAndAnHour(t *testing.T) {
 
 func TestForeignSetsLeaveRoomForTheOwn(t *testing.T) {
 	c, _ := alone(t)
-	for i := range maxForeign + 1 {
+	for i := range maxForeignCollections + 1 {
 		s := submission(1)
 		s.Subject, s.Source = string(rune('a'+i)), string(rune('a'+i))
-		if _, err := c.Submit(t.Context(), s); (kms.CodeOf(err) == kms.CodeLimitExceeded) != (i == maxForeign) {
+		if _, err := c.Submit(t.Context(),
+			s); (kms.CodeOf(err) == kms.CodeLimitExceeded) != (i == maxForeignCollections) {
 			t.Errorf("set %d: %v", i, err)
 		}
 	}

@@ -33,12 +33,12 @@ type keyUses struct {
 	limit int // maximum number of keys that get their own series; immutable
 	now   func() time.Time
 
-	shown  atomic.Pointer[map[string]*atomic.Uint64] // counters by key id; the map is replaced as a whole, under mu
-	others atomic.Uint64
+	ownSeries atomic.Pointer[map[string]*atomic.Uint64] // counters by key id; the map is replaced as a whole, under mu
+	others    atomic.Uint64
 
-	mu     sync.Mutex
-	sketch sketch    // guarded by mu
-	since  time.Time // when rebalance last chose the keys that get their own series; guarded by mu
+	mu            sync.Mutex
+	sketch        sketch    // guarded by mu
+	lastRebalance time.Time // when rebalance last chose the keys that get their own series; guarded by mu
 }
 
 const (
@@ -57,14 +57,14 @@ var (
 )
 
 func newKeyUses(limit int, now func() time.Time) *keyUses {
-	u := &keyUses{limit: limit, now: now, sketch: newSketch(4 * limit), since: now()}
-	u.shown.Store(&map[string]*atomic.Uint64{})
+	u := &keyUses{limit: limit, now: now, sketch: newSketch(4 * limit), lastRebalance: now()}
+	u.ownSeries.Store(&map[string]*atomic.Uint64{})
 	return u
 }
 
 // add counts one use.
 func (u *keyUses) add(key string) {
-	shown := *u.shown.Load()
+	shown := *u.ownSeries.Load()
 	count := shown[key]
 	switch {
 	case count != nil:
@@ -84,7 +84,7 @@ func (u *keyUses) add(key string) {
 func (u *keyUses) show(key string) *atomic.Uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	old := *u.shown.Load()
+	old := *u.ownSeries.Load()
 	if count := old[key]; count != nil {
 		return count
 	}
@@ -93,7 +93,7 @@ func (u *keyUses) show(key string) *atomic.Uint64 {
 	}
 	shown := maps.Clone(old)
 	shown[key] = new(atomic.Uint64)
-	u.shown.Store(&shown)
+	u.ownSeries.Store(&shown)
 	return shown[key]
 }
 
@@ -103,11 +103,11 @@ func (u *keyUses) rebalance() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := u.now()
-	if now.Sub(u.since) < rebalanceInterval || u.limit == 0 {
+	if now.Sub(u.lastRebalance) < rebalanceInterval || u.limit == 0 {
 		return
 	}
-	u.since = now
-	shown := maps.Clone(*u.shown.Load())
+	u.lastRebalance = now
+	shown := maps.Clone(*u.ownSeries.Load())
 	least := slices.SortedFunc(maps.Keys(shown), func(a, b string) int {
 		return cmp.Or(cmp.Compare(u.sketch.upperBound(a), u.sketch.upperBound(b)), cmp.Compare(a, b))
 	})
@@ -118,8 +118,8 @@ func (u *keyUses) rebalance() {
 		delete(shown, least[i])
 		shown[key] = new(atomic.Uint64)
 	}
-	u.shown.Store(&shown)
-	u.sketch.age()
+	u.ownSeries.Store(&shown)
+	u.sketch.decay()
 }
 
 // Describe implements prometheus.Collector.
@@ -128,7 +128,7 @@ func (u *keyUses) Describe(to chan<- *prometheus.Desc) { to <- descKeyUses }
 // Collect implements prometheus.Collector.
 func (u *keyUses) Collect(to chan<- prometheus.Metric) {
 	u.rebalance()
-	for key, count := range *u.shown.Load() {
+	for key, count := range *u.ownSeries.Load() {
 		to <- prometheus.MustNewConstMetric(descKeyUses, prometheus.CounterValue, float64(count.Load()), key)
 	}
 	to <- prometheus.MustNewConstMetric(descKeyUses, prometheus.CounterValue, float64(u.others.Load()), other)
@@ -223,9 +223,9 @@ func (s *sketch) top(n int, except map[string]*atomic.Uint64) []string {
 	return keys[:min(n, len(keys))]
 }
 
-// age halves all counts, so that old uses weigh less. It then drops the keys whose count has reached zero. Halving
+// decay halves all counts, so that old uses weigh less. It then drops the keys whose count has reached zero. Halving
 // keeps the heap's order, so those keys are at its top.
-func (s *sketch) age() {
+func (s *sketch) decay() {
 	for _, e := range s.order {
 		e.count, e.excess = e.count/2, e.excess/2
 	}
@@ -244,9 +244,9 @@ type pendingUses struct {
 	last map[string]time.Time // guarded by mu; by ARN
 }
 
-// pendingShown is the maximum number of keys pending deletion that get a series. It is generous so that requests for
-// other keys do not push out a key that someone still needs. In practice few such keys are requested.
-const pendingShown = 1000
+// maxPendingDeletionSeries is the maximum number of keys pending deletion that get a series. It is generous so that
+// requests for other keys do not push out a key that someone still needs. In practice few such keys are requested.
+const maxPendingDeletionSeries = 1000
 
 func newPendingUses(limit int, still func(arn string) bool) *pendingUses {
 	return &pendingUses{limit: limit, stillPending: still, last: map[string]time.Time{}}

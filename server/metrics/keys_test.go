@@ -15,7 +15,7 @@ func (u *keyUses) counts(t *testing.T) map[string]uint64 {
 	t.Helper()
 	u.rebalance()
 	all := map[string]uint64{other: u.others.Load()}
-	for key, n := range *u.shown.Load() {
+	for key, n := range *u.ownSeries.Load() {
 		all[key] = n.Load()
 	}
 	if len(all) > u.limit+1 {
@@ -97,7 +97,7 @@ func TestMostUsedKeysAreShown(t *testing.T) {
 // snapshot returns the series without reassigning the slots.
 func (u *keyUses) snapshot() map[string]uint64 {
 	all := map[string]uint64{other: u.others.Load()}
-	for key, n := range *u.shown.Load() {
+	for key, n := range *u.ownSeries.Load() {
 		all[key] = n.Load()
 	}
 	return all
@@ -163,8 +163,8 @@ func TestSketchAges(t *testing.T) {
 			s.note(fmt.Sprint(i))
 		}
 	}
-	s.age()
-	s.age()
+	s.decay()
+	s.decay()
 	if got := slices.Sorted(maps.Keys(s.byKey)); !slices.Equal(got, []string{"3", "4", "5", "6", "7"}) ||
 		len(s.order) != len(got) {
 		t.Errorf("%v are left, %d in order", got, len(s.order))
@@ -206,11 +206,12 @@ func TestNoPendingKeyIsNamed(t *testing.T) {
 // limit for per-key usage series is.
 func TestManyPendingKeysAreNamed(t *testing.T) {
 	m := node(State{})
-	for i := range pendingShown {
+	for i := range maxPendingDeletionSeries {
 		m.PendingDeletion(fmt.Sprint("key", i))
 	}
-	if n := len(gathered(t, m)["lockstep_key_pending_deletion_last_request_timestamp_seconds"].GetMetric()); n != pendingShown {
-		t.Errorf("%d of %d keys are named", n, pendingShown)
+	family := gathered(t, m)["lockstep_key_pending_deletion_last_request_timestamp_seconds"]
+	if n := len(family.GetMetric()); n != maxPendingDeletionSeries {
+		t.Errorf("%d of %d keys are named", n, maxPendingDeletionSeries)
 	}
 	m = New(Options{State: func() State { return State{} }})
 	m.PendingDeletion("key")

@@ -45,9 +45,9 @@ type Metrics struct {
 
 	doorRefused    *prometheus.CounterVec
 	scheduled      *prometheus.CounterVec
-	appendTook     prometheus.Histogram
+	appendDuration prometheus.Histogram
 	appendEntries  prometheus.Counter
-	auditTook      *prometheus.HistogramVec
+	auditDuration  *prometheus.HistogramVec
 	auditFailed    *prometheus.CounterVec
 	pendingRefused prometheus.Counter
 }
@@ -81,16 +81,16 @@ func New(o Options) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(), now: o.Now,
 		requests: newRequests(o.Doors), crypto: newCryptoCounters(), uses: newKeyUses(o.Keys, o.Now),
-		pending: newPendingUses(min(o.Keys, 1)*pendingShown, o.ToBeDeleted),
+		pending: newPendingUses(min(o.Keys, 1)*maxPendingDeletionSeries, o.ToBeDeleted),
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
 			Help: "Requests refused before they reached an operation, by door and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
 			Help: "Scheduled work on keys done by this node as leader, by CloudTrail event name and outcome."},
 			[]string{"event", "outcome"}),
-		appendTook: prometheus.NewHistogram(histogram("lockstep_log_append_duration_seconds",
+		appendDuration: prometheus.NewHistogram(histogram("lockstep_log_append_duration_seconds",
 			"Time to append a batch of entries to the Raft log and make it durable.", diskBuckets)),
 		appendEntries: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_log_append_entries_total", Help: "Entries appended to the Raft log."}),
-		auditTook: prometheus.NewHistogramVec(histogram("lockstep_audit_write_duration_seconds",
+		auditDuration: prometheus.NewHistogramVec(histogram("lockstep_audit_write_duration_seconds",
 			"Time that an audit sink took to write a batch of records with its durability, or to fail.",
 			diskBuckets), []string{"sink"}),
 		auditFailed: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_audit_write_errors_total",
@@ -103,8 +103,9 @@ func New(o Options) *Metrics {
 		m.scheduled.WithLabelValues(event, outcomeOK)
 		m.scheduled.WithLabelValues(event, outcomeError)
 	}
-	m.registry.MustRegister(m.requests.total, m.requests.took, m.crypto.total, m.uses, m.pending, m.doorRefused, m.scheduled,
-		m.appendTook, m.appendEntries, m.auditTook, m.auditFailed, m.pendingRefused,
+	m.registry.MustRegister(m.requests.total, m.requests.duration, m.crypto.total, m.uses, m.pending, m.doorRefused,
+		m.scheduled,
+		m.appendDuration, m.appendEntries, m.auditDuration, m.auditFailed, m.pendingRefused,
 		&stateCollector{read: o.State, now: o.Now}, buildInfo(o), lostLines(o),
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
@@ -128,7 +129,7 @@ func lostLines(o Options) prometheus.Collector {
 func (m *Metrics) Request(op *kms.Operation, door string, code kms.Code, took time.Duration) {
 	c := m.requests.cell(op, door, code)
 	c.count.Inc()
-	c.took.Observe(took.Seconds())
+	c.duration.Observe(took.Seconds())
 }
 
 // DoorRefused counts a request that a door rejected without calling the service. door must be one of the product's door
@@ -160,13 +161,13 @@ func (m *Metrics) Scheduled(event string, code kms.Code) {
 
 // LogAppended records that a batch of entries was appended to the Raft log.
 func (m *Metrics) LogAppended(took time.Duration, entries int) {
-	m.appendTook.Observe(took.Seconds())
+	m.appendDuration.Observe(took.Seconds())
 	m.appendEntries.Add(float64(entries))
 }
 
 // AuditWritten records the duration and result of writing a batch of records to an audit sink.
 func (m *Metrics) AuditWritten(sink string, took time.Duration, err error) {
-	m.auditTook.WithLabelValues(sink).Observe(took.Seconds())
+	m.auditDuration.WithLabelValues(sink).Observe(took.Seconds())
 	// Create the series at the first write, so that the first failure shows as an increase.
 	failed := m.auditFailed.WithLabelValues(sink)
 	if err != nil {

@@ -51,5 +51,5 @@ func TestReleased(t *testing.T) {
 			lines = append(lines, released.Has(name, labels))
 		}
 	}
-	released.Hold(t, "metrics", lines)
+	released.CheckPromises(t, "metrics", lines)
 }

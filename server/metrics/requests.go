@@ -32,8 +32,8 @@ var outcomes = [...]string{
 	kms.ClassUnknown:         "outcome_unknown",
 }
 
-// failures lists the error classes that are the cluster's fault rather than the caller's.
-var failures = [...]kms.Class{kms.ClassInternal, kms.ClassUnavailable, kms.ClassUnknown}
+// failureClasses lists the error classes that are the cluster's fault rather than the caller's.
+var failureClasses = [...]kms.Class{kms.ClassInternal, kms.ClassUnavailable, kms.ClassUnknown}
 
 func outcomeOf(code kms.Code) int {
 	if code == "" {
@@ -50,26 +50,26 @@ type requests struct {
 	doors      labelIndex[string]
 	cells      []atomic.Pointer[cell] // indexed by operation, door and outcome
 	total      *prometheus.CounterVec
-	took       *prometheus.HistogramVec
+	duration   *prometheus.HistogramVec
 }
 
 // cell holds the metrics for one combination of operation, door and outcome.
 type cell struct {
-	count prometheus.Counter
-	took  prometheus.Observer
+	count    prometheus.Counter
+	duration prometheus.Observer
 }
 
 // labelIndex numbers the values of a label, starting at 1. Index 0 stands for any unknown value. A labelIndex is
 // immutable.
 type labelIndex[T comparable] struct {
-	at    map[T]int
-	names []string
+	indexOf map[T]int
+	names   []string
 }
 
 func newLabelIndex[T comparable](values []T, name func(T) string) labelIndex[T] {
-	p := labelIndex[T]{at: make(map[T]int, len(values)), names: []string{other}}
+	p := labelIndex[T]{indexOf: make(map[T]int, len(values)), names: []string{other}}
 	for _, v := range values {
-		p.at[v] = len(p.names)
+		p.indexOf[v] = len(p.names)
 		p.names = append(p.names, name(v))
 	}
 	return p
@@ -87,7 +87,7 @@ func newRequests(doors []string) *requests {
 		doors:      newLabelIndex(doors, func(s string) string { return s }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_requests_total",
 			Help: "Completed requests, by operation (AWS's name), door and outcome (ok or error class)."}, labels),
-		took: prometheus.NewHistogramVec(histogram("lockstep_request_duration_seconds",
+		duration: prometheus.NewHistogramVec(histogram("lockstep_request_duration_seconds",
 			"Time to serve a request, including its audit record and any wait for other nodes.",
 			requestBuckets), labels),
 	}
@@ -96,15 +96,16 @@ func newRequests(doors []string) *requests {
 }
 
 func (r *requests) cell(op *kms.Operation, door string, code kms.Code) *cell {
-	o, d, c := r.operations.at[op], r.doors.at[door], outcomeOf(code)
+	o, d, c := r.operations.indexOf[op], r.doors.indexOf[door], outcomeOf(code)
 	place := &r.cells[(o*len(r.doors.names)+d)*len(outcomes)+c]
 	if found := place.Load(); found != nil {
 		return found
 	}
 	labels := []string{r.operations.names[o], r.doors.names[d], outcomes[c]}
-	place.CompareAndSwap(nil, &cell{count: r.total.WithLabelValues(labels...), took: r.took.WithLabelValues(labels...)})
+	place.CompareAndSwap(nil, &cell{count: r.total.WithLabelValues(labels...),
+		duration: r.duration.WithLabelValues(labels...)})
 	// Create the failure series now, so that a failure after the next scrape shows as an increase.
-	for _, class := range failures {
+	for _, class := range failureClasses {
 		r.total.WithLabelValues(labels[0], labels[1], outcomes[class])
 	}
 	return place.Load()
@@ -130,7 +131,7 @@ func newCryptoCounters() *cryptoCounters {
 }
 
 func (c *cryptoCounters) counter(op *kms.Operation, spec kms.KeySpec) prometheus.Counter {
-	o, s := c.operations.at[op], c.specs.at[spec]
+	o, s := c.operations.indexOf[op], c.specs.indexOf[spec]
 	place := &c.cells[o*len(c.specs.names)+s]
 	found := place.Load()
 	if found == nil {

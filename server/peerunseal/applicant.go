@@ -22,10 +22,10 @@ const applyTimeout = 10 * time.Second
 
 // Applicant is the auto-unseal provider of a node that is unsealed by its peers.
 type Applicant struct {
-	node Node
-	net  Network
-	key  tpm.Key
-	boot id
+	node   Node
+	net    Network
+	key    tpm.Key
+	bootID id
 
 	mu sync.Mutex
 	// pending holds the requests to sponsors that are in progress, by the random id (ticket) sent with each. The map
@@ -41,7 +41,7 @@ type application struct {
 
 // NewApplicant returns an Applicant and registers its handlers for calls from sponsors.
 func NewApplicant(node Node, net Network, key tpm.Key) *Applicant {
-	a := &Applicant{node: node, net: net, key: key, boot: newID(), pending: map[id]*application{}}
+	a := &Applicant{node: node, net: net, key: key, bootID: newID(), pending: map[id]*application{}}
 	net.Handle(methodProbe, a.serveProbe)
 	net.Handle(methodProve, a.serveProve)
 	return a
@@ -126,9 +126,9 @@ func (a *Applicant) serveProbe(_ context.Context, _ transport.Peer, message []by
 	var token []byte
 	if barrier, _ := a.node.Keys(); barrier != nil {
 		// There is no token if the node was sealed in the meantime.
-		token, _ = barrier.SealToken(purposeProbe, probeClaim(nonce, a.boot, a.node.Hello()), nil)
+		token, _ = barrier.SealToken(purposeProbe, probeClaim(nonce, a.bootID, a.node.Hello()), nil)
 	}
-	return slices.Concat(a.boot[:], token), nil
+	return slices.Concat(a.bootID[:], token), nil
 }
 
 var errUnknownTicket = errors.New("another process of the node answers at its address")

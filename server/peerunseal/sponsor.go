@@ -48,30 +48,31 @@ var (
 // Sponsor unseals restarted members that are set up to be unsealed by their peers. Every node runs a Sponsor, but it
 // makes no calls if there are no such members.
 type Sponsor struct {
-	node       Node
-	net        Network
-	configured map[string]string
+	node            Node
+	net             Network
+	configuredAddrs map[string]string
 
 	mu      sync.Mutex
 	barrier *seal.Barrier // guarded by mu: the barrier that was in use when seen was filled
-	// seen holds the last sighting of each member, by name. The map and its values are guarded by mu.
-	seen    map[string]*sighting
-	refused map[string]time.Duration // guarded by mu: time of the last audited refusal, by name
+	// sightings holds the last sighting of each member, by name. The map and its values are guarded by mu.
+	sightings        map[string]*sighting
+	refusalAuditedAt map[string]time.Duration // guarded by mu: time of the last audited refusal, by name
 }
 
 // sighting is a member's response to one probe.
 type sighting struct {
-	peer     transport.Peer
-	boot     id
-	at       time.Duration // uptime at which the probe was sent
-	unsealed bool
-	served   []id // ids of the member's processes that this node has unsealed since the probe
+	peer            transport.Peer
+	bootID          id
+	at              time.Duration // uptime at which the probe was sent
+	unsealed        bool
+	unsealedBootIDs []id // ids of the member's processes that this node has unsealed since the probe
 }
 
 // NewSponsor returns a Sponsor and registers its handler for applicants. configured maps the members' names to their
 // addresses in this node's configuration.
 func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
-	s := &Sponsor{node: node, net: net, configured: configured, seen: map[string]*sighting{}, refused: map[string]time.Duration{}}
+	s := &Sponsor{node: node, net: net, configuredAddrs: configured, sightings: map[string]*sighting{},
+		refusalAuditedAt: map[string]time.Duration{}}
 	net.Handle(methodApply, s.serveApply)
 	return s
 }
@@ -110,27 +111,27 @@ func (s *Sponsor) probe(ctx context.Context, barrier *seal.Barrier, name string)
 		return now, fmt.Errorf("it cannot call the node back: %s", errorMessage(err))
 	}
 	var token []byte
-	if now.boot, token, err = cutID(answer); err != nil {
+	if now.bootID, token, err = cutID(answer); err != nil {
 		return now, err
 	}
-	_, err = barrier.OpenToken(purposeProbe, probeClaim(nonce, now.boot, now.peer.Hello), token)
+	_, err = barrier.OpenToken(purposeProbe, probeClaim(nonce, now.bootID, now.peer.Hello), token)
 	now.unsealed = err == nil
-	s.remember(barrier, now)
+	s.recordSighting(barrier, now)
 	return now, nil
 }
 
-func (s *Sponsor) remember(barrier *seal.Barrier, now sighting) {
+func (s *Sponsor) recordSighting(barrier *seal.Barrier, now sighting) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.barrier != barrier { // This node was sealed in the meantime, and perhaps the whole cluster was too.
 		s.barrier = barrier
-		clear(s.seen)
+		clear(s.sightings)
 	}
-	switch last := s.seen[now.peer.Name]; {
+	switch last := s.sightings[now.peer.Name]; {
 	case last != nil && last.at > now.at: // Ignore a response that is older than the stored sighting.
-	case now.unsealed, last != nil && last.boot == now.boot:
+	case now.unsealed, last != nil && last.bootID == now.bootID:
 		// Also record a sealed response from the same boot: the process was not restarted, so somebody sealed it.
-		s.seen[now.peer.Name] = &now
+		s.sightings[now.peer.Name] = &now
 	}
 }
 
@@ -140,20 +141,20 @@ func (s *Sponsor) serveApply(ctx context.Context, p transport.Peer, message []by
 		return nil, err
 	}
 	answer, err := s.decide(ctx, p, message)
-	if err != nil && s.refusalDue(p.Name) {
+	if err != nil && s.shouldAuditRefusal(p.Name) {
 		_ = s.node.Record(ctx, p, err) // The application is refused even if auditing fails.
 	}
 	return answer, err
 }
 
-func (s *Sponsor) refusalDue(name string) bool {
+func (s *Sponsor) shouldAuditRefusal(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.node.Uptime()
-	if last, ok := s.refused[name]; ok && now-last < auditRefusalEvery {
+	if last, ok := s.refusalAuditedAt[name]; ok && now-last < auditRefusalEvery {
 		return false
 	}
-	s.refused[name] = now
+	s.refusalAuditedAt[name] = now
 	return true
 }
 
@@ -201,7 +202,7 @@ func (s *Sponsor) challenge(ctx context.Context, now sighting, ticket id, public
 	answer, err := s.net.CallPeer(ctx, now.peer.Name, methodProve, slices.Concat(ticket[:], ciphertext), func(p transport.Peer) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		refusal = s.checkApplicant(p, now.boot)
+		refusal = s.checkApplicant(p, now.bootID)
 		return refusal
 	})
 	switch {
@@ -218,20 +219,20 @@ func (s *Sponsor) challenge(ctx context.Context, now sighting, ticket id, public
 // checkApplicant returns an error unless the peer p may be unsealed, judging by its last successful probe. boot is the
 // id of the peer's current process. The caller must hold mu.
 func (s *Sponsor) checkApplicant(p transport.Peer, boot id) error {
-	switch last := s.seen[p.Name]; {
+	switch last := s.sightings[p.Name]; {
 	case last == nil || s.node.Uptime()-last.at > maxSightingAge:
 		return errNotSeen
 	case !last.unsealed:
 		return errWasSealed
 	case p.NodeID != last.peer.NodeID:
 		return errOtherDisk
-	case p.DialedAt != last.peer.PeerAddr && p.DialedAt != s.configured[p.Name]:
+	case p.DialedAt != last.peer.PeerAddr && p.DialedAt != s.configuredAddrs[p.Name]:
 		// Accept only the address at which the node was last seen unsealed, or its configured address. The addresses
 		// from gossip and the membership records prove nothing, because they are updated when a node moves.
 		return errAddressChanged
-	case slices.Contains(last.served, boot):
+	case slices.Contains(last.unsealedBootIDs, boot):
 		return errSameBoot
-	case len(last.served) >= maxBoots:
+	case len(last.unsealedBootIDs) >= maxBoots:
 		return errManyBoots
 	}
 	return nil
@@ -254,13 +255,13 @@ func (s *Sponsor) approveRelease(ctx context.Context, barrier *seal.Barrier, now
 	s.mu.Lock() // Hold mu while auditing, so that two applications from the same boot cannot both pass.
 	defer s.mu.Unlock()
 	// Check ctx too, so that a request that the applicant has given up does not count toward maxBoots.
-	if err := cmp.Or(ctx.Err(), s.checkApplicant(now.peer, now.boot)); err != nil {
+	if err := cmp.Or(ctx.Err(), s.checkApplicant(now.peer, now.bootID)); err != nil {
 		return err
 	}
 	if err := s.node.Record(ctx, now.peer, nil); err != nil {
 		return err
 	}
-	last := s.seen[now.peer.Name]
-	last.served = append(last.served, now.boot)
+	last := s.sightings[now.peer.Name]
+	last.unsealedBootIDs = append(last.unsealedBootIDs, now.bootID)
 	return nil
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// indexed lists the record kinds that the catalog keeps decrypted, ordered so that each kind depends only on earlier
-// kinds. Policies are read together with their keys. Material and usage records are read on demand; the builder only
-// has to drop decrypted material whose record is gone.
-var indexed = [...]fsm.Kind{
+// indexedKinds lists the record kinds that the catalog keeps decrypted, ordered so that each kind depends only on
+// earlier kinds. Policies are read together with their keys. Material and usage records are read on demand; the builder
+// only has to drop decrypted material whose record is gone.
+var indexedKinds = [...]fsm.Kind{
 	fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider,
 	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindSecret, fsm.KindPolicy,
 }
@@ -26,11 +26,11 @@ var indexed = [...]fsm.Kind{
 // builder holds the working trees: the mutable B-trees of decrypted records, from which publish makes immutable Views.
 // Only one goroutine may use it.
 type builder struct {
-	session     *session
-	partition   string
-	log         *slog.Logger
-	inherit     *View                 // previous view, whose decrypted material is reused; nil on the first load
-	keptHandles map[*handles]struct{} // the keys' caches of decrypted material that were reused from inherit
+	session      *session
+	partition    string
+	log          *slog.Logger
+	previousView *View                 // previous view, whose decrypted material is reused; nil on the first load
+	keptHandles  map[*handles]struct{} // the keys' caches of decrypted material that were reused from inherit
 
 	accounts       map[string]*account
 	credentials    *btree.Map[string, *Credential]
@@ -53,16 +53,16 @@ type builder struct {
 // account is the builder's mutable copy of one account's entries.
 type account struct {
 	tenant
-	id              string               // account ID; all entries of the account share this string
-	dirtyRegions    map[*region]struct{} // regions that have changed since the last View
-	published       map[*region]*region  // the last published copy of each region
-	peopleDirty     bool                 // the account's identities need to be published
-	publishedPeople *iamEntries          // the last published copy of the identities
+	id           string               // account ID; all entries of the account share this string
+	dirtyRegions map[*region]struct{} // regions that have changed since the last View
+	published    map[*region]*region  // the last published copy of each region
+	iamDirty     bool                 // the account's identities need to be published
+	publishedIAM *iamEntries          // the last published copy of the identities
 }
 
 func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *builder {
 	return &builder{
-		session: s, partition: partition, log: log, inherit: inherit, keptHandles: map[*handles]struct{}{},
+		session: s, partition: partition, log: log, previousView: inherit, keptHandles: map[*handles]struct{}{},
 		accounts:    map[string]*account{},
 		credentials: btree.NewMap[string, *Credential](treeDegree),
 		tenants:     btree.NewMap[string, *tenant](treeDegree),
@@ -93,13 +93,13 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 			if r.Kind == fsm.KindMaterial {
 				b.session.dropMaterial(state, r.ID)
 			}
-			if slices.Contains(indexed[:], r.Kind) {
+			if slices.Contains(indexedKinds[:], r.Kind) {
 				refs = append(refs, r)
 			}
 		}
 	}
 	slices.SortStableFunc(refs, func(x, y fsm.Ref) int {
-		return slices.Index(indexed[:], x.Kind) - slices.Index(indexed[:], y.Kind)
+		return slices.Index(indexedKinds[:], x.Kind) - slices.Index(indexedKinds[:], y.Kind)
 	})
 	policies := slices.IndexFunc(refs, func(r fsm.Ref) bool { return r.Kind == fsm.KindPolicy })
 	if policies < 0 {
@@ -173,7 +173,7 @@ func (b *builder) account(id string) *account {
 			tenant: tenant{iam: newIAMEntries(),
 				policy: newDocument(policy.KeyPolicy, auth.DefaultKeyPolicy(b.partition, id))},
 			id:           id,
-			dirtyRegions: map[*region]struct{}{}, published: map[*region]*region{}, peopleDirty: true,
+			dirtyRegions: map[*region]struct{}{}, published: map[*region]*region{}, iamDirty: true,
 		}
 		b.accounts[id] = a
 	}
@@ -201,10 +201,10 @@ func (b *builder) putAccount(f *loadedRecord, body *kms.Account) {
 	}
 }
 
-// peopleChanged returns the builder's mutable copy of the account's IAM entries, and marks it as changed for the next
+// editIAM returns the builder's mutable copy of the account's IAM entries, and marks it as changed for the next
 // View.
-func (a *account) peopleChanged() *iamEntries {
-	a.peopleDirty = true
+func (a *account) editIAM() *iamEntries {
+	a.iamDirty = true
 	return a.iam
 }
 
@@ -235,7 +235,7 @@ func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 	item := keyPivot(raw)
 	item.packed = p
 	if old, ok := r.keys.Set(item); ok {
-		b.forget(old)
+		b.unindexKey(old)
 		p.handles = old.packed.handles
 	} else {
 		p.handles = b.handlesOf(r.scope, raw)
@@ -265,13 +265,13 @@ func (b *builder) count(kind KeyKind, change int) {
 // dropKey removes a deleted key and drops its decrypted material.
 func (b *builder) dropKey(r *region, raw [16]byte) {
 	if old, ok := r.keys.Delete(keyPivot(raw)); ok {
-		b.forget(old)
+		b.unindexKey(old)
 		b.session.dropHandles(old.packed.handles)
 	}
 }
 
-// forget removes a key from b.due and b.kinds. It is called after the key has been removed from its region's tree.
-func (b *builder) forget(old keyItem) {
+// unindexKey removes a key from b.due and b.kinds. It is called after the key has been removed from its region's tree.
+func (b *builder) unindexKey(old keyItem) {
 	if at := old.key().Due(); at > 0 {
 		b.due.Delete(dueItem{at, old})
 	}
@@ -280,8 +280,8 @@ func (b *builder) forget(old keyItem) {
 
 // handlesOf returns the decrypted material that a key had before a full reload, or an empty set of handles.
 func (b *builder) handlesOf(s kms.Scope, raw [16]byte) *handles {
-	if b.inherit != nil {
-		if from := b.inherit.region(s); from != nil {
+	if b.previousView != nil {
+		if from := b.previousView.region(s); from != nil {
 			if old, ok := from.keys.Get(keyPivot(raw)); ok {
 				b.keptHandles[old.packed.handles] = struct{}{}
 				return old.packed.handles
@@ -392,10 +392,10 @@ func (b *builder) putSetting(f *loadedRecord, body *kms.Setting) {
 // publish returns an immutable snapshot of the working trees.
 func (b *builder) publish(state *fsm.View) *View {
 	for id, a := range b.dirty {
-		if a.peopleDirty {
-			a.publishedPeople, a.peopleDirty = a.iam.copy(), false
+		if a.iamDirty {
+			a.publishedIAM, a.iamDirty = a.iam.copy(), false
 		}
-		t := &tenant{account: a.account, regions: make([]*region, len(a.regions)), iam: a.publishedPeople,
+		t := &tenant{account: a.account, regions: make([]*region, len(a.regions)), iam: a.publishedIAM,
 			policy: a.policy}
 		for i, r := range a.regions {
 			if _, changed := a.dirtyRegions[r]; changed {
@@ -412,20 +412,20 @@ func (b *builder) publish(state *fsm.View) *View {
 	}
 	return &View{
 		session: b.session, state: state,
-		tenants:     b.tenants.Copy(),
-		credentials: b.credentials.Copy(),
-		settings:    b.settings.Copy(),
-		secrets:     b.secrets.Copy(),
-		unreadable:  b.unreadable.Copy(),
-		due:         b.due.Copy(),
-		kinds:       b.publishedKinds,
-		bound:       b.bound(),
+		tenants:         b.tenants.Copy(),
+		credentials:     b.credentials.Copy(),
+		settings:        b.settings.Copy(),
+		secrets:         b.secrets.Copy(),
+		unreadable:      b.unreadable.Copy(),
+		due:             b.due.Copy(),
+		kinds:           b.publishedKinds,
+		revocationBound: b.revocationBound(),
 	}
 }
 
-// bound returns the revocation bound. If the setting cannot be read, it returns the minimum, so that the result never
-// exceeds the configured value.
-func (b *builder) bound() time.Duration {
+// revocationBound returns the revocation bound. If the setting cannot be read, it returns the minimum, so that the
+// result never exceeds the configured value.
+func (b *builder) revocationBound() time.Duration {
 	s, ok := b.settings.Get(kms.SettingRevocationBound)
 	if !ok && !b.isUnreadable(func() fsm.Ref { return NewIDs(b.session.barrier).Setting(kms.SettingRevocationBound) }) {
 		return kms.DefaultRevocationBound

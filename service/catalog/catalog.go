@@ -13,27 +13,27 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// maxBehind is how many changes may queue up before the catalog reloads all records instead. A reload takes seconds
-// with a million keys, so the limit must exceed the number of changes that arrive during a reload, for example while a
-// newly started node applies its log.
-const maxBehind = 1 << 20
+// maxQueuedChanges is how many changes may queue up before the catalog reloads all records instead. A reload takes
+// seconds with a million keys, so the limit must exceed the number of changes that arrive during a reload, for example
+// while a newly started node applies its log.
+const maxQueuedChanges = 1 << 20
 
 // Catalog keeps a decrypted view of a state machine's records while the node is unsealed. It is safe for concurrent
 // use.
 type Catalog struct {
-	fsm       *fsm.FSM
-	partition string
-	log       *slog.Logger
-	keysLost  func(error) // set by OnKeysLost; may be nil
+	fsm        *fsm.FSM
+	partition  string
+	log        *slog.Logger
+	onKeysLost func(error) // set by OnKeysLost; may be nil
 
 	session atomic.Pointer[session] // nil while sealed; writes are guarded by life
 
-	// life is a lock that Unseal and Seal hold. It is a channel rather than a mutex because Seal waits on a timer while
-	// holding it.
-	life   chan struct{}
-	cancel context.CancelFunc // stops the follow goroutine; guarded by life
-	ended  chan struct{}      // closed when the follow goroutine exits; guarded by life
-	feed   *fsm.Feed          // guarded by life
+	// sealLock is a lock that Unseal and Seal hold. It is a channel rather than a mutex because Seal waits on a timer
+	// while holding it.
+	sealLock   chan struct{}
+	cancel     context.CancelFunc // stops the follow goroutine; guarded by life
+	followDone chan struct{}      // closed when the follow goroutine exits; guarded by life
+	feed       *fsm.Feed          // guarded by life
 
 	mu      sync.Mutex
 	waiters map[*waiter]struct{} // guarded by mu
@@ -44,7 +44,8 @@ func New(f *fsm.FSM, partition string, logger *slog.Logger) *Catalog {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	return &Catalog{fsm: f, partition: partition, log: logger, life: make(chan struct{}, 1), waiters: map[*waiter]struct{}{}}
+	return &Catalog{fsm: f, partition: partition, log: logger, sealLock: make(chan struct{}, 1),
+		waiters: map[*waiter]struct{}{}}
 }
 
 // Unseal decrypts the existing records and follows the state machine from then on. It fails with ctx's error or with
@@ -53,13 +54,13 @@ func New(f *fsm.FSM, partition string, logger *slog.Logger) *Catalog {
 // The catalog takes ownership of b, which holds the keyring. It wipes b at Seal, or at once if Unseal fails or the
 // catalog is already unsealed.
 func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
-	c.life <- struct{}{}
-	defer func() { <-c.life }()
+	c.sealLock <- struct{}{}
+	defer func() { <-c.sealLock }()
 	if c.session.Load() != nil {
 		b.Wipe()
 		return nil
 	}
-	s, feed := newSession(b, c.partition, c.log), c.fsm.Subscribe(maxBehind)
+	s, feed := newSession(b, c.partition, c.log), c.fsm.Subscribe(maxQueuedChanges)
 	batch, err := feed.Next(ctx)
 	builder := newBuilder(s, c.partition, c.log, nil)
 	if err == nil {
@@ -83,8 +84,8 @@ func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 	c.session.Store(s)
 	c.wake(nil)
 	following, cancel := context.WithCancel(context.Background())
-	c.cancel, c.ended, c.feed = cancel, make(chan struct{}), feed
-	go c.follow(following, s, builder, feed, c.ended)
+	c.cancel, c.followDone, c.feed = cancel, make(chan struct{}), feed
+	go c.follow(following, s, builder, feed, c.followDone)
 	return nil
 }
 
@@ -118,8 +119,8 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 		err = s.followKeys(batch.View)
 	}
 	if err != nil {
-		if c.keysLost != nil && kms.CodeOf(err) != kms.CodeSealed {
-			go c.keysLost(err)
+		if c.onKeysLost != nil && kms.CodeOf(err) != kms.CodeSealed {
+			go c.onKeysLost(err)
 		}
 		return b, err
 	}
@@ -127,7 +128,7 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 		b = newBuilder(s, c.partition, c.log, s.view.Load())
 		err = b.load(batch.View)
 		s.keepOnly(batch.View, b.keptHandles)
-		b.inherit, b.keptHandles = nil, nil
+		b.previousView, b.keptHandles = nil, nil
 	} else {
 		err = b.update(batch.View, batch.Changes)
 	}
@@ -144,8 +145,8 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 func (c *Catalog) Seal() { c.sealWithin(drainTime) }
 
 func (c *Catalog) sealWithin(limit time.Duration) {
-	c.life <- struct{}{}
-	defer func() { <-c.life }()
+	c.sealLock <- struct{}{}
+	defer func() { <-c.sealLock }()
 	s := c.session.Load()
 	if s == nil {
 		return
@@ -157,7 +158,7 @@ func (c *Catalog) sealWithin(limit time.Duration) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	s.drain(timer.C)
-	<-c.ended
+	<-c.followDone
 	s.wipe()
 }
 

@@ -481,7 +481,7 @@ func TestHoldAfterTheGateClosed(t *testing.T) {
 	defer l.session.Store(nil)
 	_, err := l.Hold()
 	wantCode(t, "hold", err, kms.CodeSealed)
-	if n := before.held.Load(); n != 0 {
+	if n := before.openHolds.Load(); n != 0 {
 		t.Errorf("%d holds are left", n)
 	}
 }

@@ -37,8 +37,8 @@ type codec struct {
 	dec cbor.DecMode
 }
 
-// records is the codec for all record bodies. It is immutable.
-var records = newCodec()
+// recordCodec is the codec for all record bodies. It is immutable.
+var recordCodec = newCodec()
 
 func newCodec() codec {
 	enc, err := cbor.CoreDetEncOptions().UserBufferEncMode()
@@ -181,7 +181,7 @@ func (c codec) open(b *seal.Barrier, ref fsm.Ref, r fsm.Record) (any, error) {
 func Marshal(v any, size int) ([]byte, error) {
 	var b bytes.Buffer
 	b.Grow(size)
-	err := records.enc.MarshalToBuffer(v, &b)
+	err := recordCodec.enc.MarshalToBuffer(v, &b)
 	return b.Bytes(), err
 }
 

@@ -27,7 +27,7 @@ func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, other
 			return found, i + 1, nil
 		}
 		record, _ := v.state.GetAny(fsm.KindKey, id)
-		body, err := records.open(v.session.barrier, fsm.Ref{Kind: fsm.KindKey, ID: id}, record)
+		body, err := recordCodec.open(v.session.barrier, fsm.Ref{Kind: fsm.KindKey, ID: id}, record)
 		if kms.CodeOf(err) == kms.CodeSealed {
 			return nil, 0, err
 		}

@@ -27,7 +27,7 @@ func (s *session) dropMaterial(state *fsm.View, record fsm.ID) {
 
 // dropRecord is like dropMaterial, but the caller must hold mu.
 func (s *session) dropRecord(state *fsm.View, record fsm.ID) {
-	all := s.opened[record]
+	all := s.handlesByRecord[record]
 	if all == nil {
 		return
 	}
@@ -45,9 +45,9 @@ func (s *session) dropRecord(state *fsm.View, record fsm.ID) {
 // setOpened records which keys have cached material that was decrypted from the given record. The caller must hold mu.
 func (s *session) setOpened(record fsm.ID, all []*handles) {
 	if len(all) == 0 {
-		delete(s.opened, record)
+		delete(s.handlesByRecord, record)
 	} else {
-		s.opened[record] = all
+		s.handlesByRecord[record] = all
 	}
 }
 
@@ -56,7 +56,9 @@ func (s *session) dropHandles(h *handles) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for one := h.first.Load(); one != nil; one = one.next {
-		s.setOpened(one.record, slices.DeleteFunc(s.opened[one.record], func(other *handles) bool { return other == h }))
+		s.setOpened(one.record, slices.DeleteFunc(s.handlesByRecord[one.record], func(other *handles) bool {
+			return other == h
+		}))
 	}
 	h.wipe()
 }
@@ -66,7 +68,7 @@ func (s *session) dropHandles(h *handles) {
 func (s *session) keepOnly(state *fsm.View, kept map[*handles]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for record, all := range s.opened {
+	for record, all := range s.handlesByRecord {
 		left := all[:0]
 		for _, h := range all {
 			if _, is := kept[h]; is {

@@ -105,7 +105,7 @@ func TestSharedMaterial(t *testing.T) {
 	l.view()
 	wantWiped(t, "the primary's", here, first)
 	wantWiped(t, "the new replica's", here, third)
-	if n := len(l.Catalog.session.Load().opened); n != 0 {
+	if n := len(l.Catalog.session.Load().handlesByRecord); n != 0 {
 		t.Errorf("%d records are kept as opened", n)
 	}
 }

@@ -47,7 +47,7 @@ func (a *account) dropRecord(b *builder, ref fsm.Ref) bool {
 		}
 	case fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider:
 		if a.dropIAMEntry(b, ref) {
-			a.peopleDirty = true
+			a.iamDirty = true
 			return true
 		}
 	default:

@@ -111,7 +111,7 @@ func (v *View) Usage(k *Key) (*kms.Usage, uint64, error) {
 	if !ok {
 		return nil, 0, nil
 	}
-	body, err := records.open(v.session.barrier, ref, r)
+	body, err := recordCodec.open(v.session.barrier, ref, r)
 	if err != nil {
 		return nil, 0, unavailable(err)
 	}
@@ -152,7 +152,7 @@ func (v *View) AuditAnchors() (all []*kms.AuditAnchor, err error) {
 }
 
 func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
-	body, err := records.open(v.session.barrier, ref, r)
+	body, err := recordCodec.open(v.session.barrier, ref, r)
 	if err != nil {
 		return nil, unavailable(err)
 	}

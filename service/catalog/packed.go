@@ -16,12 +16,12 @@ import (
 // and the Key is built on demand. Building it needs no decryption and cannot fail. Once a packedKey is part of a View,
 // it is immutable except for its cached Key.
 type packedKey struct {
-	// whole is the complete Key. It is set at the first lookup, or from the start if the fields below cannot represent
-	// the key.
-	whole   atomic.Pointer[Key]
-	handles *handles
-	class   *keyClass
-	labels  string // set for every key; see KeySummary.Labels
+	// unpacked is the complete Key. It is set at the first lookup, or from the start if the fields below cannot
+	// represent the key.
+	unpacked atomic.Pointer[Key]
+	handles  *handles
+	class    *keyClass
+	labels   string // set for every key; see KeySummary.Labels
 
 	record         fsm.ID
 	revision       uint64
@@ -61,10 +61,10 @@ func (p *packedKey) pack(k *kms.Key, raw [16]byte) {
 		labels = append(labels, " ", name, "=", value)
 	}
 	p.labels, p.descriptionLen = strings.Join(labels, ""), len(k.Description)
-	if !compact.Ordinary(k) {
+	if !compact.IsSimpleKey(k) {
 		whole := p.entry(*k, raw)
 		whole.Materials = slices.Clip(whole.Materials) // Clipping forces a later append to make a copy.
-		p.whole.Store(whole)
+		p.unpacked.Store(whole)
 		return
 	}
 	p.created, p.tags, p.rotation = k.Created, k.Tags, k.Rotation
@@ -96,16 +96,16 @@ func (p *packedKey) entry(body kms.Key, raw [16]byte) *Key {
 
 // key returns the item's Key without caching it, so that iterating over all keys does not make the catalog grow.
 func (i keyItem) key() *Key {
-	if k := i.packed.whole.Load(); k != nil {
+	if k := i.packed.unpacked.Load(); k != nil {
 		return k
 	}
 	return i.packed.unpack(i.raw())
 }
 
-// keyInUse is like key, but caches the Key because it is likely to be requested again.
-func (i keyItem) keyInUse() *Key {
-	if i.packed.whole.Load() == nil {
-		i.packed.whole.CompareAndSwap(nil, i.packed.unpack(i.raw()))
+// cachedKey is like key, but caches the Key because it is likely to be requested again.
+func (i keyItem) cachedKey() *Key {
+	if i.packed.unpacked.Load() == nil {
+		i.packed.unpacked.CompareAndSwap(nil, i.packed.unpack(i.raw()))
 	}
-	return i.packed.whole.Load()
+	return i.packed.unpacked.Load()
 }

@@ -141,7 +141,7 @@ func credentialKey(c *kms.Credential) string { return c.Identity + "/" + c.Acces
 func providerKey(kind, name string) string { return kind + "/" + name }
 
 func (b *builder) putIdentity(f *loadedRecord, body *kms.Identity) {
-	p := b.account(body.Account).peopleChanged()
+	p := b.account(body.Account).editIAM()
 	if f.record.Deleted {
 		p.identities.Delete(body.Key())
 		return
@@ -157,7 +157,7 @@ func (b *builder) putIdentity(f *loadedRecord, body *kms.Identity) {
 }
 
 func (b *builder) putCredential(f *loadedRecord, body *kms.Credential) {
-	p := b.account(body.Account).peopleChanged()
+	p := b.account(body.Account).editIAM()
 	if f.record.Deleted {
 		p.credentials.Delete(credentialKey(body))
 		b.credentials.Delete(body.AccessKeyID)
@@ -170,7 +170,7 @@ func (b *builder) putCredential(f *loadedRecord, body *kms.Credential) {
 }
 
 func (b *builder) putManagedPolicy(f *loadedRecord, body *kms.ManagedPolicy) {
-	p := b.account(body.Account).peopleChanged()
+	p := b.account(body.Account).editIAM()
 	name := lower(body.Name)
 	if f.record.Deleted {
 		p.policies.Delete(name)
@@ -181,7 +181,7 @@ func (b *builder) putManagedPolicy(f *loadedRecord, body *kms.ManagedPolicy) {
 }
 
 func (b *builder) putProvider(f *loadedRecord, body *kms.Provider) {
-	p := b.account(body.Account).peopleChanged()
+	p := b.account(body.Account).editIAM()
 	key := providerKey(body.Type, body.Name)
 	if f.record.Deleted {
 		p.providers.Delete(key)

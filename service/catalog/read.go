@@ -26,7 +26,7 @@ type loadedRecord struct {
 func allRecords(state *fsm.View) iter.Seq[loadedRecord] {
 	return func(yield func(loadedRecord) bool) {
 		more := true
-		for _, kind := range indexed {
+		for _, kind := range indexedKinds {
 			if more && kind != fsm.KindPolicy {
 				state.Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 					more = yield(loadedRecord{ref: fsm.Ref{Kind: kind, ID: id}, record: r})
@@ -92,7 +92,7 @@ func (b *builder) openAll(state *fsm.View, part []loadedRecord) []loadedRecord {
 	for i := range part {
 		f := &part[i]
 		if f.err == nil {
-			f.body, f.err = records.open(b.session.barrier, f.ref, f.record)
+			f.body, f.err = recordCodec.open(b.session.barrier, f.ref, f.record)
 		}
 		if k, isKey := f.body.(*kms.Key); isKey && f.err == nil && !f.record.Deleted && !k.DefaultPolicy {
 			f.policy = b.policy(state, NewIDs(b.session.barrier).Policy(k.Scope, k.ID))
@@ -108,7 +108,7 @@ func (b *builder) policy(state *fsm.View, ref fsm.Ref) Policy {
 	if !ok {
 		return Policy{Record: ref.ID}
 	}
-	body, err := records.open(b.session.barrier, ref, r)
+	body, err := recordCodec.open(b.session.barrier, ref, r)
 	if err != nil {
 		b.logUnreadable(ref, err)
 		return Policy{Record: ref.ID}

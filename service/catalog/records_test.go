@@ -39,7 +39,7 @@ func TestGoldenRecords(t *testing.T) {
 			Announced: &kms.Material{Version: 1, ID: "cd", Created: testStamp, Expires: testStamp + 1}}},
 	}
 	for _, row := range rows {
-		encoded, err := records.enc.Marshal(row.body)
+		encoded, err := recordCodec.enc.Marshal(row.body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestGoldenRecords(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if body, err := records.decode(row.kind, plain); err != nil || !reflect.DeepEqual(body, row.body) {
+		if body, err := recordCodec.decode(row.kind, plain); err != nil || !reflect.DeepEqual(body, row.body) {
 			t.Errorf("%s: decoded %+v, %v", row.name, body, err)
 		}
 	}

@@ -14,7 +14,7 @@ const SealConfigID fsm.ID = seal.RecordID
 // OnKeysLost sets a callback that runs on its own goroutine when the cluster switches to keys that this node does not
 // have, or is restored from a backup (ErrRestored). The catalog then stops following the state machine and must be
 // sealed. Call OnKeysLost before the first Unseal.
-func (c *Catalog) OnKeysLost(f func(error)) { c.keysLost = f }
+func (c *Catalog) OnKeysLost(f func(error)) { c.onKeysLost = f }
 
 // followKeys makes s.barrier use the keyring of the state's seal configuration. It must run before any record of that
 // state is decrypted, on the goroutine that loads the state.
@@ -68,7 +68,7 @@ func (v *View) Rekey() (*kms.Rekey, error) {
 	if !ok {
 		return nil, nil
 	}
-	body, err := records.open(v.session.barrier, ref, r)
+	body, err := recordCodec.open(v.session.barrier, ref, r)
 	if err != nil {
 		return nil, unavailable(err)
 	}

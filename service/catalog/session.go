@@ -30,12 +30,12 @@ type session struct {
 
 	closed        atomic.Bool   // no new Holds are granted
 	drainTimedOut atomic.Bool   // sealing stopped waiting for Holds, so no more responses may be sent
-	held          atomic.Int64  // number of open Holds
+	openHolds     atomic.Int64  // number of open Holds
 	drained       chan struct{} // capacity 1; signalled when held reaches 0 after closed is set
 
-	mu     sync.Mutex            // serializes first uses of material
-	latest *fsm.View             // guarded by mu; material is decrypted from this state, never an older one
-	opened map[fsm.ID][]*handles // guarded by mu; handles to wipe, by material record ID
+	mu              sync.Mutex            // serializes first uses of material
+	latest          *fsm.View             // guarded by mu; material is decrypted from this state, never an older one
+	handlesByRecord map[fsm.ID][]*handles // guarded by mu; handles to wipe, by material record ID
 
 	keysRevision uint64 // revision of the seal configuration whose keys the barrier holds; see followKeys
 	rekeying     bool   // a new seal configuration is pending; see followKeys
@@ -53,7 +53,7 @@ const maxSigningKeys = 4096
 
 func newSession(b *seal.Barrier, partition string, log *slog.Logger) *session {
 	return &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1),
-		opened: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys)}
+		handlesByRecord: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys)}
 }
 
 // Hold prevents the decrypted state from being wiped while a request reads it. Release a Hold promptly: sealing waits
@@ -66,7 +66,7 @@ func (c *Catalog) Hold() (Hold, error) {
 	if s == nil {
 		return Hold{}, c.errSealed()
 	}
-	s.held.Add(1)
+	s.openHolds.Add(1)
 	if s.closed.Load() {
 		Hold{s}.Release()
 		return Hold{}, c.errSealed()
@@ -95,7 +95,7 @@ func (h Hold) Sealing() error {
 
 // Release ends the Hold. It must be called exactly once.
 func (h Hold) Release() {
-	if h.session.held.Add(-1) == 0 && h.session.closed.Load() {
+	if h.session.openHolds.Add(-1) == 0 && h.session.closed.Load() {
 		select {
 		case h.session.drained <- struct{}{}:
 		default:
@@ -105,12 +105,13 @@ func (h Hold) Release() {
 
 // drain waits until all Holds on the closed session are released, or until limit fires.
 func (s *session) drain(limit <-chan time.Time) {
-	for s.held.Load() > 0 {
+	for s.openHolds.Load() > 0 {
 		select {
 		case <-s.drained:
 		case <-limit:
 			s.drainTimedOut.Store(true)
-			s.log.Warn("sealing timed out waiting for requests: their responses are dropped", "requests", s.held.Load())
+			s.log.Warn("sealing timed out waiting for requests: their responses are dropped", "requests",
+				s.openHolds.Load())
 			return
 		}
 	}
@@ -120,12 +121,12 @@ func (s *session) drain(limit <-chan time.Time) {
 func (s *session) wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, all := range s.opened {
+	for _, all := range s.handlesByRecord {
 		for _, h := range all {
 			h.wipe()
 		}
 	}
-	clear(s.opened)
+	clear(s.handlesByRecord)
 	s.view.Load().credentials.Scan(func(_ string, c *Credential) bool {
 		secret.Wipe(c.Secret)
 		return true
@@ -138,7 +139,7 @@ func (s *session) wipe() {
 // handle holds the decrypted material of one key version, or the error from trying to decrypt it.
 type handle struct {
 	version  uint32
-	merged   string // ID of material that was merged in from a backup; "" for the key's own material
+	mergedID string // ID of material that was merged in from a backup; "" for the key's own material
 	record   fsm.ID // ID of the material's record
 	revision uint64 // revision of that record
 	material *material.Key
@@ -162,7 +163,7 @@ func (one *handle) wipe() {
 // attempt.
 func (h *handles) find(version uint32, merged string) *handle {
 	for one := h.first.Load(); one != nil; one = one.next {
-		if one.version == version && one.merged == merged {
+		if one.version == version && one.mergedID == merged {
 			return one
 		}
 	}
@@ -199,7 +200,7 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 	if one != nil && (one.err == nil || one.revision == record.Revision) {
 		return one.material, one.err
 	}
-	one = &handle{version: version, merged: merged, record: ref.ID, revision: record.Revision,
+	one = &handle{version: version, mergedID: merged, record: ref.ID, revision: record.Revision,
 		next: k.handles.first.Load(), err: ErrNotFound}
 	if ok {
 		one.material, one.err = s.readMaterial(ref, record, k, version)
@@ -216,15 +217,15 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 			"record", ref.String(), "error", cause)
 	}
 	k.handles.first.Store(one)
-	if all := s.opened[ref.ID]; !slices.Contains(all, k.handles) {
-		s.opened[ref.ID] = append(all, k.handles)
+	if all := s.handlesByRecord[ref.ID]; !slices.Contains(all, k.handles) {
+		s.handlesByRecord[ref.ID] = append(all, k.handles)
 	}
 	return one.material, one.err
 }
 
 // readMaterial decrypts a material record and checks that it belongs to the given key and version.
 func (s *session) readMaterial(ref fsm.Ref, r fsm.Record, k *Key, version uint32) (*material.Key, error) {
-	body, err := records.open(s.barrier, ref, r)
+	body, err := recordCodec.open(s.barrier, ref, r)
 	if err != nil {
 		return nil, err
 	}

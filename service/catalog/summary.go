@@ -25,7 +25,7 @@ func (g *KeySummary) Key() *Key { return g.item.key() }
 
 // AppendID appends the key's id.
 func (g *KeySummary) AppendID(text []byte) []byte {
-	if k := g.item.packed.whole.Load(); k != nil {
+	if k := g.item.packed.unpacked.Load(); k != nil {
 		return append(text, k.ID...)
 	}
 	text = hex.AppendEncode(text, g.Raw[:4])
@@ -39,7 +39,7 @@ func (g *KeySummary) fill(item keyItem, now int64) {
 	p := item.packed
 	g.item, g.Raw, g.KeyKind, g.Labels = item, item.raw(), p.class.KeyKind, p.labels
 	// Only keys with imported material can expire.
-	if k := p.whole.Load(); k != nil && p.class.origin == kms.OriginExternal {
+	if k := p.unpacked.Load(); k != nil && p.class.origin == kms.OriginExternal {
 		g.State = k.StateAt(now)
 	}
 }

@@ -31,7 +31,7 @@ type useTracker struct {
 	dirty      bool                   // guarded by mu: the key was used since DrainUse last returned it
 }
 
-// useSeed stops callers from choosing names that collide in useTracker.recent. It is never modified.
+// useSeed stops callers from choosing names that collide in useTracker.recentKeys. It is never modified.
 var useSeed = maphash.MakeSeed()
 
 // NoteUse records a successful use of the key. If the same caller performed the same operation within the last second,
@@ -64,8 +64,8 @@ func (k *Key) NoteUse(operation string, at int64, principalARN, requestID string
 	}
 }
 
-// KeepUse queues the key for DrainUse again. Call it if the key's usage could not be written.
-func (k *Key) KeepUse() {
+// RequeueUse queues the key for DrainUse again. Call it if the key's usage could not be written.
+func (k *Key) RequeueUse() {
 	u := k.handles.use.Load()
 	u.mu.Lock()
 	first := !u.dirty
@@ -211,8 +211,8 @@ type AccessKeyUse struct {
 
 // accessKeyUse tracks the use of one access key on this node.
 type accessKeyUse struct {
-	last    atomic.Pointer[AccessKeyUse]
-	written atomic.Int64 // time of the latest use that is stored in the records
+	last       atomic.Pointer[AccessKeyUse]
+	storedUpTo atomic.Int64 // time of the latest use that is stored in the records
 }
 
 // NoteAccessKey records a successful use of an access key, unless the last recorded use is less than a second old.
@@ -242,7 +242,7 @@ func (v *View) AccessKeyUsed(id string) AccessKeyUse {
 func (v *View) UsedAccessKeys() (ids []string) {
 	v.session.accessKeys.Range(func(id, known any) bool {
 		u := known.(*accessKeyUse)
-		if last := u.last.Load(); last != nil && last.At > u.written.Load() {
+		if last := u.last.Load(); last != nil && last.At > u.storedUpTo.Load() {
 			ids = append(ids, id.(string))
 		}
 		return true
@@ -254,7 +254,7 @@ func (v *View) UsedAccessKeys() (ids []string) {
 // UsedAccessKeys then omits the access key until it is used again.
 func (v *View) AccessKeyWritten(id string, at int64) {
 	if known, ok := v.session.accessKeys.Load(id); ok {
-		known.(*accessKeyUse).written.Store(at)
+		known.(*accessKeyUse).storedUpTo.Store(at)
 	}
 }
 
@@ -266,7 +266,7 @@ func (v *View) AccessKeyUsage(c *Credential) (AccessKeyUse, error) {
 	if !ok {
 		return AccessKeyUse{}, nil
 	}
-	body, err := records.open(v.session.barrier, ref, r)
+	body, err := recordCodec.open(v.session.barrier, ref, r)
 	if err != nil {
 		return AccessKeyUse{}, unavailable(err)
 	}

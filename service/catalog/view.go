@@ -20,20 +20,20 @@ var ErrNotFound = errors.New("catalog: no such object")
 // View is the decrypted state as of one Raft command. It is immutable and safe for concurrent readers. Catalog.Seal
 // wipes its key material and secrets, so requests must read it through a Hold.
 type View struct {
-	session     *session
-	state       *fsm.View
-	tenants     *btree.Map[string, *tenant]
-	credentials *btree.Map[string, *Credential]
-	settings    *btree.Map[string, *Setting]
-	secrets     *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
-	unreadable  *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
-	due         *btree.BTreeG[dueItem]       // keys on which the scheduler must act
-	kinds       map[KeyKind]int              // number of keys of each kind
-	bound       time.Duration
+	session         *session
+	state           *fsm.View
+	tenants         *btree.Map[string, *tenant]
+	credentials     *btree.Map[string, *Credential]
+	settings        *btree.Map[string, *Setting]
+	secrets         *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
+	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
+	due             *btree.BTreeG[dueItem]       // keys on which the scheduler must act
+	kinds           map[KeyKind]int              // number of keys of each kind
+	revocationBound time.Duration
 
-	// recent caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
+	// recentKeys caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
 	// lookup therefore takes constant time regardless of the number of keys.
-	recent [256]atomic.Pointer[Key]
+	recentKeys [256]atomic.Pointer[Key]
 	// recentCredentials caches the access keys that were looked up in this view, with their identities' permissions.
 	recentCredentials [256]atomic.Pointer[auth.Credential]
 }
@@ -72,7 +72,7 @@ func (v *View) Txn(id fsm.TxnID, request [32]byte) (fsm.Outcome, bool) {
 }
 
 // RevocationBound returns the value of the revocation bound setting, or its default.
-func (v *View) RevocationBound() time.Duration { return v.bound }
+func (v *View) RevocationBound() time.Duration { return v.revocationBound }
 
 // LongestRevocationBound returns the longest bound that may still apply to a lease on any node, including a node that
 // has not seen the latest change of the setting. That is the current bound, or an earlier and longer bound until leases
@@ -81,7 +81,7 @@ func (v *View) LongestRevocationBound(now int64) time.Duration {
 	const slack = time.Minute // time allowed between timestamping a change and committing it
 	s, err := v.Setting(kms.SettingRevocationBound)
 	if errors.Is(err, ErrNotFound) || err == nil && s.Longest == "" {
-		return v.bound
+		return v.revocationBound
 	}
 	if err != nil {
 		return kms.MaxRevocationBound
@@ -91,9 +91,9 @@ func (v *View) LongestRevocationBound(now int64) time.Duration {
 		return kms.MaxRevocationBound
 	}
 	if now > s.Changed+(longest+slack).Milliseconds() {
-		return v.bound
+		return v.revocationBound
 	}
-	return max(v.bound, longest)
+	return max(v.revocationBound, longest)
 }
 
 // Unreadable returns the number of live records that cannot be decrypted. Key material is not counted before its first
@@ -133,13 +133,13 @@ func (v *View) Accounts(after string, limit int) []*Account {
 // Key returns the key with the given raw ID. The error is ErrNotFound, or CodeUnavailable if the record of the key or
 // of its policy cannot be decrypted.
 func (v *View) Key(s kms.Scope, raw [16]byte) (*Key, error) {
-	recent := &v.recent[recentSlot(s, raw)]
+	recent := &v.recentKeys[recentSlot(s, raw)]
 	if k := recent.Load(); k != nil && k.Raw == raw && k.Scope == s {
 		return k, nil
 	}
 	if r := v.region(s); r != nil {
 		if item, ok := r.keys.Get(keyPivot(raw)); ok {
-			k := item.keyInUse()
+			k := item.cachedKey()
 			if k.Policy.Document == nil {
 				return nil, errUnavailable()
 			}
@@ -172,8 +172,8 @@ func (v *View) KeyAnywhere(region string, raw [16]byte) (found *Key) {
 	return found
 }
 
-// recentSlot returns a key's index in View.recent. Key IDs are random, but related multi-Region keys share an ID, so
-// the region is mixed in.
+// recentSlot returns a key's index in View.recentKeys. Key IDs are random, but related multi-Region keys share an ID,
+// so the region is mixed in.
 func recentSlot(s kms.Scope, raw [16]byte) uint8 {
 	place := raw[15] ^ raw[0]
 	if n := len(s.Region); n > 0 {
@@ -285,7 +285,7 @@ func (v *View) Open(ref fsm.Ref) (body any, err error) {
 	if !ok {
 		return nil, ErrNotFound
 	}
-	if body, err = records.open(v.session.barrier, ref, r); err != nil {
+	if body, err = recordCodec.open(v.session.barrier, ref, r); err != nil {
 		return nil, unavailable(err)
 	}
 	return body, nil

@@ -22,16 +22,16 @@ func batchHandlers(all map[*kms.Operation]*gate.Handler) {
 	symmetric := gate.Conditions(func(_ *gate.Facts, name string) (policy.Values, bool) {
 		return algorithmCondition(name, "")
 	})
-	all[kms.OpEncrypt].Or(gate.Read(nil, encryptBatch, gate.Itemized, symmetric))
-	all[kms.OpDecrypt].Or(gate.Read(nil, decryptBatch, gate.Itemized, symmetric))
-	all[kms.OpGenerateDataKey].Or(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
-	all[kms.OpGenerateDataKeyWithoutPlaintext].Or(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
+	all[kms.OpEncrypt].AddAlternate(gate.Read(nil, encryptBatch, gate.Itemized, symmetric))
+	all[kms.OpDecrypt].AddAlternate(gate.Read(nil, decryptBatch, gate.Itemized, symmetric))
+	all[kms.OpGenerateDataKey].AddAlternate(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
+	all[kms.OpGenerateDataKeyWithoutPlaintext].AddAlternate(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
 }
 
 func encryptBatch(r *gate.Request, q *kms.EncryptBatchRequest) (any, error) {
-	length := validate.Shape{Least: 1, Most: maxPlaintext(r)}
+	length := validate.Shape{Min: 1, Max: maxPlaintext(r)}
 	return serveBatch(r, q.Items, func(b *batch, item *kms.EncryptItem, out *kms.BatchResult) (*itemGroup, error) {
-		p := b.groupForRequestKey(item.EncryptionContext, length.Length("plaintext", len(item.Plaintext)))
+		p := b.groupForRequestKey(item.EncryptionContext, length.CheckLength("plaintext", len(item.Plaintext)))
 		err := p.refusal
 		if err == nil {
 			out.CiphertextBlob, err = encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, item.Plaintext)
@@ -58,23 +58,23 @@ func dataKeyBatch(r *gate.Request, q *kms.GenerateDataKeyBatchRequest) (any, err
 	})
 }
 
-var dataKeySpecs = validate.Shape{Words: validate.EnumValues(reflect.TypeFor[kms.DataKeySpec]())}
+var dataKeySpecs = validate.Shape{Enum: validate.EnumValues(reflect.TypeFor[kms.DataKeySpec]())}
 
 func checkDataKeyItem(item *kms.DataKeyItem) error {
 	switch {
 	case item.KeySpec == "":
-		return validate.Named("NumberOfBytes").Number("numberOfBytes", dataKeyLength("", item.NumberOfBytes))
+		return validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", dataKeyLength("", item.NumberOfBytes))
 	case item.NumberOfBytes != nil:
 		return errSpecOrSizeRequired()
 	}
-	return dataKeySpecs.Refuse("keySpec", string(item.KeySpec))
+	return dataKeySpecs.CheckText("keySpec", string(item.KeySpec))
 }
 
 func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 	return serveBatch(r, q.Items, func(b *batch, item *kms.DecryptItem, out *kms.BatchResult) (*itemGroup, error) {
 		s := decryptSource(&kms.DecryptRequest{CiphertextBlob: item.CiphertextBlob, EncryptionContext: item.EncryptionContext})
-		header, _ := material.ParseHeader(s.ciphertext) // checkSource rejects a ciphertext without a header.
-		p := b.group(header.KeyID, s.context, checkSource(r, s), func() (*catalog.Key, error) {
+		header, _ := material.ParseHeader(s.ciphertext) // checkDecryptInput rejects a ciphertext without a header.
+		p := b.group(header.KeyID, s.context, checkDecryptInput(r, s), func() (*catalog.Key, error) {
 			return sourceKey(r, s)
 		})
 		p.keyUnknown = p.resource.ARN == ""
@@ -88,13 +88,14 @@ func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 
 // batch holds the authorization decisions for the items of one batch request.
 type batch struct {
-	r       *gate.Request
-	decided map[groupID]*itemGroup
-	// allowed holds, by key id, a group that was authorized without any policy or grant reading the encryption context.
-	// That authorization is valid for every other context too, so later groups with the same key reuse it.
-	allowed map[[16]byte]*itemGroup
-	groups  []*itemGroup // all groups, ordered by their first item
-	context []byte       // canonical encryption context of the current item
+	r          *gate.Request
+	groupsByID map[groupID]*itemGroup
+	// allowedForAnyContext holds, by key id, a group that was authorized without any policy or grant reading the
+	// encryption context. That authorization is valid for every other context too, so later groups with the same key
+	// reuse it.
+	allowedForAnyContext map[[16]byte]*itemGroup
+	groups               []*itemGroup // all groups, ordered by their first item
+	context              []byte       // canonical encryption context of the current item
 }
 
 type groupID struct {
@@ -112,23 +113,24 @@ type itemGroup struct {
 	malformed  bool // The item itself is invalid, whatever keys and policies exist.
 	keyUnknown bool // The ciphertexts' key does not exist, or its existence is hidden from the caller.
 
-	items, served int
-	failure       error // error of the first item that failed
-	failures      map[kms.Code]int
+	itemCount, servedCount int
+	failure                error // error of the first item that failed
+	failures               map[kms.Code]int
 }
 
 // serveBatch calls serve for each item of a batch request and collects the results. It passes the batch's audit records
 // to r.SetParts.
 func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (
 	*itemGroup, error)) (any, error) {
-	b := &batch{r: r, decided: make(map[groupID]*itemGroup, len(items)), allowed: map[[16]byte]*itemGroup{}}
+	b := &batch{r: r, groupsByID: make(map[groupID]*itemGroup, len(items)),
+		allowedForAnyContext: map[[16]byte]*itemGroup{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
-	defer func() { r.SetParts(b.parts()) }() // A call that fails halfway is audited too.
+	defer func() { r.SetParts(b.auditParts()) }() // A call that fails halfway is audited too.
 	for i := range items {
 		out := &answer.Results[i]
 		p, err := serve(b, &items[i], out)
-		if p.items++; err == nil {
-			p.served++
+		if p.itemCount++; err == nil {
+			p.servedCount++
 			out.KeyID = p.key.ARN
 			continue
 		}
@@ -137,7 +139,7 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 			if err, end = r.ItemOutcome(err); end != nil {
 				gate.WipeAnswer(answer)
 				for _, p := range b.groups {
-					p.served = 0
+					p.servedCount = 0
 				}
 				return nil, end
 			}
@@ -168,34 +170,34 @@ func (b *batch) group(key [16]byte, context map[string]string, malformed error,
 		context = nil // The context is too long for an audit record.
 	}
 	malformed = cmp.Or(malformed, err)
-	if p := b.decided[groupID{key, string(canonical)}]; p != nil && malformed == nil {
+	if p := b.groupsByID[groupID{key, string(canonical)}]; p != nil && malformed == nil {
 		return p
 	}
 	p := &itemGroup{context: context, refusal: malformed, malformed: malformed != nil}
 	if b.groups = append(b.groups, p); p.malformed {
 		return p
 	}
-	b.decided[groupID{key, string(canonical)}] = p
+	b.groupsByID[groupID{key, string(canonical)}] = p
 	if more, err := b.r.NextItem(); !more {
 		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The policies take too much work for so many keys and contexts in one batch: send this item in another.")))
 		return p
 	}
-	if first := b.allowed[key]; first != nil {
+	if first := b.allowedForAnyContext[key]; first != nil {
 		p.key, p.resource = first.key, first.resource
 		return p
 	}
 	contextual := b.r.DependsOnContext(func() { p.key, p.refusal = decide() })
 	p.resource = b.r.TakeResource()
 	if p.refusal == nil && !contextual {
-		b.allowed[key] = p
+		b.allowedForAnyContext[key] = p
 	}
 	return p
 }
 
-// parts builds the batch's audit records: one per key, or several if the key's encryption contexts do not fit in one
-// record. Denied items get a separate record, so that a search for denials finds them. An item that failed in another
-// way before its key was found is added to the record of the batch's first key in the caller's account.
-func (b *batch) parts() (parts []gate.Part) {
+// auditParts builds the batch's audit records: one per key, or several if the key's encryption contexts do not fit in
+// one record. Denied items get a separate record, so that a search for denials finds them. An item that failed in
+// another way before its key was found is added to the record of the batch's first key in the caller's account.
+func (b *batch) auditParts() (parts []gate.Part) {
 	type subject struct {
 		audit.Resource
 		denied bool
@@ -220,7 +222,7 @@ func (b *batch) parts() (parts []gate.Part) {
 	}
 	for _, s := range subjects {
 		pairings := of[s]
-		for entries := paging.Each(pairings, (*itemGroup).entry); len(entries) > 0; {
+		for entries := paging.Each(pairings, (*itemGroup).auditEntry); len(entries) > 0; {
 			contexts, n := audit.FirstEntries("contexts", entries)
 			parts = append(parts, newAuditPart(s.Resource, pairings[:n], contexts))
 			entries, pairings = entries[n:], pairings[n:]
@@ -232,8 +234,8 @@ func (b *batch) parts() (parts []gate.Part) {
 func newAuditPart(resource audit.Resource, pairings []*itemGroup, contexts audit.Pair) gate.Part {
 	part, items := gate.Part{Resource: resource}, 0
 	for _, p := range pairings {
-		items += p.items
-		if part.Served += p.served; p.served > 0 {
+		items += p.itemCount
+		if part.Served += p.servedCount; p.servedCount > 0 {
 			part.Key = p.key
 		}
 	}
@@ -244,9 +246,9 @@ func newAuditPart(resource audit.Resource, pairings []*itemGroup, contexts audit
 	return part
 }
 
-// entry returns the group's entry in an audit record.
-func (p *itemGroup) entry() audit.Pair {
-	members := append(make([]audit.Pair, 0, 2), audit.Int("items", int64(p.items)))
+// auditEntry returns the group's entry in an audit record.
+func (p *itemGroup) auditEntry() audit.Pair {
+	members := append(make([]audit.Pair, 0, 2), audit.Int("items", int64(p.itemCount)))
 	if p.failure != nil {
 		var counts []audit.Pair
 		for _, code := range slices.Sorted(maps.Keys(p.failures)) {

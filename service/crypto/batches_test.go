@@ -53,7 +53,7 @@ func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 	item := func(text string, context map[string]string) kms.EncryptItem {
 		return kms.EncryptItem{Plaintext: []byte(text), EncryptionContext: context}
 	}
-	before := w.Recorded()
+	before := w.RecordCount()
 	made := batchOn(t, w.Node, shop, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
 		item("one", a), item("two", b), item("", a), item("four", a), item("five", map[string]string{"k": strings.Repeat("v", 9000)}),
 	}}, "", kms.CodeAccessDenied, kms.CodeValidation, "", kms.CodeValidation)
@@ -127,7 +127,7 @@ func TestBatchHasARecordForEachKey(t *testing.T) {
 	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.Encrypt(t, w.Bob, foreign, "p", nil)},
 		kms.DecryptItem{CiphertextBlob: []byte("nonsense")})
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: keys[2]})
-	before := w.Recorded()
+	before := w.RecordCount()
 	batchOn(t, w.Node, w.Alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied,
 		kms.CodeInvalidCiphertext)
 	records := w.Records()[before:]
@@ -160,19 +160,19 @@ func TestBatchOnANodeThatIsBehind(t *testing.T) {
 		"old", nil)}}}
 	n := w.LaggingNode(t)
 	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "new", nil)})
-	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "no leader") }})
+	n.SetFaults(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "no leader") }})
 	batchOn(t, n, w.Alice, kms.OpDecrypt, &q, "", kms.CodeCannotConfirm)
 	_, err := n.Do(w.NewUser(t, "late", ""), kms.OpDecrypt, &q)
 	servicetest.Want(t, "a caller whom the node does not know yet", err, kms.CodeCannotConfirm)
-	n.Break(servicetest.Faults{})
+	n.SetFaults(servicetest.Faults{})
 	results := batchOn(t, n, w.Alice, kms.OpDecrypt, &q, "", "")
 	if gate.WipeAnswer(&kms.BatchAnswer{Results: results}); !bytes.Equal(results[1].Plaintext, make([]byte, 3)) {
 		t.Error("an answer that is withheld keeps its plaintexts")
 	}
-	n.Break(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "over") }})
+	n.SetFaults(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "over") }})
 	_, err = n.Do(w.Alice, kms.OpDecrypt, &q)
 	servicetest.Want(t, "without a lease", err, kms.CodeNoLease)
-	n.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("full") }})
+	n.SetFaults(servicetest.Faults{Audit: func([]byte) error { return errors.New("full") }})
 	_, err = n.Do(w.Alice, kms.OpDecrypt, &q)
 	servicetest.Want(t, "without a record", err, kms.CodeAuditBlocked)
 }
@@ -184,7 +184,7 @@ func TestBatchSeesWhatCameWhileItWaited(t *testing.T) {
 	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	n := w.LaggingNode(t)
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	n.Break(servicetest.Faults{Confirm: func() error {
+	n.SetFaults(servicetest.Faults{Confirm: func() error {
 		return cmp.Or(n.CatchUp(t.Context()), error(kms.Errorf(kms.CodeCannotConfirm, "no leader")))
 	}})
 	batchOn(t, n, w.Alice, kms.OpDecrypt,
@@ -244,7 +244,8 @@ func TestBatchOfDataKeys(t *testing.T) {
 	results := batchOn(t, w.Node, w.Alice, kms.OpGenerateDataKey, &q, "", "", "", kms.CodeValidation,
 		kms.CodeValidation, kms.CodeValidation)
 	for i, length := range []int{32, 16, 7} {
-		if w.Decrypts(t, results[i].CiphertextBlob, string(results[i].Plaintext)); len(results[i].Plaintext) != length {
+		if w.WantDecrypts(t, results[i].CiphertextBlob,
+			string(results[i].Plaintext)); len(results[i].Plaintext) != length {
 			t.Errorf("data key %d has %d bytes", i, len(results[i].Plaintext))
 		}
 	}

@@ -66,7 +66,7 @@ func decryptConditions(_ *gate.Facts, q *kms.DecryptRequest, name string) (polic
 func reEncryptConditions(f *gate.Facts, q *kms.ReEncryptRequest, name string) (policy.Values, bool) {
 	switch {
 	case name == "kms:reencryptonsamekey" && f.Key != nil:
-		return f.Keep(name, policy.One(strconv.FormatBool(onSameKey(f.Request, q))), true)
+		return f.Cache(name, policy.One(strconv.FormatBool(onSameKey(f.Request, q))), true)
 	case f.Action == reEncryptFrom:
 		return algorithmCondition(name, q.SourceEncryptionAlgorithm)
 	}
@@ -139,7 +139,7 @@ func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 // for an invalid ciphertext, because the version number may have been read from a ciphertext.
 func materialOfVersion(r *gate.Request, k *catalog.Key, version uint32) (*material.Key, error) {
 	if _, ok := k.MaterialVersion(version); !ok {
-		return nil, invalidCiphertext()
+		return nil, errInvalidCiphertext()
 	}
 	if int(version) < k.MinDecryption {
 		return nil, errVersionTooOld(k)
@@ -158,7 +158,7 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 	}
 	plaintext, m, err := r.View.Decrypt(k, version, open)
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = invalidCiphertext()
+		err = errInvalidCiphertext()
 	}
 	return plaintext, m, err
 }
@@ -168,8 +168,8 @@ func errVersionTooOld(k *catalog.Key) error {
 		"the key's min_decryption_version is %d.", k.MinDecryption).WithCause(ErrTooOld)
 }
 
-// invalidCiphertext returns the error that is used for every ciphertext that fails to decrypt.
-func invalidCiphertext() error {
+// errInvalidCiphertext returns the error that is used for every ciphertext that fails to decrypt.
+func errInvalidCiphertext() error {
 	_, err := material.ParseHeader(nil)
 	return err
 }
@@ -212,7 +212,7 @@ func encryptWithKey(r *gate.Request, k *catalog.Key, a kms.EncryptionAlgorithm, 
 }
 
 // decryptWithKey decrypts with a key that passed checkUsable. A symmetric ciphertext names the key version to use.
-func decryptWithKey(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, error) {
+func decryptWithKey(r *gate.Request, k *catalog.Key, s decryptInput) ([]byte, kms.Material, error) {
 	if err := checkAlgorithm(k, s.algorithm, s.context); err != nil {
 		return nil, kms.Material{}, err
 	}
@@ -259,13 +259,13 @@ func keyForEncryption(r *gate.Request, action string, a kms.EncryptionAlgorithm,
 	return k, err
 }
 
-var defaultMaxPlaintext = validate.Named("Plaintext").Most
+var defaultMaxPlaintext = validate.Named("Plaintext").Max
 
 // maxPlaintext returns the plaintext size limit in bytes for the request's door.
 func maxPlaintext(r *gate.Request) int { return cmp.Or(r.Call.MaxPlaintext, defaultMaxPlaintext) }
 
 func parsePlaintext(r *gate.Request, m *validate.Field, v reflect.Value) error {
-	return (&validate.Shape{Least: 1, Most: maxPlaintext(r)}).Length(m.Name, v.Len())
+	return (&validate.Shape{Min: 1, Max: maxPlaintext(r)}).CheckLength(m.Name, v.Len())
 }
 
 func parseContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
@@ -288,7 +288,7 @@ func parseAlgorithm(r *gate.Request, m *validate.Field, v reflect.Value) error {
 		return nil
 	}
 	r.Note(m.Name, kms.Printable(v.String()))
-	return m.Shape.Refuse(m.Name, v.String())
+	return m.Shape.CheckText(m.Name, v.String())
 }
 
 func encrypt(r *gate.Request, q *kms.EncryptRequest) (any, error) {
@@ -307,8 +307,8 @@ func encrypt(r *gate.Request, q *kms.EncryptRequest) (any, error) {
 	return &kms.EncryptAnswer{CiphertextBlob: ciphertext, KeyID: k.ARN, EncryptionAlgorithm: a}, nil
 }
 
-// source is a ciphertext together with the request's parameters for decrypting it.
-type source struct {
+// decryptInput is a ciphertext together with the request's parameters for decrypting it.
+type decryptInput struct {
 	ciphertext       []byte
 	key              string // empty if the request names no key
 	algorithm        kms.EncryptionAlgorithm
@@ -317,19 +317,19 @@ type source struct {
 	ignoreCiphertext bool   // set if a dry run ignores the ciphertext
 }
 
-func decryptSource(q *kms.DecryptRequest) source {
-	return source{q.CiphertextBlob, q.KeyID, algorithmOrDefault(q.EncryptionAlgorithm), q.EncryptionContext,
+func decryptSource(q *kms.DecryptRequest) decryptInput {
+	return decryptInput{q.CiphertextBlob, q.KeyID, algorithmOrDefault(q.EncryptionAlgorithm), q.EncryptionContext,
 		kms.OpDecrypt.Action, len(q.DryRunModifiers) > 0}
 }
 
-func reEncryptSource(q *kms.ReEncryptRequest) source {
-	return source{q.CiphertextBlob, q.SourceKeyID, algorithmOrDefault(q.SourceEncryptionAlgorithm),
+func reEncryptSource(q *kms.ReEncryptRequest) decryptInput {
+	return decryptInput{q.CiphertextBlob, q.SourceKeyID, algorithmOrDefault(q.SourceEncryptionAlgorithm),
 		q.SourceEncryptionContext, reEncryptFrom, len(q.DryRunModifiers) > 0}
 }
 
-// checkSource rejects data that is not a ciphertext. A symmetric ciphertext names its key. For any other ciphertext,
-// the request must name the key.
-func checkSource(r *gate.Request, s source) error {
+// checkDecryptInput rejects data that is not a ciphertext. A symmetric ciphertext names its key. For any other
+// ciphertext, the request must name the key.
+func checkDecryptInput(r *gate.Request, s decryptInput) error {
 	switch {
 	case s.ignoreCiphertext && !r.DryRun:
 		return kms.Errorf(kms.CodeValidation, "DryRunModifiers go with DryRun only.")
@@ -338,11 +338,11 @@ func checkSource(r *gate.Request, s source) error {
 	case s.ignoreCiphertext && len(s.ciphertext) == 0:
 		return nil
 	}
-	highest := max(validate.Named("Blob").Most, maxPlaintext(r)+material.Overhead)
+	highest := max(validate.Named("Blob").Max, maxPlaintext(r)+material.Overhead)
 	if s.isVaultText() {
 		return checkVaultText(s, highest)
 	}
-	if err := (&validate.Shape{Least: 1, Most: highest}).Length("ciphertextBlob", len(s.ciphertext)); err != nil {
+	if err := (&validate.Shape{Min: 1, Max: highest}).CheckLength("ciphertextBlob", len(s.ciphertext)); err != nil {
 		return err
 	}
 	switch {
@@ -359,7 +359,7 @@ func checkSource(r *gate.Request, s source) error {
 // sourceKey returns the authorized key that decrypts a ciphertext. A symmetric ciphertext names its key, so the request
 // may omit the key; if the request names a key, the two must match. If the request omits the key, the error is the same
 // for a key that does not exist and for a key that the caller may not use.
-func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
+func sourceKey(r *gate.Request, s decryptInput) (*catalog.Key, error) {
 	var header material.Header
 	if s.algorithm == kms.AlgorithmSymmetricDefault && !s.ignoreCiphertext {
 		header, _ = material.ParseHeader(s.ciphertext) // already validated
@@ -380,7 +380,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 		return k, err
 	}
 	// Check the grant tokens first, so that the error for a bad token does not reveal whether the key exists.
-	if err := r.OpenTokens(); err != nil {
+	if err := r.CheckGrantTokens(); err != nil {
 		return nil, err
 	}
 	k, err := r.View.Key(r.Scope, header.KeyID)
@@ -392,11 +392,11 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 	}
 	if err == nil {
 		if k.Scope.Account == r.Scope.Account {
-			r.Resource(k.ARN, gate.TypeKey)
+			r.NoteResource(k.ARN, gate.TypeKey)
 		}
 		err = r.AllowKey(k, s.action, "", s.context)
 		if err == nil && k.Scope.Account != r.Scope.Account {
-			r.Resource(k.ARN, gate.TypeKey)
+			r.NoteResource(k.ARN, gate.TypeKey)
 		}
 	}
 	if code := kms.CodeOf(gate.NotFound(err, "")); code == kms.CodeNotFound || code == kms.CodeAccessDenied {
@@ -409,7 +409,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 }
 
 func checkDecrypt(r *gate.Request, q *kms.DecryptRequest) error {
-	return checkSource(r, decryptSource(q))
+	return checkDecryptInput(r, decryptSource(q))
 }
 
 func decrypt(r *gate.Request, q *kms.DecryptRequest) (any, error) {
@@ -434,7 +434,7 @@ func decrypt(r *gate.Request, q *kms.DecryptRequest) (any, error) {
 }
 
 func checkReEncrypt(r *gate.Request, q *kms.ReEncryptRequest) error {
-	return checkSource(r, reEncryptSource(q))
+	return checkDecryptInput(r, reEncryptSource(q))
 }
 
 func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
@@ -482,15 +482,15 @@ func checkRandom(r *gate.Request, q *kms.GenerateRandomRequest) error {
 		return kms.Errorf(kms.CodeValidation, "NumberOfBytes is required.")
 	}
 	if id := q.CustomKeyStoreID; id != "" {
-		return cmp.Or(validate.Named("StoreText").Refuse("customKeyStoreId", id),
-			keys.ErrStores("leave CustomKeyStoreId out"))
+		return cmp.Or(validate.Named("StoreText").CheckText("customKeyStoreId", id),
+			keys.ErrKeyStoresUnsupported("leave CustomKeyStoreId out"))
 	}
 	r.NoteInt("numberOfBytes", *q.NumberOfBytes)
-	return validate.Named("NumberOfBytes").Number("numberOfBytes", *q.NumberOfBytes)
+	return validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", *q.NumberOfBytes)
 }
 
 func generateRandom(r *gate.Request, q *kms.GenerateRandomRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	plaintext := make([]byte, *q.NumberOfBytes)

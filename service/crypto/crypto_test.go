@@ -34,7 +34,7 @@ func TestCryptoDecisions(t *testing.T) {
 		return &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext, EncryptionContext: context}
 	}
 	big := map[string]string{"k": strings.Repeat("v", 9000)}
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"id", kms.OpEncrypt, enc(key, "p"), "", ""},
 		{"arn", kms.OpEncrypt, enc(arn+key, "p"), "", ""},
 		{"alias", kms.OpEncrypt, enc("alias/on", "p"), "", ""},
@@ -147,7 +147,7 @@ func TestCryptoAnswers(t *testing.T) {
 		}
 		decrypt(a.CiphertextBlob, nil)
 	}
-	if last := w.Records()[w.Recorded()-2]; last["eventName"] != kms.OpGenerateDataKeyWithoutPlaintext.Name {
+	if last := w.Records()[w.RecordCount()-2]; last["eventName"] != kms.OpGenerateDataKeyWithoutPlaintext.Name {
 		t.Errorf("without plaintext it is audited as %v", last["eventName"])
 	}
 }

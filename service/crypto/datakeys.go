@@ -44,10 +44,10 @@ func parseDataKeySize(r *gate.Request, m *validate.Field, _ reflect.Value) error
 		return errSpecOrSizeRequired()
 	}
 	if q.NumberOfBytes == nil {
-		return m.Shape.Refuse(m.Name, string(q.KeySpec))
+		return m.Shape.CheckText(m.Name, string(q.KeySpec))
 	}
 	r.NoteInt("numberOfBytes", *q.NumberOfBytes)
-	return validate.Named("NumberOfBytes").Number("numberOfBytes", *q.NumberOfBytes)
+	return validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", *q.NumberOfBytes)
 }
 
 func errSpecOrSizeRequired() error {
@@ -118,7 +118,7 @@ func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (an
 
 // generatePair generates a key pair. Only a few generations run at once, because an RSA key takes seconds of CPU time.
 func generatePair(r *gate.Request, spec kms.KeySpec) (material.Pair, error) {
-	leave, err := r.EnterHeavy(spec)
+	leave, err := r.WaitForKeygenSlot(spec)
 	if err != nil {
 		return material.Pair{}, err
 	}

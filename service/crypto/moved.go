@@ -18,7 +18,7 @@ import (
 var vaultPrefix = []byte(kms.VaultPrefix)
 
 // isVaultText reports whether the ciphertext is in Vault's text format.
-func (s source) isVaultText() bool {
+func (s decryptInput) isVaultText() bool {
 	return s.algorithm == kms.AlgorithmSymmetricDefault && bytes.HasPrefix(s.ciphertext, vaultPrefix)
 }
 
@@ -27,14 +27,14 @@ func parseVaultText(text []byte) (version uint32, inside []byte, err error) {
 	n, errNumber := strconv.ParseUint(string(number), 10, 32)
 	inside, err = base64.StdEncoding.AppendDecode(nil, encoded)
 	if errNumber != nil || err != nil || len(inside) < material.VaultOverhead {
-		return 0, nil, invalidCiphertext()
+		return 0, nil, errInvalidCiphertext()
 	}
 	return max(uint32(n), 1), inside, nil // Vault's first releases numbered versions from 0.
 }
 
 // checkVaultText validates a ciphertext in Vault's text format. It rejects a ciphertext that would exceed maxSize bytes
 // once re-encrypted, because the result could not be decrypted.
-func checkVaultText(s source, maxSize int) error {
+func checkVaultText(s decryptInput, maxSize int) error {
 	if s.key == "" {
 		return kms.Errorf(kms.CodeInvalidCiphertext, "A key is required: Vault's ciphertexts do not name theirs.")
 	}
@@ -54,7 +54,7 @@ func checkVaultText(s source, maxSize int) error {
 }
 
 // decryptVaultText decrypts a ciphertext in Vault's text format.
-func decryptVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, error) {
+func decryptVaultText(r *gate.Request, k *catalog.Key, s decryptInput) ([]byte, kms.Material, error) {
 	version, inside, _ := parseVaultText(s.ciphertext) // already validated
 	if header, err := material.ParseHeader(inside); err == nil && header == (material.Header{KeyID: k.Raw, KeyVersion: version}) {
 		s.ciphertext = inside
@@ -70,7 +70,7 @@ func decryptVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Ma
 		}
 	}
 	if made.Vault == nil {
-		return nil, made, invalidCiphertext()
+		return nil, made, errInvalidCiphertext()
 	}
 	context, associated, err := vaultContext(r, k, s, made.Vault.KDF != "")
 	if err != nil {
@@ -87,18 +87,19 @@ func decryptVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Ma
 //
 // Vault uses its context only for key derivation, but clients also send one for keys without derivation. The ciphertext
 // does not authenticate the context then, so the policies must also allow the request without it.
-func vaultContext(r *gate.Request, k *catalog.Key, s source, derived bool) (context, associated []byte, err error) {
+func vaultContext(r *gate.Request, k *catalog.Key, s decryptInput, derived bool) (context, associated []byte,
+	err error) {
 	for name, text := range s.context {
 		value, err := base64.StdEncoding.DecodeString(text)
 		switch {
 		case err != nil || text == "" || base64.StdEncoding.EncodeToString(value) != text:
-			return nil, nil, invalidCiphertext()
+			return nil, nil, errInvalidCiphertext()
 		case name == kms.VaultContext:
 			context = value
 		case name == kms.VaultAssociatedData:
 			associated = value
 		default:
-			return nil, nil, invalidCiphertext()
+			return nil, nil, errInvalidCiphertext()
 		}
 	}
 	if context != nil && !derived {

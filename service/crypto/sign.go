@@ -95,7 +95,7 @@ func encapsulationAlgorithms(s *kms.Spec) []kms.EncapsulationAlgorithm { return 
 func parseMessageType(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	t := string(messageTypeOrDefault(kms.MessageType(v.String())))
 	r.Note(m.Name, kms.Printable(t))
-	return m.Shape.Refuse(m.Name, t)
+	return m.Shape.CheckText(m.Name, t)
 }
 
 func sign(r *gate.Request, q *kms.SignRequest) (any, error) {

@@ -59,13 +59,13 @@ func transitHandlers(all map[*kms.Operation]*gate.Handler) {
 		kms.OpGenerateDataKey:                 transitDataKey,
 		kms.OpGenerateDataKeyWithoutPlaintext: transitDataKey,
 	} {
-		all[op].Or(gate.Read(checkTransit, read, gate.Conditions(transitConditions)))
+		all[op].AddAlternate(gate.Read(checkTransit, read, gate.Conditions(transitConditions)))
 	}
 	for _, op := range []*kms.Operation{kms.OpSign, kms.OpVerify} {
-		all[op].Or(gate.Read(nil, transitSignature, gate.RequestConditions(transitSignatureConditions)))
+		all[op].AddAlternate(gate.Read(nil, transitSignature, gate.RequestConditions(transitSignatureConditions)))
 	}
 	for _, op := range []*kms.Operation{kms.OpGenerateMac, kms.OpVerifyMac} {
-		all[op].Or(gate.Read(nil, transitMac, gate.Conditions(transitMacConditions)))
+		all[op].AddAlternate(gate.Read(nil, transitMac, gate.Conditions(transitMacConditions)))
 	}
 }
 
@@ -172,7 +172,7 @@ func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, act
 			return nil, err
 		}
 	}
-	s := source{ciphertext: q.Ciphertext.Bytes, key: q.KeyID, algorithm: transitAlgorithm(k),
+	s := decryptInput{ciphertext: q.Ciphertext.Bytes, key: q.KeyID, algorithm: transitAlgorithm(k),
 		context: q.EncryptionContext, action: action}
 	if h, err := material.ParseHeader(s.ciphertext); s.algorithm == kms.AlgorithmSymmetricDefault &&
 		(err != nil || h.KeyID != k.Raw) {

@@ -93,10 +93,10 @@ const (
 
 // xksHandlers adds handlers for the XKS messages to operations that are already registered.
 func xksHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpEncrypt].Or(gate.Read(checkXKSEncrypt, xksEncrypt, gate.Conditions(xksCryptoConditions)))
-	all[kms.OpDecrypt].Or(gate.Read(checkXKSDecrypt, xksDecrypt, gate.Conditions(xksCryptoConditions)))
-	all[kms.OpDescribeKey].Or(gate.Read(checkXKSDescribe, xksDescribe, gate.Conditions(xksConditions)))
-	all[kms.OpGetCallerIdentity].Or(gate.Read(checkXKSHealth, xksHealth, gate.Conditions(xksConditions)))
+	all[kms.OpEncrypt].AddAlternate(gate.Read(checkXKSEncrypt, xksEncrypt, gate.Conditions(xksCryptoConditions)))
+	all[kms.OpDecrypt].AddAlternate(gate.Read(checkXKSDecrypt, xksDecrypt, gate.Conditions(xksCryptoConditions)))
+	all[kms.OpDescribeKey].AddAlternate(gate.Read(checkXKSDescribe, xksDescribe, gate.Conditions(xksConditions)))
+	all[kms.OpGetCallerIdentity].AddAlternate(gate.Read(checkXKSHealth, xksHealth, gate.Conditions(xksConditions)))
 }
 
 // Said returns x. Every message that embeds XKS inherits the method, and so implements xksMessage.
@@ -159,7 +159,7 @@ func checkXKSKey(r *gate.Request, x *XKS, id string) error {
 	if _, err := kms.KeyIDBytes(id); err != nil {
 		return err
 	}
-	return r.ParseSubject(id)
+	return r.ParseRequestKey(id)
 }
 
 func checkXKSDescribe(r *gate.Request, q *XKSDescribeRequest) error {
@@ -254,7 +254,7 @@ func checkXKSDecrypt(r *gate.Request, q *XKSDecryptRequest) error {
 		return err
 	}
 	if len(q.Metadata) != material.XKSMetadataSize || len(q.IV) != material.XKSIVSize || len(q.Tag) != material.XKSTagSize {
-		return invalidCiphertext()
+		return errInvalidCiphertext()
 	}
 	return nil
 }

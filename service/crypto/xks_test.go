@@ -205,7 +205,7 @@ func TestXKSHealth(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	health := func(code kms.Code, f servicetest.Faults) {
 		t.Helper()
-		w.Break(f)
+		w.SetFaults(f)
 		a, err := doXKS(w.Node, w.Alice, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{})
 		servicetest.Want(t, "health", err, code)
 		if h, ok := a.(*crypto.XKSHealth); code == "" && (!ok || len(h.Members) == 0) {
@@ -216,7 +216,7 @@ func TestXKSHealth(t *testing.T) {
 	health(kms.CodeNoLease, servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "No.") }})
 	health(kms.CodeCannotConfirm, servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No.") }})
 	health(kms.CodeAuditBlocked, servicetest.Faults{Audit: func([]byte) error { return kms.Errorf(kms.CodeAuditBlocked, "No.") }})
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	w.Catalog.Seal()
 	health(kms.CodeSealed, servicetest.Faults{})
 }
@@ -231,7 +231,7 @@ func TestXKSAnswersLeaveUnderTheLease(t *testing.T) {
 	servicetest.Want(t, "encrypt", err, "")
 	e := a.(*crypto.XKSEncryptAnswer)
 	asked := 0
-	w.Break(servicetest.Faults{Lease: func() error {
+	w.SetFaults(servicetest.Faults{Lease: func() error {
 		if asked++; asked > 1 {
 			return kms.Errorf(kms.CodeNoLease, "It ended meanwhile.")
 		}
@@ -239,7 +239,7 @@ func TestXKSAnswersLeaveUnderTheLease(t *testing.T) {
 	}})
 	_, err = doXKS(w.Node, w.Alice, saidXKS, kms.OpDecrypt, xksDecryptRequest(key, e, nil))
 	servicetest.Want(t, "past the lease", err, kms.CodeNoLease)
-	w.Break(servicetest.Faults{Audit: func([]byte) error { return kms.Errorf(kms.CodeAuditBlocked, "No.") }})
+	w.SetFaults(servicetest.Faults{Audit: func([]byte) error { return kms.Errorf(kms.CodeAuditBlocked, "No.") }})
 	_, err = doXKS(w.Node, w.Alice, saidXKS, kms.OpDecrypt, xksDecryptRequest(key, e, nil))
 	servicetest.Want(t, "without a record", err, kms.CodeAuditBlocked)
 }

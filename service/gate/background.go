@@ -19,7 +19,7 @@ func (s *Gate) Background(ctx context.Context) (*Request, error) {
 		return nil, err
 	}
 	r := s.newRequest(ctx, &Call{Source: systemSource})
-	r.hold, r.held = hold, true
+	r.hold, r.hasHold = hold, true
 	r.refreshView()
 	return r, nil
 }
@@ -50,9 +50,9 @@ func (s *Gate) BackgroundIn(ctx context.Context, scope kms.Scope) (*Request, err
 // each call of plan. The transaction fails if a record that authorized the change, such as a policy, has been modified
 // in the meantime.
 func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
-	guarding := r.guarding
-	r.guarding = true
-	defer func() { r.guarding = guarding }()
+	guarding := r.collectGuards
+	r.collectGuards = true
+	defer func() { r.collectGuards = guarding }()
 	return r.Commit(ctx, func() (*Change, error) {
 		c, err := r.attempt(func(*Request) (any, error) { return plan() })
 		if err != nil {
@@ -70,11 +70,11 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		if err != nil || c == nil {
 			return false, err
 		}
-		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.basedAt(), Writes: c.Writes, ScopeGuards: c.Below,
+		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.basedAt(), Writes: c.Writes, ScopeGuards: c.ScopeGuards,
 			Guards: r.guards(c.Guards)}
 		outcome, err := r.gate.Node.Propose(ctx, &txn)
 		if err != nil {
-			if nodeWide(err) {
+			if isNodeWide(err) {
 				err = &NodeWideError{err}
 			}
 			return false, err
@@ -84,7 +84,7 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		case fsm.Applied, fsm.Repeated:
 			return true, nil
 		case fsm.Conflict, fsm.Stale:
-			if err := r.mayDecideAgain(&txn); err != nil {
+			if err := r.checkRetryable(&txn); err != nil {
 				return false, err
 			}
 		default:
@@ -132,9 +132,9 @@ type NodeWideError struct{ error }
 // Unwrap returns the wrapped error.
 func (u *NodeWideError) Unwrap() error { return u.error }
 
-// nodeWide reports whether a proposal error is caused by the node rather than the transaction, so that the next
+// isNodeWide reports whether a proposal error is caused by the node rather than the transaction, so that the next
 // transaction would fail too.
-func nodeWide(err error) bool {
+func isNodeWide(err error) bool {
 	switch kms.CodeOf(err) {
 	case kms.CodeNoQuorum, kms.CodeThrottled, kms.CodeUnavailable:
 		return true

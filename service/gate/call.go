@@ -39,14 +39,14 @@ type Call struct {
 	Door      string // name of the door, such as "rest"
 	TLS       bool
 
-	// OrAlias is a second alias name that the request may mean. It is used if the alias in Request does not exist. A
-	// REST path that ends in alias/a, for example, can name either alias/alias/a or alias/a.
-	OrAlias string
+	// FallbackAlias is a second alias name that the request may mean. It is used if the alias in Request does not
+	// exist. A REST path that ends in alias/a, for example, can name either alias/alias/a or alias/a.
+	FallbackAlias string
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
 	IdempotencyKey     string // "" if the call will not be retried
 	MinEpoch, MinIndex uint64 // oldest replicated state that may serve the call; 0 means any
-	Stale              bool   // lets a read use this node's state without checking with the leader
+	AllowStale         bool   // lets a read use this node's state without checking with the leader
 	Wait               WaitMode
 	// Timeout limits the wait under WaitAll. When it expires, Result.Awaiting names the members that are still behind.
 	Timeout time.Duration

@@ -16,11 +16,11 @@ import (
 
 // Change holds the writes that an operation has decided on, and the response to return once they are applied.
 type Change struct {
-	Event  string
-	Guards []fsm.Guard      // records that must be unchanged at commit; the gate adds more
-	Below  []fsm.ScopeGuard // conditions on sets of records, such as a limit on their number
-	Writes []fsm.Write
-	Answer any
+	Event       string
+	Guards      []fsm.Guard      // records that must be unchanged at commit; the gate adds more
+	ScopeGuards []fsm.ScopeGuard // conditions on sets of records, such as a limit on their number
+	Writes      []fsm.Write
+	Answer      any
 }
 
 // Put adds a write that stores body in the record ref, encrypted with the keyring of r.View. The record becomes a
@@ -43,9 +43,9 @@ func (c *Change) write(w fsm.Write, err error) error {
 // operation read it.
 func (c *Change) Guard(guards ...fsm.Guard) { c.Guards = append(c.Guards, guards...) }
 
-// Absent makes the change conditional on the record ref not existing. err is the result of looking the record up. If
-// the record exists already, Absent returns CodeAlreadyExists with a message built from format and args.
-func (c *Change) Absent(err error, ref fsm.Ref, format string, args ...any) error {
+// RequireAbsent makes the change conditional on the record ref not existing. err is the result of looking the record
+// up. If the record exists already, Absent returns CodeAlreadyExists with a message built from format and args.
+func (c *Change) RequireAbsent(err error, ref fsm.Ref, format string, args ...any) error {
 	if err == nil {
 		return kms.Errorf(kms.CodeAlreadyExists, format, args...)
 	}
@@ -62,20 +62,20 @@ func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, limit uint64, owner
 	if r.View.Members(scope) >= limit {
 		return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", owner, limit, items)
 	}
-	c.Below = append(c.Below, fsm.ScopeGuard{Scope: scope, Below: limit})
+	c.ScopeGuards = append(c.ScopeGuards, fsm.ScopeGuard{Scope: scope, Below: limit})
 	return nil
 }
 
-// change serves an operation that writes: it builds the transaction and proposes it. If a concurrent change conflicts,
-// it starts over, for at most conflictRetryTimeout.
+// runChange serves an operation that writes: it builds the transaction and proposes it. If a concurrent change
+// conflicts, it starts over, for at most conflictRetryTimeout.
 //
 // To avoid repeated conflicts, the request joins this node's queue for the first record that it writes. It does so
 // after a conflict, or if other changes are already in that queue.
-func (r *Request) change(ctx context.Context) (any, error) {
+func (r *Request) runChange(ctx context.Context) (any, error) {
 	if err := r.gate.Audit.Healthy(); err != nil {
 		return nil, err
 	}
-	r.guarding = true
+	r.collectGuards = true
 	until := time.Now().Add(conflictRetryTimeout)
 	var leave func() // leaves the record's queue; nil if the request has not joined one
 	defer func() {
@@ -110,7 +110,7 @@ func (r *Request) change(ctx context.Context) (any, error) {
 		case fsm.Applied, fsm.Repeated:
 			r.index, r.applied = outcome.Index, true
 			if outcome.Status == fsm.Repeated && r.Call.IdempotencyKey != "" {
-				return r.repeat(ctx, outcome.Refs, len(txn.Writes) > 0)
+				return r.replayResponse(ctx, outcome.Refs, len(txn.Writes) > 0)
 			}
 			return answer, nil // Without an idempotency key, Repeated means that this very txn was applied.
 		case fsm.Full:
@@ -121,7 +121,7 @@ func (r *Request) change(ctx context.Context) (any, error) {
 			}
 			r.shortMemory = true
 		case fsm.Conflict, fsm.Stale:
-			if err := r.mayDecideAgain(&txn); err != nil {
+			if err := r.checkRetryable(&txn); err != nil {
 				return nil, err
 			}
 			conflicted = true
@@ -134,9 +134,9 @@ func (r *Request) change(ctx context.Context) (any, error) {
 	return nil, errContended()
 }
 
-// mayDecideAgain checks whether a transaction that conflicted is worth retrying. It returns an error if a restore
+// checkRetryable checks whether a transaction that conflicted is worth retrying. It returns an error if a restore
 // blocks the transaction or the node is being sealed, because every retry would then conflict too.
-func (r *Request) mayDecideAgain(txn *fsm.Txn) error {
+func (r *Request) checkRetryable(txn *fsm.Txn) error {
 	if r.View.State().Fences(txn) {
 		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
 			"now. Try again in a minute.").RetryIn(time.Second)
@@ -148,15 +148,15 @@ func errContended() error {
 	return kms.Errorf(kms.CodeConflict, "Other changes came first each time; nothing was changed.")
 }
 
-// repeat responds to a request whose idempotency key was used before. It rebuilds the response from refs, the records
-// that the first request wrote.
+// replayResponse responds to a request whose idempotency key was used before. It rebuilds the response from refs, the
+// records that the first request wrote.
 //
 // No transaction is committed here that would fail if the caller had lost its permissions. So repeat first catches up
 // with the leader, and then authenticates and authorizes the caller again.
 //
 // sent reports whether this call proposed the writes. If so, the "first request" may be this call itself, whose
 // proposal was delivered twice.
-func (r *Request) repeat(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
+func (r *Request) replayResponse(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
 	if err = r.confirm(ctx); err == nil {
 		answer, err = r.attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
 	}
@@ -197,7 +197,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	txn.Event, txn.Writes, txn.ScopeGuards = c.Event, c.Writes, append(c.Below, r.scanned...)
+	txn.Event, txn.Writes, txn.ScopeGuards = c.Event, c.Writes, append(c.ScopeGuards, r.authScopeGuards...)
 	txn.Guards = r.guards(c.Guards)
 	return c.Answer, nil
 }
@@ -282,11 +282,11 @@ func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	for _, g := range own {
 		add(g)
 	}
-	for _, g := range r.granted {
+	for _, g := range r.authGuards {
 		add(g)
 	}
-	for i := range r.reads {
-		for _, ref := range r.reads[i].Read() {
+	for i := range r.policyDecisions {
+		for _, ref := range r.policyDecisions[i].Read() {
 			add(fsm.Guard{Kind: fsm.Kind(ref.Kind), ID: fsm.ID(ref.ID), Revision: ref.Revision})
 		}
 	}

@@ -27,12 +27,12 @@ type Facts struct {
 	Alias             string            // the alias by which the request named the key
 	EncryptionContext map[string]string // read it only through the context method
 	Tags              map[string]string // tags of the resource, if it is not a key
-	Known             Known             // additional condition keys of this decision
+	Extra             ConditionValues   // additional condition keys of this decision
 	Simulated         bool              // whether the decision is about a simulated request rather than the call
-	// Given holds the condition keys that the caller of a policy simulation supplied, by case-folded name. They
+	// Overrides holds the condition keys that the caller of a policy simulation supplied, by case-folded name. They
 	// override all other values, except for the condition keys that describe the principal.
-	Given map[string][]string
-	Err   error // set if a condition key could not be read, which prevents a decision
+	Overrides map[string][]string
+	Err       error // set if a condition key could not be read, which prevents a decision
 
 	cachedTags map[string]string // cached result of requestTags
 	tagsRead   bool
@@ -40,7 +40,7 @@ type Facts struct {
 	// cached holds values that are expensive to compute, because policies may ask for them thousands of times.
 	cached []cachedValues
 
-	pairNames, requestTagNames, resourceTagNames auth.Names
+	contextKeyNames, requestTagNames, resourceTagNames auth.Names
 }
 
 // context returns the encryption context and records that the decision depends on it.
@@ -49,8 +49,8 @@ func (f *Facts) context() map[string]string {
 	return f.EncryptionContext
 }
 
-// Known maps the lower-case names of condition keys, as policies request them, to their values.
-type Known map[string][]string
+// ConditionValues maps the lower-case names of condition keys, as policies request them, to their values.
+type ConditionValues map[string][]string
 
 // cachedValues is the cached result of looking up one condition key. Condition keys with a variable suffix, such as
 // aws:ResourceTag/NAME, are not cached.
@@ -60,8 +60,8 @@ type cachedValues struct {
 	ok     bool
 }
 
-// Keep caches the values of a condition key for later lookups, and returns them.
-func (f *Facts) Keep(name string, v policy.Values, ok bool) (policy.Values, bool) {
+// Cache caches the values of a condition key for later lookups, and returns them.
+func (f *Facts) Cache(name string, v policy.Values, ok bool) (policy.Values, bool) {
 	f.cached = append(f.cached, cachedValues{name, v, ok})
 	return v, ok
 }
@@ -92,14 +92,14 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 		return lookupNamed(&f.requestTagNames, f.requestTags(), sub)
 	case "aws:tagkeys":
 		v, ok := Many(f.tagKeys())
-		return f.Keep(name, v, ok)
+		return f.Cache(name, v, ok)
 	case "aws:resourcetag":
 		if f.Key != nil {
 			return lookupNamed(&f.resourceTagNames, f.Key.Tags, sub)
 		}
 		return lookupNamed(&f.resourceTagNames, f.Tags, sub)
 	}
-	if v := f.Known[name]; len(v) > 0 && sub == "" {
+	if v := f.Extra[name]; len(v) > 0 && sub == "" {
 		return policy.Many(v), true
 	}
 	if f.Key != nil {
@@ -133,7 +133,7 @@ func (f *Facts) lookupCall(name string) (policy.Values, bool) {
 
 // lookupSimulated returns the values that a simulation supplies for a condition key. Names are case-insensitive.
 func (f *Facts) lookupSimulated(name, sub string) (policy.Values, bool) {
-	if len(f.Given) == 0 {
+	if len(f.Overrides) == 0 {
 		return policy.Values{}, false
 	}
 	full := name
@@ -143,7 +143,7 @@ func (f *Facts) lookupSimulated(name, sub string) (policy.Values, bool) {
 	case sub != "":
 		full += "/" + sub
 	}
-	values, ok := f.Given[auth.Fold(full)]
+	values, ok := f.Overrides[auth.Fold(full)]
 	if len(values) == 1 {
 		return policy.One(values[0]), true
 	}
@@ -174,12 +174,12 @@ func (f *Facts) lookupKey(name, sub string) (v policy.Values, ok, known bool) {
 		v, ok = One(f.Alias)
 	case "kms:resourcealiases":
 		v, ok = Many(f.aliases())
-		f.Keep(name, v, ok)
+		f.Cache(name, v, ok)
 	case "kms:encryptioncontext":
-		v, ok = lookupNamed(&f.pairNames, f.context(), sub)
+		v, ok = lookupNamed(&f.contextKeyNames, f.context(), sub)
 	case "kms:encryptioncontextkeys":
 		v, ok = Many(slices.Sorted(maps.Keys(f.context())))
-		f.Keep(name, v, ok)
+		f.Cache(name, v, ok)
 	default:
 		known = false
 	}
@@ -199,8 +199,8 @@ func (f *Facts) aliases() []string {
 	if uint64(len(all)) != r.View.Members(scope) {
 		f.Err = kms.Errorf(kms.CodeUnavailable, "An alias of the key cannot be read on this node.")
 	}
-	if r.guarding {
-		r.scanned = append(r.scanned, r.View.Unchanged(scope))
+	if r.collectGuards {
+		r.authScopeGuards = append(r.authScopeGuards, r.View.Unchanged(scope))
 	}
 	names := make([]string, len(all))
 	for i, a := range all {

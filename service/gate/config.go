@@ -120,15 +120,15 @@ func (nopObserver) Scheduled(string, kms.Code)                              {}
 
 // Config configures a Gate. The catalog, the consensus node, Cluster, Watch, Authenticator and Audit are required.
 type Config struct {
-	Catalog       *catalog.Catalog
-	Node          Node
-	Cluster       Cluster
-	Authenticator auth.Authenticator
-	Audit         *audit.Log
-	Trail         Trail             // nil if this node does not write audit records to a file
-	Provider      provider.Provider // auto-unseal provider of this node; nil if there is none
-	ProviderAt    string            // value of the auto_unseal setting that selected Provider
-	Collector     Collector         // if nil, all key shares must be submitted at once
+	Catalog         *catalog.Catalog
+	Node            Node
+	Cluster         Cluster
+	Authenticator   auth.Authenticator
+	Audit           *audit.Log
+	Trail           Trail             // nil if this node does not write audit records to a file
+	Provider        provider.Provider // auto-unseal provider of this node; nil if there is none
+	ProviderSetting string            // value of the auto_unseal setting that selected Provider
+	Collector       Collector         // if nil, all key shares must be submitted at once
 
 	Partition string   // ARN partition, default "aws"; must match the catalog's partition
 	Regions   []string // served regions, of which the first is the default; us-east-1 if empty

@@ -31,8 +31,8 @@ func (r *Request) LoopbackIssuers() bool { return r.gate.LoopbackIssuers }
 // Provider returns the provider that unseals this node, or nil if there is none.
 func (r *Request) Provider() provider.Provider { return r.gate.Provider }
 
-// ProviderAt returns the value of the auto_unseal setting, which selects this node's auto-unseal provider.
-func (r *Request) ProviderAt() string { return r.gate.ProviderAt }
+// ProviderSetting returns the value of the auto_unseal setting, which selects this node's auto-unseal provider.
+func (r *Request) ProviderSetting() string { return r.gate.ProviderSetting }
 
 // Collector returns the collector of key shares, or nil if shares are only accepted all at once.
 func (r *Request) Collector() Collector { return r.gate.Collector }

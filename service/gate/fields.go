@@ -46,7 +46,7 @@ func StringParser(take func(r *Request, name, text string) error) FieldParser {
 func ParseAs(name string) FieldParser {
 	return func(r *Request, m *validate.Field, v reflect.Value) error {
 		r.Note(name, v.String())
-		return m.Shape.Refuse(name, v.String())
+		return m.Shape.CheckText(name, v.String())
 	}
 }
 
@@ -62,7 +62,7 @@ func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []m
 		return f.Name
 	}
 	for _, m := range validate.FieldsOf(t, spelled, func(shape string) bool { return parserFor(shape) != nil }) {
-		take := parserFor(m.Is)
+		take := parserFor(m.ShapeName)
 		if take == nil {
 			take = ParseShape
 		}
@@ -74,7 +74,7 @@ func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []m
 // ParseShape is the default FieldParser. It validates a field against the constraints in its validate.Shape. If the
 // field's struct tag says "noted", it also adds the value to the audit record.
 func ParseShape(r *Request, m *validate.Field, v reflect.Value) error {
-	if err := m.Refuse("", v); err != nil || !m.Noted {
+	if err := m.Check("", v); err != nil || !m.Audited {
 		return err
 	}
 	if v.Kind() == reflect.Pointer {
@@ -99,9 +99,9 @@ func ParseShape(r *Request, m *validate.Field, v reflect.Value) error {
 	return nil
 }
 
-// ErrUnserved returns an error for a value that AWS KMS defines but this cluster does not support. It returns nil for
-// any other value.
-func ErrUnserved(word string) error {
+// CheckSupportedValue returns an error for a value that AWS KMS defines but this cluster does not support. It returns
+// nil for any other value.
+func CheckSupportedValue(word string) error {
 	switch word {
 	case string(kms.SM2):
 		return kms.Errorf(kms.CodeUnsupported, "Key spec SM2 and its algorithms, which AWS KMS offers in China only, are not served.")
@@ -112,7 +112,7 @@ func ErrUnserved(word string) error {
 }
 
 func parseSupportedValue(r *Request, m *validate.Field, v reflect.Value) error {
-	return cmp.Or(ErrUnserved(v.String()), ParseShape(r, m, v))
+	return cmp.Or(CheckSupportedValue(v.String()), ParseShape(r, m, v))
 }
 
 func refuseRecipient(*Request, *validate.Field, reflect.Value) error {
@@ -121,7 +121,7 @@ func refuseRecipient(*Request, *validate.Field, reflect.Value) error {
 
 // parseKeyField parses the identifier of the single key that the request refers to.
 func parseKeyField(r *Request, _ *validate.Field, v reflect.Value) error {
-	return r.ParseSubject(v.String())
+	return r.ParseRequestKey(v.String())
 }
 
 // parseKeyIDField is like parseKeyField, but for operations that do not accept an alias.
@@ -135,11 +135,11 @@ func parseKeyIDField(r *Request, m *validate.Field, v reflect.Value) error {
 
 func parseGrantTokens(r *Request, m *validate.Field, v reflect.Value) error {
 	r.tokens = v.Interface().([]string)
-	return m.Refuse("", v)
+	return m.Check("", v)
 }
 
-// InPattern reports whether s contains only ASCII letters, digits and the characters in others.
-func InPattern(s, others string) bool {
+// IsAlphanumericOr reports whether s contains only ASCII letters, digits and the characters in others.
+func IsAlphanumericOr(s, others string) bool {
 	for i := range len(s) {
 		c := s[i]
 		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte(others, c) >= 0) {

@@ -15,7 +15,7 @@ import (
 // node was sealed in the meantime.
 func (r *Request) finish(answer any, err error) (any, error) {
 	r.answer = answer
-	if kms.CodeOf(err) == kms.CodeSealed && r.held && !r.gate.Catalog.Sealed() && r.hold.Err() == nil {
+	if kms.CodeOf(err) == kms.CodeSealed && r.hasHold && !r.gate.Catalog.Sealed() && r.hold.Err() == nil {
 		// Wiped key material reports CodeSealed, but the node is not sealed. So the material was wiped because the key
 		// was destroyed while this call was using it.
 		err = kms.Errorf(kms.CodeUnavailable, "The key material was taken away while it was used; try again.").RetryIn(time.Second)
@@ -23,14 +23,14 @@ func (r *Request) finish(answer any, err error) (any, error) {
 	blocked := r.audit(answer, err)
 	if blocked != nil && !(r.handler.urgent && r.applied) { // An applied Urgent change is audited later.
 		WipeAnswer(answer)
-		return nil, r.auditBlocked(blocked)
+		return nil, r.errAuditBlocked(blocked)
 	}
 	if err == nil {
 		// The lease may have expired, or the node may have been sealed, while the call was served and audited. The
 		// call's audit record is already written, so withholding the response is recorded as a separate event.
-		if err = r.stillValid(); err != nil {
+		if err = r.checkStillValid(); err != nil {
 			if blocked := r.auditWithheld(err); blocked != nil {
-				err = r.auditBlocked(blocked)
+				err = r.errAuditBlocked(blocked)
 			}
 		}
 	}
@@ -41,14 +41,14 @@ func (r *Request) finish(answer any, err error) (any, error) {
 	return answer, nil
 }
 
-// stillValid returns an error if the response may no longer be sent.
-func (r *Request) stillValid() error {
+// checkStillValid returns an error if the response may no longer be sent.
+func (r *Request) checkStillValid() error {
 	if r.leased {
 		if err := r.gate.Node.Lease(); err != nil {
 			return err
 		}
 	}
-	if !r.held {
+	if !r.hasHold {
 		return nil
 	}
 	err := r.hold.Err()
@@ -61,7 +61,7 @@ func (r *Request) stillValid() error {
 // ErrApplied is a cause of a CodeAuditBlocked error when the change was applied even though it could not be audited.
 var ErrApplied = errors.New("the change was made")
 
-func (r *Request) auditBlocked(err error) error {
+func (r *Request) errAuditBlocked(err error) error {
 	if !r.applied {
 		return kms.AsError(err)
 	}
@@ -72,7 +72,7 @@ func (r *Request) auditBlocked(err error) error {
 // finishAfterPanic ends a call that panicked. It releases all resources, then reports the call to the metrics and
 // audits it like any other. A change is treated as applied, because it is unknown how far the call got.
 func (r *Request) finishAfterPanic() {
-	r.generated.Wipe()
+	r.generatedMaterial.Wipe()
 	r.Release()
 	WipeAnswer(r.answer)
 	r.applied = r.Op.Mutates

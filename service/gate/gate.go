@@ -29,10 +29,10 @@ const (
 type Gate struct {
 	Config
 	*Table
-	heavy      *fairqueue.Queue
-	cores      *fairqueue.Cores
-	lanes      *fairqueue.Lanes // serializes changes that conflicted
-	refusalLog *refusalLogLimiter
+	rsaKeygenQueue *fairqueue.Queue
+	cores          *fairqueue.Cores
+	lanes          *fairqueue.Lanes // serializes changes that conflicted
+	refusalLog     *refusalLogLimiter
 }
 
 // New returns a gate that serves the operations bound in t.
@@ -56,7 +56,8 @@ func New(c Config, t *Table) *Gate {
 		c.Observer = nopObserver{}
 	}
 	t.prepareFields()
-	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)),
+	return &Gate{Config: c, Table: t, rsaKeygenQueue: newRSAKeygenQueue(),
+		cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)),
 		lanes: fairqueue.NewLanes(), refusalLog: newRefusalLogLimiter(c.Now)}
 }
 
@@ -68,7 +69,7 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: traced})
 	r := s.newRequest(ctx, c)
 	r.Op, r.traceID = c.Operation.For(c.Request), traced
-	r.parameters = r.noted[:0]
+	r.parameters = r.parameterBuf[:0]
 	if r.handler = s.Handlers[r.Op]; r.handler == nil {
 		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
 	}
@@ -97,7 +98,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 		answer, err = r.run(ctx)
 	}
 	answer, err = r.finish(answer, err)
-	r.generated.Wipe()
+	r.generatedMaterial.Wipe()
 	if err == nil {
 		r.noteUse()
 	}

@@ -59,10 +59,10 @@ func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID stri
 	return kms.Scope{Account: parts[0], Region: parts[1]}, parts[2], parts[3], nil
 }
 
-// OpenTokens returns an error if any of the request's grant tokens is invalid. It skips a token whose encryption key
-// has been retired from the keyring, because such a token cannot be checked. Skipping is harmless: a grant applies with
-// or without its token.
-func (r *Request) OpenTokens() error {
+// CheckGrantTokens returns an error if any of the request's grant tokens is invalid. It skips a token whose encryption
+// key has been retired from the keyring, because such a token cannot be checked. Skipping is harmless: a grant applies
+// with or without its token.
+func (r *Request) CheckGrantTokens() error {
 	for _, t := range r.tokens {
 		if raw, err := hex.DecodeString(t); err == nil && r.View.HasRetiredTerm(raw) {
 			continue

@@ -10,13 +10,13 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// grantsOf adapts a Request to policy.Grants. It searches the grants of the key that is being authorized. A grant
+// grantFinder adapts a Request to policy.Grants. It searches the grants of the key that is being authorized. A grant
 // applies as soon as its creation is acknowledged, so the search ignores the request's grant tokens. See
 // https://docs.aws.amazon.com/kms/latest/developerguide/grants.html
-type grantsOf Request
+type grantFinder Request
 
 // Granted implements policy.Grants. It returns the grant whose grantee matches the caller most specifically.
-func (g *grantsOf) Granted(q *policy.Request) (id string, via policy.Via, ok bool) {
+func (g *grantFinder) Granted(q *policy.Request) (id string, via policy.Via, ok bool) {
 	r := (*Request)(g)
 	name, isKMS := strings.CutPrefix(q.Action, "kms:")
 	operation := kms.GrantOperation(name)
@@ -60,7 +60,7 @@ func (r *Request) RootARN(account string) string {
 func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *catalog.Grant) {
 	k := r.facts.Key
 	r.View.EachGrantTo(k.Scope, k.Raw, grantee, func(g *catalog.Grant) bool {
-		if r.work--; r.work < 0 {
+		if r.workLeft--; r.workLeft < 0 {
 			return false
 		}
 		if slices.Contains(g.Operations, operation) && r.withinGrant(g, operation) {
@@ -75,16 +75,17 @@ func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *
 // grant must not allow more than g does.
 func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bool {
 	if operation == "CreateGrant" {
-		return r.handler != nil && r.handler.within != nil && r.handler.within(r.Call.Request, &g.Grant)
+		return r.handler != nil && r.handler.withinGrant != nil && r.handler.withinGrant(r.Call.Request, &g.Grant)
 	}
-	if g.Constraints == nil || !slices.Contains(Contextual, operation) {
+	if g.Constraints == nil || !slices.Contains(OperationsWithContext, operation) {
 		return true
 	}
 	return Satisfies(g.Constraints, r.facts.context())
 }
 
-// Contextual lists the grant operations that take an encryption context.
-var Contextual = []kms.GrantOperation{"Encrypt", "Decrypt", "ReEncryptFrom", "ReEncryptTo", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
+// OperationsWithContext lists the grant operations that take an encryption context.
+var OperationsWithContext = []kms.GrantOperation{"Encrypt", "Decrypt", "ReEncryptFrom", "ReEncryptTo",
+	"GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
 	"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext"}
 
 // Satisfies reports whether an encryption context satisfies a grant's constraints.
@@ -108,14 +109,14 @@ func contains(all, some map[string]string) bool {
 // guardGrant makes the request's transaction fail if the grant that allowed the request is deleted or modified first.
 func (r *Request) guardGrant(k *catalog.Key, id string) {
 	if g, err := r.View.Grant(k.Scope, k.Raw, id); err == nil {
-		r.granted = append(r.granted, g.Guard())
+		r.authGuards = append(r.authGuards, g.Guard())
 	}
 }
 
-// MayRetire checks that the caller may retire a grant. The key policy plays no part. The grant itself names who may
+// AllowRetire checks that the caller may retire a grant. The key policy plays no part. The grant itself names who may
 // retire it; see retireGrants. An identity policy in the key's account can also allow it, and a Deny in an identity
 // policy always applies. See https://docs.aws.amazon.com/kms/latest/developerguide/grant-delete.html
-func (r *Request) MayRetire(k *catalog.Key, g *catalog.Grant) error {
+func (r *Request) AllowRetire(k *catalog.Key, g *catalog.Grant) error {
 	// Treat the key as if it were in the caller's account. A caller from another account then needs only the grant, and
 	// no identity policy of its own.
 	return r.Allow(&auth.Query{Resource: k.ARN, ResourceAccount: r.Principal.Account,

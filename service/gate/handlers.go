@@ -15,15 +15,15 @@ import (
 type Table struct {
 	Handlers map[*kms.Operation]*Handler
 	Parsers  map[string]FieldParser // field parsers by shape name
-	// Answers holds the handlers for the queries that other members send with AskMembers, by the number that identifies
-	// the kind of query. The numbers must be the same in all releases.
-	Answers map[uint64]questionHandler
+	// QuestionHandlers holds the handlers for the queries that other members send with AskMembers, by the number that
+	// identifies the kind of query. The numbers must be the same in all releases.
+	QuestionHandlers map[uint64]questionHandler
 }
 
 // NewTable returns a table in which packages can register their operations.
 func NewTable() *Table {
 	return &Table{Handlers: map[*kms.Operation]*Handler{}, Parsers: maps.Clone(commonParsers),
-		Answers: map[uint64]questionHandler{}}
+		QuestionHandlers: map[uint64]questionHandler{}}
 }
 
 // prepareFields finds the fields and field parsers of every operation's message. It runs once, after all handlers are
@@ -71,15 +71,15 @@ type Handler struct {
 
 	// conditions resolves the condition keys that describe the request. Tag condition keys are not included, because
 	// they come from the message's Tags field.
-	conditions func(f *Facts, name string) (policy.Values, bool)
-	within     func(message any, g *kms.Grant) bool // see Within
+	conditions  func(f *Facts, name string) (policy.Values, bool)
+	withinGrant func(message any, g *kms.Grant) bool // see WithinGrant
 	// auditResponse returns the responseElements of the audit record. If it is nil, a change records the key's ARN and
 	// other operations record nothing.
 	auditResponse func(r *Request, answer any) []audit.Pair
 }
 
-// Or adds a handler that serves the same operation for a different message type.
-func (u *Handler) Or(other *Handler) {
+// AddAlternate adds a handler that serves the same operation for a different message type.
+func (u *Handler) AddAlternate(other *Handler) {
 	if u.alternates == nil {
 		u.alternates = map[reflect.Type]*Handler{}
 	}
@@ -135,12 +135,12 @@ func ConditionKey[Q any](key string, says func(*Q) string) Option {
 	})
 }
 
-// Within is an option for CreateGrant, which a grantee may call to pass its permissions on. An existing grant
+// WithinGrant is an option for CreateGrant, which a grantee may call to pass its permissions on. An existing grant
 // authorizes such a request only if the function within reports that the new grant allows no more than the existing
 // one.
-func Within[Q any](within func(*Q, *kms.Grant) bool) Option {
+func WithinGrant[Q any](within func(*Q, *kms.Grant) bool) Option {
 	return func(u *Handler) {
-		u.within = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
+		u.withinGrant = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
 	}
 }
 
@@ -205,7 +205,7 @@ func Admin[Q any](check func(*Request, *Q) error, act func(context.Context, *Req
 	u := &Handler{
 		message:   reflect.TypeFor[Q](),
 		check:     typedCheck(check),
-		Authorize: (*Request).AllowAll,
+		Authorize: (*Request).AllowOperation,
 		act: func(ctx context.Context, r *Request) (any, uint64, error) {
 			return act(ctx, r, r.Call.Request.(*Q))
 		},

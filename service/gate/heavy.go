@@ -11,42 +11,42 @@ import (
 )
 
 const (
-	maxHeavyRequests   = 32 // limit on requests that are generating RSA keys or waiting to do so
-	maxHeavyPerAccount = 8  // the same limit for a single account
+	maxRSAKeygens           = 32 // limit on requests that are generating RSA keys or waiting to do so
+	maxRSAKeygensPerAccount = 8  // the same limit for a single account
 )
 
 // Generate generates key material. If the gate runs the handler again for the same request, Generate returns the same
 // material. The material is wiped when the request ends.
 func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
-	if r.generated != nil {
-		return r.generated, nil
+	if r.generatedMaterial != nil {
+		return r.generatedMaterial, nil
 	}
-	leave, err := r.EnterHeavy(spec)
+	leave, err := r.WaitForKeygenSlot(spec)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	r.generated, err = material.Generate(spec)
-	return r.generated, err
+	r.generatedMaterial, err = material.Generate(spec)
+	return r.generatedMaterial, err
 }
 
 // WipeGenerated wipes the material that Generate made. Gate.Do does this by itself, so only the owner of a request from
 // Gate.Background has to call it.
-func (r *Request) WipeGenerated() { r.generated.Wipe() }
+func (r *Request) WipeGenerated() { r.generatedMaterial.Wipe() }
 
-// newHeavyWork returns the queue that limits concurrent RSA key generation, which occupies a core for seconds. The
+// newRSAKeygenQueue returns the queue that limits concurrent RSA key generation, which occupies a core for seconds. The
 // limits leave cores and request slots for other requests, and keep one account from starving the others.
-func newHeavyWork() *fairqueue.Queue {
-	return fairqueue.NewQueue(max(1, runtime.GOMAXPROCS(0)/2), maxHeavyRequests, maxHeavyPerAccount)
+func newRSAKeygenQueue() *fairqueue.Queue {
+	return fairqueue.NewQueue(max(1, runtime.GOMAXPROCS(0)/2), maxRSAKeygens, maxRSAKeygensPerAccount)
 }
 
-// EnterHeavy waits for a turn to generate a key, if generating a key of this spec is slow (RSA). The caller must call
-// leave afterwards.
-func (r *Request) EnterHeavy(spec kms.KeySpec) (leave func(), err error) {
+// WaitForKeygenSlot waits for a turn to generate a key, if generating a key of this spec is slow (RSA). The caller must
+// call leave afterwards.
+func (r *Request) WaitForKeygenSlot(spec kms.KeySpec) (leave func(), err error) {
 	if spec != kms.RSA2048 && spec != kms.RSA3072 && spec != kms.RSA4096 {
 		return func() {}, nil
 	}
-	leave, ok := r.gate.heavy.Wait(r.Ctx, r.Scope.Account)
+	leave, ok := r.gate.rsaKeygenQueue.Wait(r.Ctx, r.Scope.Account)
 	if !ok {
 		return nil, kms.Errorf(kms.CodeThrottled, "Too many RSA keys are being made on this node; try again later.").RetryIn(5 * time.Second)
 	}

@@ -7,8 +7,8 @@ import (
 
 // One account cannot take the turns of the others, and all accounts together cannot exceed the node's limit.
 func TestRSAKeysAreMadeInTurn(t *testing.T) {
-	h := newHeavyWork()
-	for range maxHeavyPerAccount {
+	h := newRSAKeygenQueue()
+	for range maxRSAKeygensPerAccount {
 		if !h.Enter("greedy") {
 			t.Fatal("refused within its share")
 		}
@@ -16,8 +16,8 @@ func TestRSAKeysAreMadeInTurn(t *testing.T) {
 	if h.Enter("greedy") {
 		t.Error("an account got more than its share")
 	}
-	taken := maxHeavyPerAccount
-	for i := 0; taken < maxHeavyRequests; i++ {
+	taken := maxRSAKeygensPerAccount
+	for i := 0; taken < maxRSAKeygens; i++ {
 		if !h.Enter(strconv.Itoa(i)) {
 			t.Fatalf("%d are waiting and another account is refused", taken)
 		}

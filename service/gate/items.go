@@ -46,16 +46,16 @@ type Part struct {
 // TakeResource returns the resource that was last added to the audit record, if any, for use in a Part. It clears the
 // request's list of resources.
 func (r *Request) TakeResource() (last audit.Resource) {
-	if r.found > 0 {
-		last = r.resources[r.found-1]
+	if r.resourceCount > 0 {
+		last = r.resources[r.resourceCount-1]
 	}
-	r.found = 0
+	r.resourceCount = 0
 	return last
 }
 
 // SetParts makes the gate write one audit record for each part, instead of a single record for the call. The keys in
 // parts replace any keys that NoteKeyUsed has recorded as used.
-func (r *Request) SetParts(parts []Part) { r.parts, r.usedKeys = parts, 0 }
+func (r *Request) SetParts(parts []Part) { r.parts, r.usedKeyCount = parts, 0 }
 
 // DependsOnContext calls decide, and reports whether a policy or a grant asked for the encryption context meanwhile.
 func (r *Request) DependsOnContext(decide func()) bool {

@@ -24,8 +24,8 @@ const schemaField = 0
 // questionHandler handles one kind of question from other members.
 type questionHandler func(ctx context.Context, s *Gate, v *catalog.View, question cbor.RawMessage) (any, error)
 
-// Answering adapts a typed function into the handler for one kind of question. See Table.Answers.
-func Answering[Q any](answer func(context.Context, *Gate, *catalog.View, *Q) (any, error)) questionHandler {
+// NewQuestionHandler adapts a typed function into the handler for one kind of question. See Table.QuestionHandlers.
+func NewQuestionHandler[Q any](answer func(context.Context, *Gate, *catalog.View, *Q) (any, error)) questionHandler {
 	return func(ctx context.Context, s *Gate, v *catalog.View, question cbor.RawMessage) (any, error) {
 		q := new(Q)
 		if err := cbor.Unmarshal(question, q); err != nil {
@@ -36,8 +36,8 @@ func Answering[Q any](answer func(context.Context, *Gate, *catalog.View, *Q) (an
 }
 
 // AskMembers sends a question to the other members and passes each response to take. number identifies the kind of
-// question; see Table.Answers. silent is the number of members without a usable response: they did not respond, their
-// response was unreadable, or take returned false. Such members do not fail the call.
+// question; see Table.QuestionHandlers. silent is the number of members without a usable response: they did not
+// respond, their response was unreadable, or take returned false. Such members do not fail the call.
 func AskMembers[A any](r *Request, number uint64, question any, take func(A) bool) (silent int, err error) {
 	sealed, err := sealMessage(r.View, questionPurpose, nil, map[uint64]any{schemaField: 1, number: question})
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Gate) Answer(ctx context.Context, sealed []byte) ([]byte, error) {
 	if err := openMessage(hold.View(), questionPurpose, nil, sealed, &question); err != nil {
 		return nil, err
 	}
-	for number, answer := range s.Answers {
+	for number, answer := range s.QuestionHandlers {
 		if asked, ok := question[number]; ok {
 			a, err := answer(ctx, s, hold.View(), asked)
 			if err != nil {

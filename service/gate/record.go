@@ -14,12 +14,12 @@ import (
 
 // recorded holds the data that a request collects for its audit record.
 type recorded struct {
-	noted      [6]audit.Pair     // initial storage for parameters, to avoid an allocation
-	parameters []audit.Pair      // request parameters, added by Note and its variants
-	resources  [2]audit.Resource // the resources that the request resolved
-	found      int               // number of entries of resources that are in use
-	parts      []Part            // set only for a batch call
-	eventID    [16]byte          // event id of the audit record
+	parameterBuf  [6]audit.Pair     // initial storage for parameters, to avoid an allocation
+	parameters    []audit.Pair      // request parameters, added by Note and its variants
+	resources     [2]audit.Resource // the resources that the request resolved
+	resourceCount int               // number of entries of resources that are in use
+	parts         []Part            // set only for a batch call
+	eventID       [16]byte          // event id of the audit record
 }
 
 // audit writes the audit record of a call that ends with the given response or error. If the call made a change, or may
@@ -34,7 +34,7 @@ func (r *Request) audit(answer any, err error) error {
 		Region:    cmp.Or(r.Scope.Region, r.gate.Regions[0]),
 		SourceIP:  r.Call.Source,
 		UserAgent: r.Call.UserAgent,
-		Resources: r.resources[:r.found],
+		Resources: r.resources[:r.resourceCount],
 		ReadOnly:  !r.Op.Mutates,
 		Recipient: r.Scope.Account,
 		Node:      r.gate.NodeName,
@@ -165,14 +165,14 @@ func (r *Request) ReplaceNote(key, value string) {
 
 // NoteKeyUsed adds k to the keys that count as used if the call succeeds. A call uses two keys at most.
 func (r *Request) NoteKeyUsed(k *catalog.Key) {
-	if r.usedKeys < len(r.used) {
-		r.used[r.usedKeys] = k
-		r.usedKeys++
+	if r.usedKeyCount < len(r.used) {
+		r.used[r.usedKeyCount] = k
+		r.usedKeyCount++
 	}
 }
 
 // NoteOnlyKeyUsed is NoteKeyUsed, but it replaces the keys that were noted before.
-func (r *Request) NoteOnlyKeyUsed(k *catalog.Key) { r.used[0], r.usedKeys = k, 1 }
+func (r *Request) NoteOnlyKeyUsed(k *catalog.Key) { r.used[0], r.usedKeyCount = k, 1 }
 
 // NotePendingDeletion records that the use of k was refused because k is pending deletion. The gate reports this to
 // Observer.PendingDeletion when the call ends.
@@ -191,7 +191,7 @@ func (r *Request) noteUse() {
 		service, _, _ := strings.Cut(r.Op.Action, ":")
 		r.hold.View().NoteAccessKey(id, at, service, r.Scope.Region)
 	}
-	for _, k := range r.used[:r.usedKeys] {
+	for _, k := range r.used[:r.usedKeyCount] {
 		k.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, r.eventID)
 	}
 	for _, p := range r.parts {
@@ -210,7 +210,7 @@ func (r *Request) observe(err error) {
 				r.gate.Observer.Used(r.Op, p.Key.Spec, p.Key.ID)
 			}
 		}
-		for _, k := range r.used[:r.usedKeys] {
+		for _, k := range r.used[:r.usedKeyCount] {
 			r.gate.Observer.Used(r.Op, k.Spec, k.ID)
 		}
 	}
@@ -227,15 +227,15 @@ func (r *Request) responseElements(answer any) []audit.Pair {
 	case r.handler.auditResponse != nil:
 		return r.handler.auditResponse(r, answer)
 	case r.Op.Mutates:
-		return audit.Texts("keyId", r.KeyFound())
+		return audit.Texts("keyId", r.ResolvedKeyARN())
 	}
 	return nil
 }
 
-// KeyFound returns the ARN of the key that the call referred to, or "" if there is none. CloudTrail records this ARN
-// even if the response does not contain it.
-func (r *Request) KeyFound() string {
-	for _, resource := range r.resources[:r.found] {
+// ResolvedKeyARN returns the ARN of the key that the call referred to, or "" if there is none. CloudTrail records this
+// ARN even if the response does not contain it.
+func (r *Request) ResolvedKeyARN() string {
+	for _, resource := range r.resources[:r.resourceCount] {
 		if resource.Type == TypeKey {
 			return resource.ARN
 		}

@@ -65,28 +65,28 @@ type parsed struct {
 // newer view, it runs the request again.
 type decision struct {
 	hold       catalog.Hold // keeps the catalog from being wiped while the request reads it
-	held       bool         // whether hold has been acquired and not yet released
+	hasHold    bool         // whether hold has been acquired and not yet released
 	confirmed  bool         // The view includes everything that was committed when the request arrived.
 	confirmErr error        // error from the failed attempt to confirm the view
 	leased     bool         // The request is served under the lease, without asking the leader.
 
-	work          policy.Work     // remaining budget for policy evaluation
+	workLeft      policy.Work     // remaining budget for policy evaluation
 	loopWorkSpent policy.Work     // budget spent on earlier items; see NextItem
 	releaseTurn   func()          // releases the CPU turn; see TakeTurn
 	viewOutdated  bool            // A newer view appeared while the request waited for its turn.
 	query         auth.Query      // query of the latest decision on a key
 	facts         Facts           // facts of the latest decision
 	effect        policy.Effect   // effect of the latest decision
-	keptBuf       [2]cachedValues // initial storage for the values that Facts caches
+	cacheBuf      [2]cachedValues // initial storage for the values that Facts caches
 
 	sawContext bool // A policy or a grant has read the encryption context.
 
-	// guarding makes the request collect the records that authorize it in the three fields below. The request's
+	// collectGuards makes the request collect the records that authorize it in the three fields below. The request's
 	// transaction then fails if one of these records changes before it commits.
-	guarding bool
-	reads    []auth.Decision  // policy decisions, with the records that they read
-	granted  []fsm.Guard      // preconditions on grants and accounts
-	scanned  []fsm.ScopeGuard // preconditions on sets of records, such as a key's aliases
+	collectGuards   bool
+	policyDecisions []auth.Decision  // policy decisions, with the records that they read
+	authGuards      []fsm.Guard      // preconditions on grants and accounts
+	authScopeGuards []fsm.ScopeGuard // preconditions on sets of records, such as a key's aliases
 }
 
 // outcome is the result of the call.
@@ -96,10 +96,10 @@ type outcome struct {
 	shortMemory  bool   // The cluster keeps the transaction's id only for fsm.ShortMemory.
 	answer       any    // response passed to finish; wiped if it is not sent
 
-	generated       secret.Bytes    // material of the key being created
-	used            [2]*catalog.Key // keys to record as used if the call succeeds
-	usedKeys        int
-	pendingDeletion *catalog.Key // key that was refused because it is pending deletion
+	generatedMaterial secret.Bytes    // material of the key being created
+	used              [2]*catalog.Key // keys to record as used if the call succeeds
+	usedKeyCount      int
+	pendingDeletion   *catalog.Key // key that was refused because it is pending deletion
 
 	onceCache map[reflect.Type]any // values cached by Once
 	redeemed  *redeemedShares      // shares redeemed by KeyShares
@@ -126,8 +126,8 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 // Release may be called more than once.
 func (r *Request) Release() {
 	r.endTurn()
-	if r.held {
-		r.held = false
+	if r.hasHold {
+		r.hasHold = false
 		r.hold.Release()
 	}
 }

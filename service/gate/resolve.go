@@ -38,8 +38,8 @@ func (r *Request) ParseKey(s string) (kms.KeyRef, error) {
 	return ref, nil
 }
 
-// ParseSubject parses the identifier of the request's key into r.Key and records it for the audit trail.
-func (r *Request) ParseSubject(key string) (err error) {
+// ParseRequestKey parses the identifier of the request's key into r.Key and records it for the audit trail.
+func (r *Request) ParseRequestKey(key string) (err error) {
 	if r.Key, err = r.ParseKey(key); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 		err = r.RequireEnabledAccount(s.Account)
 	}
 	if err == nil {
-		r.Resource(k.ARN, TypeKey)
+		r.NoteResource(k.ARN, TypeKey)
 		return k, nil
 	}
 	if NotFound(err, "") == err { // any error other than catalog.ErrNotFound
@@ -94,8 +94,8 @@ func (r *Request) RequireEnabledAccount(account string) error {
 	if err == nil && a.Disabled {
 		err = catalog.ErrNotFound
 	}
-	if err == nil && r.guarding {
-		r.granted = append(r.granted, a.Guard())
+	if err == nil && r.collectGuards {
+		r.authGuards = append(r.authGuards, a.Guard())
 	}
 	return err
 }
@@ -129,9 +129,9 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 // key in its own account under the default key policy. Otherwise the error is the same as for a key that the caller may
 // not use. A missing alias could point to any key, so the check then uses key/*.
 func (r *Request) AllowMissingKey(action string, ref kms.KeyRef) error {
-	guarding := r.guarding
-	r.guarding = false
-	defer func() { r.guarding = guarding }()
+	guarding := r.collectGuards
+	r.collectGuards = false
+	defer func() { r.collectGuards = guarding }()
 	resource := "key/*"
 	if ref.Alias == "" {
 		resource = "key/" + ref.ID
@@ -164,7 +164,7 @@ func resourceOf(ref kms.KeyRef) string {
 // UseKey finds a key and checks that the caller may perform action on it.
 func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]string) (*catalog.Key, error) {
 	// Check the grant tokens first, so that the error for a bad token does not reveal whether the key exists.
-	if err := r.OpenTokens(); err != nil {
+	if err := r.CheckGrantTokens(); err != nil {
 		return nil, err
 	}
 	k, err := r.FindKey(ref, action)
@@ -178,7 +178,7 @@ func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]strin
 func (r *Request) AllowKey(k *catalog.Key, action, alias string, context map[string]string) error {
 	r.query = auth.Query{
 		Action: action, Resource: k.ARN, ResourceAccount: k.Scope.Account,
-		Key: true, Policy: k.Policy.Document.Policy(), PolicyRef: k.Policy.Ref(), Grants: (*grantsOf)(r),
+		Key: true, Policy: k.Policy.Document.Policy(), PolicyRef: k.Policy.Ref(), Grants: (*grantFinder)(r),
 	}
 	return r.Allow(&r.query, Facts{Key: k, Alias: alias, EncryptionContext: context})
 }
@@ -188,10 +188,10 @@ func (r *Request) AllowAlias(name string) error {
 	return r.Allow(&auth.Query{Resource: kms.ARN(r.Partition, r.Scope, name), ResourceAccount: r.Scope.Account}, Facts{Alias: name})
 }
 
-// AllowAll checks that the caller may perform an operation that has no single resource.
-func (r *Request) AllowAll() error { return r.AllowAction(r.Op.Action) }
+// AllowOperation checks that the caller may perform an operation that has no single resource.
+func (r *Request) AllowOperation() error { return r.AllowAction(r.Op.Action) }
 
-// AllowAction is like AllowAll, but checks the given action instead of the operation's action.
+// AllowAction is like AllowOperation, but checks the given action instead of the operation's action.
 func (r *Request) AllowAction(action string) error {
 	return r.AllowIn(r.Scope.Region, action)
 }
@@ -218,8 +218,8 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 	if f.Region == "" {
 		f.Region = r.Scope.Region
 	}
-	f.cached = r.keptBuf[:0]
-	r.facts, q.Context, q.Work = f, &r.facts, &r.work
+	f.cached = r.cacheBuf[:0]
+	r.facts, q.Context, q.Work = f, &r.facts, &r.workLeft
 	d, err := r.evaluate(q)
 	if err != nil {
 		return err
@@ -229,8 +229,8 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 		return r.facts.Err
 	}
 	if !d.Allow() {
-		if r.work < 0 {
-			return ErrWork()
+		if r.workLeft < 0 {
+			return ErrPolicyTooExpensive()
 		}
 		resource := q.Resource
 		if f.Key != nil && f.Alias != "" { // Do not reveal which key the alias points to.
@@ -238,8 +238,8 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 		}
 		return r.Denied(q.Action, resource)
 	}
-	if r.guarding {
-		r.reads = append(r.reads, d)
+	if r.collectGuards {
+		r.policyDecisions = append(r.policyDecisions, d)
 		if d.Grant != "" {
 			r.guardGrant(f.Key, d.Grant)
 		}
@@ -253,29 +253,29 @@ func (r *Request) ExplicitlyDenied() bool { return r.effect == policy.ExplicitDe
 // WouldAllow is like Allow, but for a hypothetical request of principal p. The records that it reads do not become
 // preconditions of the request's transaction.
 func (r *Request) WouldAllow(p *auth.Principal, q *auth.Query, f Facts) error {
-	defer r.suppose(p)()
+	defer r.impersonate(p)()
 	return r.Allow(q, f)
 }
 
 // Simulate returns the policy decision for a hypothetical request of q.Principal. Unlike Allow, it does not fill empty
 // fields of q and f from the call. The records that it reads do not become preconditions of the request's transaction.
 func (r *Request) Simulate(q *auth.Query, f Facts) (auth.Decision, error) {
-	defer r.suppose(q.Principal)()
+	defer r.impersonate(q.Principal)()
 	f.Request, f.Simulated = r, true
 	if f.Key != nil {
-		q.Grants = (*grantsOf)(r)
+		q.Grants = (*grantFinder)(r)
 	}
-	r.facts, q.Context, q.Work = f, &r.facts, &r.work
+	r.facts, q.Context, q.Work = f, &r.facts, &r.workLeft
 	d := auth.Decide(q)
 	return d, r.facts.Err
 }
 
-// suppose makes p the request's principal until restore is called. In the meantime, authorization checks add no
+// impersonate makes p the request's principal until restore is called. In the meantime, authorization checks add no
 // preconditions to the request's transaction.
-func (r *Request) suppose(p *auth.Principal) (restore func()) {
-	caller, guarding := r.Principal, r.guarding
-	r.Principal, r.guarding = p, false
-	return func() { r.Principal, r.guarding = caller, guarding }
+func (r *Request) impersonate(p *auth.Principal) (restore func()) {
+	caller, guarding := r.Principal, r.collectGuards
+	r.Principal, r.collectGuards = p, false
+	return func() { r.Principal, r.collectGuards = caller, guarding }
 }
 
 // Denied returns the access-denied error for an action on a resource.
@@ -283,16 +283,16 @@ func (r *Request) Denied(action, resource string) error {
 	return kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s", r.Principal.ARN, action, kms.Printable(resource))
 }
 
-// Resource adds a resource that the call acts on to the audit record.
-func (r *Request) Resource(arn, kind string) {
-	if r.found < len(r.resources) {
-		r.resources[r.found] = audit.Resource{ARN: arn, AccountID: r.ownerOf(arn), Type: kind}
-		r.found++
+// NoteResource adds a resource that the call acts on to the audit record.
+func (r *Request) NoteResource(arn, kind string) {
+	if r.resourceCount < len(r.resources) {
+		r.resources[r.resourceCount] = audit.Resource{ARN: arn, AccountID: r.ownerOf(arn), Type: kind}
+		r.resourceCount++
 	}
 }
 
 // HasResource reports whether a resource has been added to the call's audit record.
-func (r *Request) HasResource() bool { return r.found > 0 }
+func (r *Request) HasResource() bool { return r.resourceCount > 0 }
 
 // ownerOf returns the account of an ARN, or the caller's account if arn is not an ARN.
 func (r *Request) ownerOf(arn string) string {

@@ -14,7 +14,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.hold, r.held = hold, true
+	r.hold, r.hasHold = hold, true
 	r.refreshView()
 	if err := r.awaitIndex(ctx); err != nil {
 		return nil, err
@@ -26,9 +26,9 @@ func (r *Request) run(ctx context.Context) (any, error) {
 				return nil, err
 			}
 		}
-		return r.change(ctx)
+		return r.runChange(ctx)
 	case r.handler.urgent:
-	case r.Op.Crypto, r.Call.Stale && !r.handler.lasting:
+	case r.Op.Crypto, r.Call.AllowStale && !r.handler.lasting:
 		r.leased = true
 		if err = r.gate.Node.Lease(); err == nil {
 			r.refreshView() // A valid lease proves only that the latest view is recent enough, so switch to it.
@@ -149,9 +149,9 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 // current view of the state.
 func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	// Discard what the previous attempt collected.
-	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0]
-	r.work, r.loopWorkSpent = policy.MaxWork, 0
-	r.found, r.usedKeys, r.pendingDeletion, r.parts = 0, 0, nil, nil
+	r.policyDecisions, r.authGuards, r.authScopeGuards = r.policyDecisions[:0], r.authGuards[:0], r.authScopeGuards[:0]
+	r.workLeft, r.loopWorkSpent = policy.MaxWork, 0
+	r.resourceCount, r.usedKeyCount, r.pendingDeletion, r.parts = 0, 0, nil, nil
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}

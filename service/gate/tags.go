@@ -12,9 +12,9 @@ import (
 
 // Limits on the number of tags and on the length of their keys and values in characters.
 var (
-	MaxTags     = validate.Named("Tags").Most
-	maxTagKey   = validate.Named("TagKey").Most
-	maxTagValue = validate.Named("TagValue").Most
+	MaxTags     = validate.Named("Tags").Max
+	maxTagKey   = validate.Named("TagKey").Max
+	maxTagValue = validate.Named("TagValue").Max
 )
 
 func parseTags(r *Request, m *validate.Field, v reflect.Value) error {
@@ -31,7 +31,7 @@ func parseTags(r *Request, m *validate.Field, v reflect.Value) error {
 
 func parseTagKeys(r *Request, m *validate.Field, v reflect.Value) error {
 	keys := v.Interface().([]string)
-	if err := (&validate.Shape{Least: 1, Most: MaxTags}).Length(m.Name, len(keys)); err != nil {
+	if err := (&validate.Shape{Min: 1, Max: MaxTags}).CheckLength(m.Name, len(keys)); err != nil {
 		return err
 	}
 	for _, key := range keys {
@@ -48,7 +48,7 @@ func CheckTags(tags map[string]string) error {
 	if len(tags) > MaxTags {
 		return kms.Errorf(kms.CodeInvalidTag, "Too many tags")
 	}
-	if err := CheckCases(tags); err != nil {
+	if err := CheckTagKeyCase(tags); err != nil {
 		return err
 	}
 	for key, value := range tags {
@@ -77,9 +77,9 @@ func checkTagKey(key string) error {
 	return nil
 }
 
-// CheckCases rejects tags whose keys differ only in case. Condition keys ignore case, so a policy could not tell such
-// tags apart. AWS KMS accepts them.
-func CheckCases(tags map[string]string) error {
+// CheckTagKeyCase rejects tags whose keys differ only in case. Condition keys ignore case, so a policy could not tell
+// such tags apart. AWS KMS accepts them.
+func CheckTagKeyCase(tags map[string]string) error {
 	seen := make(map[string]bool, len(tags))
 	for key := range tags {
 		name := auth.Fold(key)

@@ -17,13 +17,13 @@ const maxQuickWork = policy.MaxWork / 20
 // evaluate evaluates the policies. If the evaluation exceeds maxQuickWork, it waits for the account's CPU turn and
 // starts over with the full budget.
 func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
-	if all := r.work; r.releaseTurn == nil && all > maxQuickWork {
-		r.work = maxQuickWork
-		if d := auth.Decide(q); r.work >= 0 {
-			r.work += all - maxQuickWork
+	if all := r.workLeft; r.releaseTurn == nil && all > maxQuickWork {
+		r.workLeft = maxQuickWork
+		if d := auth.Decide(q); r.workLeft >= 0 {
+			r.workLeft += all - maxQuickWork
 			return d, nil
 		}
-		r.work = all
+		r.workLeft = all
 		if err := r.TakeTurn(); err != nil {
 			return auth.Decision{}, err
 		}
@@ -32,9 +32,9 @@ func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
 	return auth.Decide(q), nil
 }
 
-// ErrWork returns the error for a request whose policy evaluation would use too much CPU time. The message lists the
-// causes that the caller or an administrator can fix.
-func ErrWork() error {
+// ErrPolicyTooExpensive returns the error for a request whose policy evaluation would use too much CPU time. The
+// message lists the causes that the caller or an administrator can fix.
+func ErrPolicyTooExpensive() error {
 	return kms.Errorf(kms.CodeLimitExceeded, "The policies that apply to this request take more work than one request may cost: "+
 		"use fewer values with wildcards and policy variables in them, or less context, fewer tags or claims in the request.")
 }
@@ -49,8 +49,8 @@ func (r *Request) NextItem() (bool, error) {
 	if err := r.TakeTurn(); err != nil {
 		return false, err
 	}
-	r.loopWorkSpent += policy.MaxWork - r.work
-	r.work = policy.MaxWork
+	r.loopWorkSpent += policy.MaxWork - r.workLeft
+	r.workLeft = policy.MaxWork
 	return r.loopWorkSpent < maxLoopWork, nil
 }
 

@@ -16,7 +16,7 @@ func accessKeyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpListAccessKeys] = gate.Read(nil, listAccessKeys)
 	all[kms.OpUpdateAccessKey] = gate.Write(nil, updateAccessKey, replayAccessKey)
 	all[kms.OpDeleteAccessKey] = gate.Write(nil, deleteAccessKey, replayDeleteAccessKey)
-	all[kms.OpGetAccessKeyLastUsed] = gate.Read(nil, accessKeyLastUsed)
+	all[kms.OpGetAccessKeyLastUsed] = gate.Read(nil, getAccessKeyLastUsed)
 }
 
 // holderNameOrCaller returns the name of the identity whose access keys a request is about. As at AWS, an empty name
@@ -39,7 +39,7 @@ func parseHolderName(r *gate.Request, _, name string) error {
 	if err != nil || name == kms.RootName {
 		return err
 	}
-	return user.nameShape.Refuse("userName", name)
+	return user.nameShape.CheckText("userName", name)
 }
 
 // findHolder finds and authorizes the holder of access keys: a user or the account's root. Only the root may manage the
@@ -60,7 +60,7 @@ func findHolder(r *gate.Request, name string) (*catalog.Identity, error) {
 	if r.Principal.Type != kms.TypeRoot {
 		return nil, r.Denied(r.Op.Action, arn)
 	}
-	r.Resource(arn, gate.TypeAccount)
+	r.NoteResource(arn, gate.TypeAccount)
 	return root, allowIdentity(r, arn, gate.Facts{})
 }
 
@@ -98,7 +98,8 @@ func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, err
 	// The scope is the set of the identity's access keys, but a root's first access key is not a member of it. A limit
 	// on the scope's size could therefore admit one key too many. Also require that the scope is unchanged since the
 	// keys were counted above.
-	c := &gate.Change{Event: "access_key.created", Guards: []fsm.Guard{i.Guard()}, Below: []fsm.ScopeGuard{r.View.Unchanged(scope), {Scope: scope, Below: maxAccessKeys}}}
+	c := &gate.Change{Event: "access_key.created", Guards: []fsm.Guard{i.Guard()},
+		ScopeGuards: []fsm.ScopeGuard{r.View.Unchanged(scope), {Scope: scope, Below: maxAccessKeys}}}
 	c.Answer = accessKeyAnswer(r, body, holderName(i), true)
 	return c, c.Put(r, ids.Credential(id), body, scope)
 }
@@ -205,14 +206,14 @@ func deleteAccessKey(r *gate.Request, q *kms.DeleteAccessKeyRequest) (*gate.Chan
 	return c, dropAccessKey(r, c, old)
 }
 
-// accessKeyLastUsed reports the last use of an access key that the members know of.
-func accessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
+// getAccessKeyLastUsed reports the last use of an access key that the members know of.
+func getAccessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
 	c, err := r.View.AccessKey(q.AccessKeyID)
 	if err == nil && c.Account != r.Scope.Account {
 		err = catalog.ErrNotFound
 	}
 	if err != nil {
-		if denied := r.AllowAll(); denied != nil {
+		if denied := r.AllowOperation(); denied != nil {
 			return nil, denied
 		}
 		return nil, gate.NotFound(err, "The Access Key with id %s cannot be found.", kms.Printable(q.AccessKeyID))

@@ -18,7 +18,7 @@ func accountAliasHandlers(all map[*kms.Operation]*gate.Handler) {
 
 // callersAccount authorizes the operation and returns the caller's account.
 func callersAccount(r *gate.Request) (*catalog.Account, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	return r.View.Account(r.Scope.Account)
@@ -58,7 +58,7 @@ func setAccountAlias(r *gate.Request, old *catalog.Account, alias, event string)
 }
 
 func replayAccountAlias(r *gate.Request, _ *gate.Records) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	return &kms.Empty{}, nil

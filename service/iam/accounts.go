@@ -16,7 +16,7 @@ import (
 
 func accountHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetCallerIdentity] = gate.Read(nil, callerIdentity)
-	all[kms.OpGetCallerIdentity].Or(gate.Read(nil, describeToken))
+	all[kms.OpGetCallerIdentity].AddAlternate(gate.Read(nil, describeToken))
 	all[kms.OpCreateAccount] = gate.Write(nil, createAccount, replayCreateAccount,
 		gate.AuditResponse(createAccountAudit))
 	all[kms.OpListAccounts] = gate.Read(nil, listAccounts)
@@ -24,7 +24,7 @@ func accountHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	return &kms.CallerIdentityAnswer{Account: r.Principal.Account, ARN: r.Principal.ARN, UserID: r.Principal.UserID}, nil
@@ -75,7 +75,7 @@ func (a *accountRecords) write(ids catalog.IDs, put func(ref fsm.Ref, body any) 
 }
 
 func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	id := q.AccountID
@@ -89,7 +89,7 @@ func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, 
 	ids := r.View.IDs()
 	c := &gate.Change{Event: "account.created"}
 	_, err := r.View.Account(id)
-	if err := c.Absent(err, ids.Account(id), "The account %s exists already.", id); err != nil {
+	if err := c.RequireAbsent(err, ids.Account(id), "The account %s exists already.", id); err != nil {
 		return nil, err
 	}
 	a, err := newAccount(id, q.Name, false, r.LogNow())
@@ -111,10 +111,10 @@ func accountAnswer(r *gate.Request, a *kms.Account, c *kms.Credential) *kms.Crea
 	return &kms.CreateAccountAnswer{Account: accountEntry(a), AccessKeyID: c.AccessKeyID, SecretAccessKey: kms.SensitiveString(c.Secret)}
 }
 
-func noteAccountResource(r *gate.Request, id string) { r.Resource(r.RootARN(id), gate.TypeAccount) }
+func noteAccountResource(r *gate.Request, id string) { r.NoteResource(r.RootARN(id), gate.TypeAccount) }
 
 func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	a, err := gate.Record[kms.Account](rs, fsm.KindAccount)
@@ -129,7 +129,7 @@ func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
 }
 
 func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	old, err := r.View.Account(q.AccountID)
@@ -147,7 +147,7 @@ func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error
 }
 
 func replayAccount(r *gate.Request, rs *gate.Records) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	a, err := gate.Record[kms.Account](rs, fsm.KindAccount)
@@ -159,14 +159,14 @@ func replayAccount(r *gate.Request, rs *gate.Records) (any, error) {
 }
 
 func listAccounts(r *gate.Request, q *kms.ListRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 100)
 	if err != nil {
 		return nil, err
 	}
-	shown, next := paging.Cut(p, r.View.Accounts(p.After, p.Read), func(a *catalog.Account) string { return a.ID })
+	shown, next := paging.Cut(p, r.View.Accounts(p.After, p.ReadLimit), func(a *catalog.Account) string { return a.ID })
 	return &kms.ListAccountsAnswer{NextMarker: next,
 		Accounts: paging.Each(shown, func(a *catalog.Account) kms.AccountEntry { return accountEntry(&a.Account) })}, nil
 }

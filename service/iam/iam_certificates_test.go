@@ -25,7 +25,7 @@ func TestClientCertificates(t *testing.T) {
 	w.NewRole(t, "tagged", servicetest.AnchorTrust("a", `,"StringEquals":{"aws:PrincipalTag/x509Subject/OU":"shop"}`),
 		servicetest.Permit("kms:Encrypt", "*"))
 	w.NewRole(t, "other", servicetest.AnchorTrust("b", ""), servicetest.Permit("kms:Encrypt", "*"))
-	w.NewRole(t, "users", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+	w.NewRole(t, "users", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.Permit("kms:Encrypt", "*"))
 	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
 		Mappings: []kms.CertificateMapping{
@@ -140,7 +140,7 @@ func TestCertificateIsGuarded(t *testing.T) {
 		w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
 			Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
 		other := w.Cluster.Node(servicetest.Options{Now: c.Now})
-		w.Break(servicetest.BeforeFirstProposal(func() {
+		w.SetFaults(servicetest.BeforeFirstProposal(func() {
 			var request any = &kms.ProviderRequest{Provider: "a"}
 			if op == kms.OpUpdateAssumeRolePolicy {
 				request = &kms.UpdateAssumeRolePolicyRequest{Name: "shop", PolicyDocument: servicetest.AnchorTrust("b",
@@ -187,7 +187,7 @@ func TestTrustAnchorRules(t *testing.T) {
 		servicetest.Want(t, what, err, kms.CodeValidation)
 	}
 	made := w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM() +
-		"\n" + servicetest.Authority, Mappings: append(good, good...)}).(*kms.TrustAnchorAnswer)
+		"\n" + servicetest.AuthorityPEM, Mappings: append(good, good...)}).(*kms.TrustAnchorAnswer)
 	if len(made.Warnings) != 1 || !strings.Contains(made.Warnings[0], "no role r") {
 		t.Errorf("mapped to a role that is not there: %q", made.Warnings)
 	}

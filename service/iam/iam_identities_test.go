@@ -25,7 +25,7 @@ func TestIdentityNames(t *testing.T) {
 	}
 	for _, k := range servicetest.IdentityKinds {
 		made := entryOf(w.Must(t, w.Alice, k.Create, k.CreateRequest("Team-A", "/x/")))
-		if want := servicetest.IAMARN(servicetest.AliceID, k.Noun+"x/Team-A"); made.ARN != want ||
+		if want := servicetest.IAMARN(servicetest.AliceID, k.ARNPrefix+"x/Team-A"); made.ARN != want ||
 			made.Name != "Team-A" || made.Path != "/x/" {
 			t.Errorf("made %+v", made)
 		}
@@ -33,30 +33,30 @@ func TestIdentityNames(t *testing.T) {
 			_, err := w.Do(w.Alice, k.Create, k.CreateRequest("tEAM-a", path))
 			servicetest.Want(t, "the same name", err, kms.CodeAlreadyExists)
 		}
-		if got := entryOf(getters[k.Noun]("TEAM-A")); got.ID != made.ID || got.Name != "Team-A" {
+		if got := entryOf(getters[k.ARNPrefix]("TEAM-A")); got.ID != made.ID || got.Name != "Team-A" {
 			t.Errorf("by another spelling: %+v", got)
 		}
 		w.Must(t, w.Bob, k.Create, k.CreateRequest("Team-A", "")) // Another account can use the same name.
 		w.Must(t, w.Alice, k.Remove, &kms.IdentityRequest{Name: "team-a"})
 		again := entryOf(w.Must(t, w.Alice, k.Create, k.CreateRequest("team-a", "")))
 		if again.ID == made.ID || again.Path != "/" ||
-			again.ARN != servicetest.IAMARN(servicetest.AliceID, k.Noun+"team-a") {
+			again.ARN != servicetest.IAMARN(servicetest.AliceID, k.ARNPrefix+"team-a") {
 			t.Errorf("made again: %+v", again)
 		}
 		for name, code := range map[string]kms.Code{long: "", "_+=,.@-": "", "": kms.CodeValidation, long + strings.Repeat("x", 65): kms.CodeValidation, "a b": kms.CodeValidation,
 			"a/b": kms.CodeValidation, "a:b": kms.CodeValidation, "a*": kms.CodeValidation, "\u00fc": kms.CodeValidation, kms.RootName: kms.CodeValidation, "a\x00": kms.CodeValidation} {
 			_, err := w.Do(w.Alice, k.Create, k.CreateRequest(name, ""))
-			servicetest.Want(t, fmt.Sprintf("%s%q", k.Noun, name), err, code)
+			servicetest.Want(t, fmt.Sprintf("%s%q", k.ARNPrefix, name), err, code)
 		}
 		_, err := w.Do(w.Alice, k.Create, k.CreateRequest(long+"x", ""))
 		servicetest.Want(t, "65 characters", err, map[string]kms.Code{"user/": kms.CodeValidation,
-			"role/": kms.CodeValidation}[k.Noun])
+			"role/": kms.CodeValidation}[k.ARNPrefix])
 		segment := "/" + strings.Repeat("p", 510) + "/"
 		for path, code := range map[string]kms.Code{"/": "", "/a/": "", "/a/b.c_+=,@-/": "", segment: "", "a": kms.CodeValidation, "/a": kms.CodeValidation, "a/": kms.CodeValidation, "//": kms.CodeValidation,
 			"/a//b/": kms.CodeValidation, "/./": kms.CodeValidation, "/a/../": kms.CodeValidation, "/a b/": kms.CodeValidation, "/*/": kms.CodeValidation, "/a:/": kms.CodeValidation, "/p" + segment[1:]: kms.CodeValidation} {
 			_, err := w.Do(w.Alice, k.Create,
 				k.CreateRequest(fmt.Sprintf("path-%d", len(path)*1000+strings.Count(path, "b")), path))
-			servicetest.Want(t, k.Noun+path, err, code)
+			servicetest.Want(t, k.ARNPrefix+path, err, code)
 		}
 	}
 	arn := w.NewPolicy(t, "Read-All", servicetest.AllowAll)
@@ -79,7 +79,7 @@ func TestIdentityTags(t *testing.T) {
 		&kms.CreateUserRequest{Name: "u", Tags: map[string]string{"Team": "a", "Other": "x"}})
 	w.Must(t, w.Alice, kms.OpCreateRole,
 		&kms.CreateRoleRequest{Name: "u",
-			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+			AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 			Tags:                     map[string]string{"Team": "a", "Other": "x"}})
 	both := map[string]string{"k": "1", "K": "2"}
 	_, err := w.Do(w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "v", Tags: both})
@@ -87,7 +87,7 @@ func TestIdentityTags(t *testing.T) {
 	for _, k := range []servicetest.IdentityKind{servicetest.IdentityKindOf("user/"),
 		servicetest.IdentityKindOf("role/")} {
 		read := func() map[string]string {
-			if k.Noun == "user/" {
+			if k.ARNPrefix == "user/" {
 				return entryOf(w.Must(t, w.Alice, kms.OpGetUser, &kms.IdentityRequest{Name: "u"})).Tags
 			}
 			return entryOf(w.Must(t, w.Alice, kms.OpGetRole, &kms.IdentityRequest{Name: "u"})).Tags
@@ -128,7 +128,7 @@ func TestIdentityTags(t *testing.T) {
 	for op, q := range map[*kms.Operation]any{
 		kms.OpCreateUser: &kms.CreateUserRequest{Name: "t", Tags: tags},
 		kms.OpCreateRole: &kms.CreateRoleRequest{Name: "t", Tags: tags,
-			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))},
+			AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))},
 		kms.OpCreatePolicy: &kms.CreatePolicyRequest{Name: "t", Tags: tags, PolicyDocument: servicetest.AllowAll},
 	} {
 		_, err := w.Do(who, op, q)
@@ -153,11 +153,11 @@ func TestDeleteConflicts(t *testing.T) {
 	var steps []step
 	for _, k := range servicetest.IdentityKinds {
 		steps = append(steps,
-			step{"attached", k.Noun, on(k.Attach, &kms.AttachPolicyRequest{Name: "n", PolicyARN: arn}),
+			step{"attached", k.ARNPrefix, on(k.Attach, &kms.AttachPolicyRequest{Name: "n", PolicyARN: arn}),
 				on(k.Detach, &kms.AttachPolicyRequest{Name: "n", PolicyARN: arn}), "detach all policies"},
-			step{"inline", k.Noun, on(k.Put, &kms.PutInlinePolicyRequest{Name: "n", PolicyName: "p",
+			step{"inline", k.ARNPrefix, on(k.Put, &kms.PutInlinePolicyRequest{Name: "n", PolicyName: "p",
 				PolicyDocument: servicetest.AllowAll}),
-				on(k.Drop, &kms.DeleteInlinePolicyRequest{Name: "n", PolicyName: "p"}), "inline policies"})
+				on(k.DeleteInline, &kms.DeleteInlinePolicyRequest{Name: "n", PolicyName: "p"}), "inline policies"})
 	}
 	member := &kms.GroupMemberRequest{Name: "n", UserName: "n"}
 	steps = append(steps,
@@ -187,8 +187,8 @@ func TestDeleteConflicts(t *testing.T) {
 	// Removing something that does not exist is a different error.
 	for _, k := range servicetest.IdentityKinds {
 		for op, q := range map[*kms.Operation]any{k.Detach: &kms.AttachPolicyRequest{Name: "n", PolicyARN: arn},
-			k.Drop: &kms.DeleteInlinePolicyRequest{Name: "n", PolicyName: "p"},
-			k.Get:  &kms.GetInlinePolicyRequest{Name: "n", PolicyName: "p"},
+			k.DeleteInline: &kms.DeleteInlinePolicyRequest{Name: "n", PolicyName: "p"},
+			k.Get:          &kms.GetInlinePolicyRequest{Name: "n", PolicyName: "p"},
 			k.Attach: &kms.AttachPolicyRequest{Name: "n", PolicyARN: servicetest.IAMARN(servicetest.AliceID,
 				"policy/none")}} {
 			_, err := w.Do(w.Alice, op, q)
@@ -229,7 +229,7 @@ func TestIdentityLimits(t *testing.T) {
 	const everything = `"Resource":"*"`
 	for _, k := range servicetest.IdentityKinds {
 		w.Must(t, w.Alice, k.Create, k.CreateRequest("n", ""))
-		size := map[string]int{"user/": 2048, "group/": 5120, "role/": 10240}[k.Noun]
+		size := map[string]int{"user/": 2048, "group/": 5120, "role/": 10240}[k.ARNPrefix]
 		put := func(name string, d kms.PolicyDocument) error {
 			_, err := w.Do(w.Alice, k.Put, &kms.PutInlinePolicyRequest{Name: "n", PolicyName: name, PolicyDocument: d})
 			return err
@@ -242,9 +242,9 @@ func TestIdentityLimits(t *testing.T) {
 		servicetest.Want(t, "replaced", put("b", padded(everything, 199, 0)), "")
 		servicetest.Want(t, "no policy", put("c", `{"Version":"2012-10-17"}`), kms.CodeMalformedPolicy)
 		servicetest.Want(t, "with a principal",
-			put("c", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))), kms.CodeMalformedPolicy)
+			put("c", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))), kms.CodeMalformedPolicy)
 		for i := range 11 {
-			arn := w.NewPolicy(t, fmt.Sprintf("%s-%d", strings.TrimSuffix(k.Noun, "/"), i), servicetest.AllowAll)
+			arn := w.NewPolicy(t, fmt.Sprintf("%s-%d", strings.TrimSuffix(k.ARNPrefix, "/"), i), servicetest.AllowAll)
 			q := &kms.AttachPolicyRequest{Name: "n", PolicyARN: arn}
 			_, err := w.Do(w.Alice, k.Attach, q)
 			servicetest.Want(t, fmt.Sprintf("policy %d", i+1), err,
@@ -305,7 +305,7 @@ func TestAccountLimits(t *testing.T) {
 		{kms.TypeUser, 5000, kms.OpCreateUser, &kms.CreateUserRequest{Name: "last"}},
 		{kms.TypeGroup, 300, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "last"}},
 		{kms.TypeRole, 1000, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "last",
-			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}},
+			AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))}},
 	} {
 		w.fill(t, one.most-1, func(ids catalog.IDs) fsm.ScopeID {
 			return ids.IdentitiesOf(servicetest.AliceID, one.kind)
@@ -333,7 +333,7 @@ func TestAccountLimits(t *testing.T) {
 			return ids.Provider(servicetest.AliceID, p.Type, p.Name), p
 		})
 	anchor := func(name string) any {
-		return &kms.CreateTrustAnchorRequest{Name: name, Certificate: servicetest.Authority,
+		return &kms.CreateTrustAnchorRequest{Name: name, Certificate: servicetest.AuthorityPEM,
 			Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}
 	}
 	w.checkLastSlot(t, kms.OpCreateTrustAnchor, anchor("last"), anchor("over"))
@@ -359,7 +359,7 @@ func TestAccountLimits(t *testing.T) {
 func (w *world) checkLastSlot(t *testing.T, op *kms.Operation, last, over any) {
 	t.Helper()
 	other := w.Cluster.Node(servicetest.Options{})
-	w.Break(servicetest.BeforeFirstProposal(func() {
+	w.SetFaults(servicetest.BeforeFirstProposal(func() {
 		_, err := other.Do(w.Alice, op, last)
 		servicetest.Want(t, op.Name+", the last", err, "")
 	}))

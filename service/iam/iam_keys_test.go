@@ -43,7 +43,7 @@ func TestAccessKeySecret(t *testing.T) {
 	for op, q := range map[*kms.Operation]any{kms.OpListAccessKeys: byName, kms.OpUpdateAccessKey: update, kms.OpGetAccessKeyLastUsed: &kms.AccessKeyRequest{AccessKeyID: who.AccessKeyID}, kms.OpGetUser: byName} {
 		text, err := json.Marshal(w.Must(t, w.Alice, op, q))
 		servicetest.Want(t, op.Name, err, "")
-		if servicetest.Shows(text, who.Secret) || strings.Contains(string(text), `"secret`) {
+		if servicetest.ContainsSecret(text, who.Secret) || strings.Contains(string(text), `"secret`) {
 			t.Errorf("%s answers %s", op.Name, text)
 		}
 	}
@@ -53,7 +53,7 @@ func TestAccessKeySecret(t *testing.T) {
 	for _, n := range []*servicetest.Node{w.Node, second} {
 		_, err = create(n)
 		servicetest.Want(t, "again, when it is deleted", err, kms.CodeNotFound)
-		if servicetest.Shows(n.Lines(), who.Secret) {
+		if servicetest.ContainsSecret(n.Lines(), who.Secret) {
 			t.Error("the audit records show the secret")
 		}
 	}
@@ -195,7 +195,7 @@ func TestTheLastAccessKeyOfARootStays(t *testing.T) {
 	made := w.Must(t, w.Alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: kms.RootName}).(*kms.AccessKeyAnswer)
 	second := servicetest.Credentials{AccessKeyID: made.AccessKey.AccessKeyID, Secret: string(made.SecretAccessKey)}
 	met := false
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if !met { // The interfering request makes a proposal too.
 			met = true
 			_, err := w.Do(second, kms.OpUpdateAccessKey, off(second.AccessKeyID))
@@ -204,7 +204,7 @@ func TestTheLastAccessKeyOfARootStays(t *testing.T) {
 	}})
 	_, err = w.Do(w.Alice, kms.OpDeleteAccessKey, drop(first))
 	servicetest.Want(t, "delete one", err, kms.CodeInvalidState)
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	w.Must(t, w.Alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: kms.RootName,
 		AccessKeyID: second.AccessKeyID, Status: kms.AccessKeyActive})
 	w.Must(t, second, kms.OpDeleteAccessKey, drop(first))
@@ -256,7 +256,7 @@ func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 	late := w.NewAccessKey(t, "late")
 	w.Must(t, late, kms.OpGetCallerIdentity, &kms.Empty{})
 	met := false
-	w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "access_key.usage_noted" && !met {
 			met = true
 			w.Must(t, w.Alice, kms.OpDeleteAccessKey,
@@ -264,12 +264,12 @@ func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 		}
 	}})
 	servicetest.Want(t, "write", w.WriteUsage(t.Context()), "")
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	if v := w.Catalog.View(); !met || v.Has(v.IDs().AccessKeyUsage(servicetest.AliceID, late.AccessKeyID)) {
 		t.Error("the record of a deleted access key is left")
 	}
 
-	w.Spoil(t, func(i catalog.IDs) fsm.Ref { return i.AccessKeyUsage(servicetest.AliceID, ids[1]) })
+	w.CorruptRecord(t, func(i catalog.IDs) fsm.Ref { return i.AccessKeyUsage(servicetest.AliceID, ids[1]) })
 	a := w.Must(t, w.Alice, kms.OpGetAccessKeyLastUsed,
 		&kms.AccessKeyRequest{AccessKeyID: ids[1]}).(*kms.AccessKeyLastUsedAnswer)
 	if a.LastUsedDate != nil {

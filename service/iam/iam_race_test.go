@@ -72,7 +72,7 @@ func TestDecisionsGuardWhatAllowedThem(t *testing.T) {
 			_, err := w.Do(who, kms.OpCreateKey, &kms.CreateKeyRequest{})
 			servicetest.Want(t, "before", err, "")
 			other := w.Cluster.Node(servicetest.Options{})
-			w.Break(servicetest.BeforeFirstProposal(func() {
+			w.SetFaults(servicetest.BeforeFirstProposal(func() {
 				_, err := other.Do(w.Alice, row.op, row.change(who))
 				servicetest.Want(t, row.op.Name, err, "")
 			}))
@@ -109,7 +109,7 @@ func TestNoDanglingReferences(t *testing.T) {
 		{kms.OpPutRolePermissionsBoundary, bound, kms.OpDeletePolicy, deletion, missing, conflict},
 		{kms.OpCreateUser, &kms.CreateUserRequest{Name: "bounded", PermissionsBoundary: arn}, kms.OpDeletePolicy, deletion, missing, conflict},
 		{kms.OpCreateRole, &kms.CreateRoleRequest{Name: "bounded", PermissionsBoundary: arn,
-			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))},
+			AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))},
 			kms.OpDeletePolicy, deletion, missing, conflict},
 		{kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: arn,
 			PolicyDocument: servicetest.AllowAll}, kms.OpDeletePolicy, deletion, missing, conflict},
@@ -134,7 +134,7 @@ func TestNoDanglingReferences(t *testing.T) {
 				if removedFirst {
 					first, second, firstRequest, secondRequest, code = p.remove, p.refer, p.of, p.request, p.late
 				}
-				w.Break(servicetest.BeforeFirstProposal(func() {
+				w.SetFaults(servicetest.BeforeFirstProposal(func() {
 					_, err := other.Do(w.Alice, first, firstRequest)
 					servicetest.Want(t, first.Name+", first", err, "")
 				}))
@@ -197,7 +197,7 @@ func TestChangesOfOneIdentityMeet(t *testing.T) {
 		first.Lag(lagging)
 		w.CreateKey(w.Alice)
 		w.CreateKey(w.Alice)
-		w.Break(servicetest.BeforeFirstProposal(func() {
+		w.SetFaults(servicetest.BeforeFirstProposal(func() {
 			_, err := first.Do(w.Alice, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "a", UserName: "u"})
 			servicetest.Want(t, "first", err, "")
 		}))
@@ -215,7 +215,7 @@ func TestAccessKeyLimitUnderRace(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
 		w.NewUser(t, "u", "")
 		other := w.Cluster.Node(servicetest.Options{})
-		w.Break(servicetest.BeforeFirstProposal(func() {
+		w.SetFaults(servicetest.BeforeFirstProposal(func() {
 			_, err := other.Do(w.Alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name})
 			servicetest.Want(t, "the second", err, "")
 		}))

@@ -106,7 +106,7 @@ func TestDelegatedAdministrator(t *testing.T) {
 		servicetest.Statement("Deny",
 			"iam:CreatePolicyVersion iam:DeletePolicy iam:SetDefaultPolicyVersion iam:DeletePolicyVersion", bound)))
 	w.NewUser(t, "free", "") // without a boundary
-	trust := servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))
+	trust := servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))
 	for _, row := range []struct {
 		what    string
 		op      *kms.Operation
@@ -157,7 +157,7 @@ func TestPolicyARNCondition(t *testing.T) {
 	who := w.NewUser(t, "u", servicetest.Permit("iam:Attach* iam:Detach*", "*",
 		`{"ArnEquals":{"iam:PolicyARN":"`+mine+`"}}`))
 	for _, k := range servicetest.IdentityKinds {
-		if k.Noun != "user/" {
+		if k.ARNPrefix != "user/" {
 			w.Must(t, w.Alice, k.Create, k.CreateRequest("u", ""))
 		}
 		for _, op := range []*kms.Operation{k.Attach, k.Detach} {
@@ -182,7 +182,7 @@ func TestEscalation(t *testing.T) {
 	w.NewGroup(t, "admins", servicetest.AllowAll)
 	arn := w.NewPolicy(t, "p", servicetest.AllowAll)
 	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
-		AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "user/nobody"))})
+		AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "user/nobody"))})
 	root := &kms.IdentityRequest{Name: kms.RootName}
 	rootKey := w.Alice.AccessKeyID
 	const denied = kms.CodeAccessDenied
@@ -203,15 +203,16 @@ func TestEscalation(t *testing.T) {
 		{"itself into a group", users, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "admins", UserName: "users"}, denied},
 		{"a group", users, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "t"}, denied},
 		{"a role", users, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "t",
-			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
+			AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))},
+			denied},
 		{"a trust policy", users, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r",
-			PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
+			PolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
 		{"a policy", users, kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: arn,
 			PolicyDocument: servicetest.AllowAll}, denied},
 		{"a provider", users, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
-			ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys}, denied},
+			ClientIDList: []string{"a"}, JWKS: servicetest.UnusedJWKS}, denied},
 		{"an anchor", all, kms.OpCreateTrustAnchor,
-			&kms.CreateTrustAnchorRequest{Name: "a", Certificate: servicetest.Authority,
+			&kms.CreateTrustAnchorRequest{Name: "a", Certificate: servicetest.AuthorityPEM,
 				Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}, denied},
 		{"an access key of the team", users, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "t"}, ""},
 		{"an access key of another", users, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "all"}, denied},

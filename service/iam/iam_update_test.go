@@ -143,7 +143,7 @@ func TestUpdateIsReplacement(t *testing.T) {
 		ClientIDList: []string{"lockstep"}, JWKS: issuer.Keys(),
 		Tags: map[string]string{"team": "shop"}}).(*kms.OIDCProviderAnswer).Provider.ARN
 	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a",
-		Certificate: servicetest.Authority, Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+		Certificate: servicetest.AuthorityPEM, Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
 	dora := w.NewUser(t, "dora", "")
 	const all = "iam:*OpenIDConnectProvider* rolesanywhere:*"
 	allow := servicetest.Statement("Allow", all, "*")
@@ -170,7 +170,7 @@ func TestUpdateIsReplacement(t *testing.T) {
 			JWKS: new(issuer.Keys())})
 		servicetest.Want(t, row.what+", an issuer", err, row.issuer)
 		_, err = w.Do(dora, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a",
-			Certificate: servicetest.Authority})
+			Certificate: servicetest.AuthorityPEM})
 		servicetest.Want(t, row.what+", an anchor", err, row.anchor)
 	}
 }

@@ -104,7 +104,8 @@ func TestWebIdentityClaims(t *testing.T) {
 	servicetest.Want(t, "the session lives on", servicetest.WhoAmI(w.Node, s), "")
 	_, err = w.Login(w.Node, "pod", issuer.Token(pod))
 	servicetest.Want(t, "without the provider", err, kms.CodeInvalidIdentityToken)
-	if servicetest.Shows(w.Lines(), issuer.Token(pod)) || servicetest.Shows(w.Lines(), string(s.SessionToken)) {
+	if servicetest.ContainsSecret(w.Lines(), issuer.Token(pod)) ||
+		servicetest.ContainsSecret(w.Lines(), string(s.SessionToken)) {
 		t.Error("the audit records show a token")
 	}
 }
@@ -209,7 +210,7 @@ func TestWebIdentityRefusals(t *testing.T) {
 	_, err = w.Login(w.Node, "r", second.Token(claims()))
 	servicetest.Want(t, "another provider's", err, kms.CodeAccessDenied)
 	// A role that trusts users accepts no token, and a role that trusts tokens accepts no user.
-	w.NewRole(t, "users", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	w.NewRole(t, "users", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	_, err = w.Login(w.Node, "users", right)
 	servicetest.Want(t, "a role of users", err, kms.CodeAccessDenied)
 	_, err = w.Do(w.Alice, kms.OpAssumeRole,

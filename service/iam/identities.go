@@ -46,7 +46,7 @@ func Bind(t *gate.Table) {
 		"Path":             gate.StringParser(parsePath),
 		"PolicyARN":        gate.StringParser(parsePolicyARN),
 		"Issuer":           parseIssuer,
-		"Authorities":      gate.StringParser(parseAuthorities),
+		"Authorities":      gate.StringParser(parseCACertificates),
 		"Mappings":         parseMappings,
 		"RoleARN":          gate.StringParser(parseRoleField),
 		"SessionName":      parseSessionName,
@@ -63,10 +63,10 @@ func Bind(t *gate.Table) {
 	sessionHandlers(t.Handlers)
 	awsHandlers(t.Handlers)
 	simulationHandlers(t.Handlers)
-	t.Answers[questionAccessKey] = gate.Answering(handleAccessKeyQuestion)
+	t.QuestionHandlers[questionAccessKey] = gate.NewQuestionHandler(handleAccessKeyQuestion)
 }
 
-var maxPath = validate.Named("Path").Most
+var maxPath = validate.Named("Path").Max
 
 // identityType holds the names and limits that differ between users, groups and roles.
 type identityType struct {
@@ -101,7 +101,7 @@ func isPath(path string) bool {
 	}
 	ok := len(path) <= maxPath && strings.HasPrefix(path, "/") && strings.HasSuffix(path, "/") && !strings.Contains(path, "//")
 	for _, segment := range strings.Split(strings.Trim(path, "/"), "/") {
-		ok = ok && segment != "." && segment != ".." && gate.InPattern(segment, "_+=,.@-")
+		ok = ok && segment != "." && segment != ".." && gate.IsAlphanumericOr(segment, "_+=,.@-")
 	}
 	return ok
 }
@@ -110,7 +110,7 @@ func isPath(path string) bool {
 func withIdentityName(s *identityType) gate.Option {
 	return gate.WithFieldParser("IdentityName", gate.StringParser(func(r *gate.Request, _, name string) error {
 		r.Note(s.noun+"Name", name)
-		return s.nameShape.Refuse(s.noun+"Name", name)
+		return s.nameShape.CheckText(s.noun+"Name", name)
 	}))
 }
 
@@ -129,7 +129,7 @@ func findIdentity(r *gate.Request, s *identityType, name string) (*catalog.Ident
 		return nil, err
 	}
 	arn := i.ARN(r.Partition)
-	r.Resource(arn, s.resource)
+	r.NoteResource(arn, s.resource)
 	err = allowIdentity(r, arn, identityFacts(r.Op, &i.Identity))
 	if kms.CodeOf(err) == kms.CodeAccessDenied { // Use the same message as for an identity that does not exist.
 		err = r.Denied(r.Op.Action, none.ARN(r.Partition))
@@ -151,7 +151,7 @@ var boundaryConditionOps = map[*kms.Operation]bool{
 func identityFacts(op *kms.Operation, i *kms.Identity) gate.Facts {
 	f := gate.Facts{Tags: i.Tags}
 	if boundaryConditionOps[op] && i.Boundary != "" {
-		f.Known = gate.Known{permissionsBoundary: {i.Boundary}}
+		f.Extra = gate.ConditionValues{permissionsBoundary: {i.Boundary}}
 	}
 	return f
 }
@@ -181,19 +181,19 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	if err := allowCreate(r, arn, i.Tags); err != nil {
 		return nil, err
 	}
-	r.Resource(arn, s.resource)
+	r.NoteResource(arn, s.resource)
 	ids := r.View.IDs()
 	ref, scope := ids.Identity(i.Account, i.Key()), ids.IdentitiesOf(i.Account, s.kind)
 	c := &gate.Change{Event: s.noun + ".created"}
 	_, err := r.View.Identity(i.Account, i.Key())
-	if err := c.Absent(err, ref, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
+	if err := c.RequireAbsent(err, ref, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
 		return nil, err
 	}
 	if err := c.RequireBelow(r, scope, s.maxPerAccount, "The account", s.noun+"s"); err != nil {
 		return nil, err
 	}
 	if i.Boundary != "" {
-		if err := mayAttach(r, c, i.Boundary); err != nil {
+		if err := requirePolicyExists(r, c, i.Boundary); err != nil {
 			return nil, err
 		}
 	}
@@ -230,7 +230,8 @@ func replayedIdentity(r *gate.Request, rs *gate.Records) (*kms.Identity, error) 
 	if err != nil {
 		return nil, err
 	}
-	r.Resource(i.ARN(r.Partition), map[string]*identityType{kms.TypeUser: user, kms.TypeGroup: group, kms.TypeRole: role}[i.Type].resource)
+	r.NoteResource(i.ARN(r.Partition), map[string]*identityType{kms.TypeUser: user, kms.TypeGroup: group,
+		kms.TypeRole: role}[i.Type].resource)
 	f := identityFacts(r.Op, i)
 	if r.Op.Created { // The identity had no tags when its creation was authorized.
 		f.Tags = nil
@@ -257,14 +258,15 @@ func getIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any
 
 // listIdentities reads one page of identities.
 func listIdentities(r *gate.Request, s *identityType, q *kms.ListRequest) (all []kms.IdentityEntry, next string, err error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, "", err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
 	if err != nil {
 		return nil, "", err
 	}
-	shown, next := paging.Cut(p, r.View.Identities(r.Scope.Account, s.kind, p.After, p.Read), (*catalog.Identity).Key)
+	shown, next := paging.Cut(p, r.View.Identities(r.Scope.Account, s.kind, p.After, p.ReadLimit),
+		(*catalog.Identity).Key)
 	return identityEntries(r, shown), next, nil
 }
 
@@ -319,9 +321,9 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 		c := &gate.Change{Event: s.noun + ".deleted", Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}
 		switch s {
 		case user:
-			c.Below = []fsm.ScopeGuard{{Scope: ids.CredentialsOf(old.Account, old.ID), Below: 1}}
+			c.ScopeGuards = []fsm.ScopeGuard{{Scope: ids.CredentialsOf(old.Account, old.ID), Below: 1}}
 		case group:
-			c.Below = []fsm.ScopeGuard{r.View.Unchanged(ids.IdentitiesOf(old.Account, kms.TypeUser))}
+			c.ScopeGuards = []fsm.ScopeGuard{r.View.Unchanged(ids.IdentitiesOf(old.Account, kms.TypeUser))}
 		}
 		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &old.Identity)
 	}

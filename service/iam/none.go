@@ -24,7 +24,7 @@ func awsHandlers(all map[*kms.Operation]*gate.Handler) {
 
 // listNone returns an empty listing for a kind of resource that accounts never have.
 func listNone(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	return &kms.Empty{}, nil

@@ -22,25 +22,25 @@ import (
 const typePolicy = "AWS::IAM::Policy"
 
 func managedPolicyHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreatePolicy] = gate.Write(checkCreatePolicy, createPolicy, replayManaged,
+	all[kms.OpCreatePolicy] = gate.Write(checkCreatePolicy, createPolicy, replayManagedPolicy,
 		gate.AuditResponse(managedPolicyAudit))
 	all[kms.OpGetPolicy] = gate.Read(nil, getPolicy)
 	all[kms.OpListPolicies] = gate.Read(nil, listManagedPolicies)
-	all[kms.OpDeletePolicy] = gate.Write(nil, deletePolicy, replayManagedDone)
+	all[kms.OpDeletePolicy] = gate.Write(nil, deletePolicy, replayManagedPolicyEmpty)
 	all[kms.OpCreatePolicyVersion] = gate.Write(checkNewVersion, createVersion, replayVersion,
 		gate.AuditResponse(policyVersionAudit))
 	all[kms.OpGetPolicyVersion] = gate.Read(nil, getVersion)
 	all[kms.OpListPolicyVersions] = gate.Read(nil, listVersions)
-	all[kms.OpSetDefaultPolicyVersion] = gate.Write(nil, setDefaultVersion, replayManagedDone)
-	all[kms.OpDeletePolicyVersion] = gate.Write(nil, deleteVersion, replayManagedDone)
-	all[kms.OpTagPolicy] = gate.Write(nil, tagPolicy, replayManagedDone)
-	all[kms.OpUntagPolicy] = gate.Write(nil, untagPolicy, replayManagedDone)
-	all[kms.OpListEntitiesForPolicy] = gate.Read(nil, policyEntities)
+	all[kms.OpSetDefaultPolicyVersion] = gate.Write(nil, setDefaultVersion, replayManagedPolicyEmpty)
+	all[kms.OpDeletePolicyVersion] = gate.Write(nil, deleteVersion, replayManagedPolicyEmpty)
+	all[kms.OpTagPolicy] = gate.Write(nil, tagPolicy, replayManagedPolicyEmpty)
+	all[kms.OpUntagPolicy] = gate.Write(nil, untagPolicy, replayManagedPolicyEmpty)
+	all[kms.OpListEntitiesForPolicy] = gate.Read(nil, listPolicyEntities)
 	namesPolicy := gate.ConditionKey("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
 	for s, of := range map[*identityType]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
 		all[of.Attach] = gate.Write(nil, attachPolicy(s), replayIdentityEmpty, namesPolicy, withIdentityName(s))
 		all[of.Detach] = gate.Write(nil, detachPolicy(s), replayIdentityEmpty, namesPolicy, withIdentityName(s))
-		all[of.ListAttached] = gate.Read(nil, attachedPolicies(s), withIdentityName(s))
+		all[of.ListAttached] = gate.Read(nil, listAttachedPolicies(s), withIdentityName(s))
 		all[of.Put] = gate.Write(checkPutInline(s), putInline(s), replayIdentityEmpty, withIdentityName(s))
 		all[of.Get] = gate.Read(nil, getInline(s), withIdentityName(s))
 		all[of.Delete] = gate.Write(nil, deleteInline(s), replayIdentityEmpty, withIdentityName(s))
@@ -62,7 +62,7 @@ func parsePolicyARN(r *gate.Request, _, arn string) error {
 	name := policyNameOf(arn)
 	head, own := "arn:"+r.Partition+":iam::"+r.Scope.Account+":policy/", false
 	if own = strings.HasPrefix(arn, head); own {
-		own = validate.Named("PolicyName").Refuse("policyArn", name) == nil &&
+		own = validate.Named("PolicyName").CheckText("policyArn", name) == nil &&
 			isPath(arn[len(head)-1:len(arn)-len(name)])
 	}
 	if !own {
@@ -80,7 +80,7 @@ func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error
 	f := gate.Facts{}
 	if err == nil {
 		f.Tags = p.Tags
-		r.Resource(arn, typePolicy)
+		r.NoteResource(arn, typePolicy)
 	} else if !errors.Is(err, catalog.ErrNotFound) {
 		return nil, err
 	}
@@ -90,9 +90,9 @@ func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error
 	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
-// mayAttach checks that the managed policy arn exists, and makes c fail if the policy is deleted concurrently. It does
-// not check the caller's permission to attach the policy.
-func mayAttach(r *gate.Request, c *gate.Change, arn string) error {
+// requirePolicyExists checks that the managed policy arn exists, and makes c fail if the policy is deleted
+// concurrently. It does not check the caller's permission to attach the policy.
+func requirePolicyExists(r *gate.Request, c *gate.Change, arn string) error {
 	if err := parsePolicyARN(r, "policyArn", arn); err != nil {
 		return err
 	}
@@ -128,12 +128,13 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 	if err := allowCreate(r, arn, p.Tags); err != nil {
 		return nil, err
 	}
-	r.Resource(arn, typePolicy)
+	r.NoteResource(arn, typePolicy)
 	ids := r.View.IDs()
 	ref, scope := ids.ManagedPolicy(p.Account, p.Name), ids.PoliciesOf(p.Account)
 	c := &gate.Change{Event: "managed_policy.created"}
 	_, err := r.View.ManagedPolicy(p.Account, p.Name)
-	if err := c.Absent(err, ref, "A policy called %s already exists. Duplicate names are not allowed.", p.Name); err != nil {
+	if err := c.RequireAbsent(err, ref, "A policy called %s already exists. Duplicate names are not allowed.",
+		p.Name); err != nil {
 		return nil, err
 	}
 	if err := c.RequireBelow(r, scope, maxPolicies, "The account", "policies"); err != nil {
@@ -161,11 +162,11 @@ func policyEntry(r *gate.Request, p *kms.ManagedPolicy, attachments map[string]p
 
 func versionID(n uint32) string { return "v" + strconv.FormatUint(uint64(n), 10) }
 
-// replayManaged responds to a retried change that returns the policy, and replayManagedDone to a retried change with an
-// empty response.
+// replayManagedPolicy responds to a retried change that returns the policy, and replayManagedPolicyEmpty to a retried
+// change with an empty response.
 var (
-	replayManaged     = gate.Replay(replayedPolicyRecord, policyAnswer)
-	replayManagedDone = gate.Replay(replayedPolicyRecord, gate.EmptyResponse)
+	replayManagedPolicy      = gate.Replay(replayedPolicyRecord, policyAnswer)
+	replayManagedPolicyEmpty = gate.Replay(replayedPolicyRecord, gate.EmptyResponse)
 )
 
 func replayedPolicyRecord(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy, error) {
@@ -173,7 +174,7 @@ func replayedPolicyRecord(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy
 	if err != nil {
 		return nil, err
 	}
-	r.Resource(p.ARN(r.Partition), typePolicy)
+	r.NoteResource(p.ARN(r.Partition), typePolicy)
 	return p, allowIdentity(r, p.ARN(r.Partition), gate.Facts{Tags: p.Tags})
 }
 
@@ -186,14 +187,15 @@ func getPolicy(r *gate.Request, q *kms.PolicyRequest) (any, error) {
 }
 
 func listManagedPolicies(r *gate.Request, q *kms.ListRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
 	if err != nil {
 		return nil, err
 	}
-	shown, next := paging.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.Read), func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
+	shown, next := paging.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.ReadLimit),
+		func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
 	attachments := policyUsages(r)
 	return &kms.ListPoliciesAnswer{NextMarker: next,
 		Policies: paging.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
@@ -214,7 +216,7 @@ func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
 	}
 	c := &gate.Change{Event: "managed_policy.deleted", Guards: []fsm.Guard{p.Guard()}, Answer: &kms.Empty{}}
 	for _, s := range []*identityType{user, group, role} {
-		c.Below = append(c.Below, r.View.Unchanged(r.View.IDs().IdentitiesOf(p.Account, s.kind)))
+		c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(r.View.IDs().IdentitiesOf(p.Account, s.kind)))
 	}
 	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindManagedPolicy, ID: p.Record}, &p.ManagedPolicy)
 }
@@ -342,7 +344,7 @@ func deleteVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, 
 func attachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.AttachPolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_attached", func(c *gate.Change, i *kms.Identity) error {
-			if err := mayAttach(r, c, q.PolicyARN); err != nil {
+			if err := requirePolicyExists(r, c, q.PolicyARN); err != nil {
 				return err
 			}
 			if !slices.Contains(i.Attached, q.PolicyARN) {
@@ -370,7 +372,7 @@ func detachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest)
 	}
 }
 
-func attachedPolicies(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+func listAttachedPolicies(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 		i, err := findIdentity(r, s, q.Name)
 		if err != nil {
@@ -460,7 +462,7 @@ func putBoundary(s *identityType) func(*gate.Request, *kms.PutBoundaryRequest) (
 	return func(r *gate.Request, q *kms.PutBoundaryRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".boundary_put", func(c *gate.Change, i *kms.Identity) error {
 			i.Boundary = q.PermissionsBoundary
-			return mayAttach(r, c, q.PermissionsBoundary)
+			return requirePolicyExists(r, c, q.PermissionsBoundary)
 		})
 	}
 }

@@ -44,8 +44,8 @@ func policyUsages(r *gate.Request) map[string]policyUsage {
 	return all
 }
 
-// policyEntities lists the users, groups and roles that use a policy.
-func policyEntities(r *gate.Request, q *kms.PolicyRequest) (any, error) {
+// listPolicyEntities lists the users, groups and roles that use a policy.
+func listPolicyEntities(r *gate.Request, q *kms.PolicyRequest) (any, error) {
 	if _, err := authorizePolicy(r, q.PolicyARN); err != nil {
 		return nil, err
 	}

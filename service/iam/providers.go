@@ -34,17 +34,17 @@ func providerHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetOIDCProvider] = gate.Read(nil, getProvider(kms.ProviderOIDC))
 	all[kms.OpUpdateOIDCProvider] = gate.Write(checkUpdateOIDC, updateOIDC, replayProvider)
 	all[kms.OpListOIDCProviders] = gate.Read(nil, listOIDC)
-	all[kms.OpDeleteOIDCProvider] = gate.Write(nil, deleteProvider(kms.ProviderOIDC), replayProviderDone)
-	all[kms.OpAddClientIDToOIDCProvider] = gate.Write(nil, addClientID, replayProviderDone)
-	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Write(nil, removeClientID, replayProviderDone)
-	all[kms.OpUpdateOIDCThumbprint] = gate.Write(nil, updateThumbprint, replayProviderDone)
-	all[kms.OpTagOIDCProvider] = gate.Write(nil, tagProvider, replayProviderDone)
-	all[kms.OpUntagOIDCProvider] = gate.Write(nil, untagProvider, replayProviderDone)
+	all[kms.OpDeleteOIDCProvider] = gate.Write(nil, deleteProvider(kms.ProviderOIDC), replayProviderEmpty)
+	all[kms.OpAddClientIDToOIDCProvider] = gate.Write(nil, addClientID, replayProviderEmpty)
+	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Write(nil, removeClientID, replayProviderEmpty)
+	all[kms.OpUpdateOIDCThumbprint] = gate.Write(nil, updateThumbprint, replayProviderEmpty)
+	all[kms.OpTagOIDCProvider] = gate.Write(nil, tagProvider, replayProviderEmpty)
+	all[kms.OpUntagOIDCProvider] = gate.Write(nil, untagProvider, replayProviderEmpty)
 	all[kms.OpCreateTrustAnchor] = gate.Write(nil, createAnchor, replayProvider, gate.AuditResponse(trustAnchorAudit))
 	all[kms.OpGetTrustAnchor] = gate.Read(nil, getProvider(kms.ProviderTrustAnchor))
 	all[kms.OpUpdateTrustAnchor] = gate.Write(checkUpdateAnchor, updateAnchor, replayProvider)
 	all[kms.OpListTrustAnchors] = gate.Read(nil, listAnchors)
-	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayProviderDone)
+	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayProviderEmpty)
 }
 
 // providerName returns the name of a provider, given either its ARN or its name.
@@ -64,7 +64,7 @@ func authorizeProvider(r *gate.Request, kind, given string) (*catalog.Provider, 
 	arn, f := none.ARN(r.Partition), gate.Facts{}
 	if err == nil {
 		f.Tags = p.Tags
-		r.Resource(arn, providerType(kind))
+		r.NoteResource(arn, providerType(kind))
 	}
 	if denied := allowIdentity(r, arn, f); denied != nil {
 		return nil, denied
@@ -84,12 +84,12 @@ func providerAnswer(r *gate.Request, p *kms.Provider) any {
 	if p.Type == kms.ProviderOIDC {
 		return &kms.OIDCProviderAnswer{Provider: oidcEntry(r, p)}
 	}
-	return &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry(r, p), Warnings: missingRoles(r, p)}
+	return &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry(r, p), Warnings: missingRoleWarnings(r, p)}
 }
 
-// missingRoles returns a warning for each role in a trust anchor's mappings that does not exist. The role may be
+// missingRoleWarnings returns a warning for each role in a trust anchor's mappings that does not exist. The role may be
 // created later, or its name may be misspelled.
-func missingRoles(r *gate.Request, p *kms.Provider) (warnings []string) {
+func missingRoleWarnings(r *gate.Request, p *kms.Provider) (warnings []string) {
 	for _, m := range p.Mappings {
 		_, err := r.View.Identity(p.Account, kms.IdentityKey(kms.TypeRole, m.Role))
 		text := "There is no role " + m.Role + ": the client certificates that are mapped to it are refused."
@@ -117,12 +117,12 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	if err := allowCreate(r, arn, p.Tags); err != nil {
 		return nil, err
 	}
-	r.Resource(arn, providerType(p.Type))
+	r.NoteResource(arn, providerType(p.Type))
 	ids := r.View.IDs()
 	ref, scope := ids.Provider(p.Account, p.Type, p.Name), ids.ProvidersOf(p.Account)
 	c := &gate.Change{Event: "provider.created"}
 	_, err := r.View.Provider(p.Account, p.Type, p.Name)
-	if err := c.Absent(err, ref, "The %s %s exists already.", p.Type, p.Name); err != nil {
+	if err := c.RequireAbsent(err, ref, "The %s %s exists already.", p.Type, p.Name); err != nil {
 		return nil, err
 	}
 	if err := c.RequireBelow(r, scope, maxProviders, "The account", "identity providers"); err != nil {
@@ -132,11 +132,11 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	return c, c.Put(r, ref, p, scope)
 }
 
-// replayProvider responds to a retried change that returns the provider, and replayProviderDone to a retried change
+// replayProvider responds to a retried change that returns the provider, and replayProviderEmpty to a retried change
 // with an empty response.
 var (
-	replayProvider     = gate.Replay(replayedProviderRecord, providerAnswer)
-	replayProviderDone = gate.Replay(replayedProviderRecord, gate.EmptyResponse)
+	replayProvider      = gate.Replay(replayedProviderRecord, providerAnswer)
+	replayProviderEmpty = gate.Replay(replayedProviderRecord, gate.EmptyResponse)
 )
 
 func replayedProviderRecord(r *gate.Request, rs *gate.Records) (*kms.Provider, error) {
@@ -144,7 +144,7 @@ func replayedProviderRecord(r *gate.Request, rs *gate.Records) (*kms.Provider, e
 	if err != nil {
 		return nil, err
 	}
-	r.Resource(p.ARN(r.Partition), providerType(p.Type))
+	r.NoteResource(p.ARN(r.Partition), providerType(p.Type))
 	f := gate.Facts{Tags: p.Tags}
 	if r.Op.Created { // The provider had no tags when the original request was authorized.
 		f.Tags = nil
@@ -205,7 +205,7 @@ func parseIssuer(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 // validateCABundle rejects a new bundle of CA certificates that contains a damaged certificate, which would otherwise
 // be skipped silently.
 func validateCABundle(pems string) error {
-	if _, err := text.WholePEM([]byte(pems)); err != nil {
+	if _, err := text.StrictPEM([]byte(pems)); err != nil {
 		return kms.Errorf(kms.CodeValidation, "The bundle of CA certificates %v.", err)
 	}
 	return nil
@@ -217,7 +217,7 @@ func createOIDC(r *gate.Request, q *kms.CreateOIDCProviderRequest) (*gate.Change
 }
 
 func listOIDC(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	answer := &kms.ListOIDCProvidersAnswer{Providers: []kms.OIDCProviderEntry{}}
@@ -261,9 +261,9 @@ func checkUpdateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) error {
 	return nil
 }
 
-// mayReplace checks that the caller may delete provider p and create it again with the same tags. Updating a provider
+// allowReplace checks that the caller may delete provider p and create it again with the same tags. Updating a provider
 // requires both permissions, because an update can change whom the account trusts just as a replacement can.
-func mayReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation) error {
+func allowReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation) error {
 	arn := p.ARN(r.Partition)
 	err := r.Allow(&auth.Query{Action: remove.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Tags: p.Tags})
 	if err != nil {
@@ -275,7 +275,7 @@ func mayReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation)
 
 func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change, error) {
 	return editProvider(r, kms.ProviderOIDC, q.Provider, func(p *kms.Provider) error {
-		if err := mayReplace(r, p, kms.OpDeleteOIDCProvider, kms.OpCreateOIDCProvider); err != nil {
+		if err := allowReplace(r, p, kms.OpDeleteOIDCProvider, kms.OpCreateOIDCProvider); err != nil {
 			return err
 		}
 		if q.CACertificate != nil {
@@ -328,11 +328,11 @@ func untagProvider(r *gate.Request, q *kms.UntagProviderRequest) (*gate.Change, 
 // parseMappings validates the mappings from certificates to roles, and adds them to the audit record.
 func parseMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	all := v.Interface().([]kms.CertificateMapping)
-	if err := m.Shape.Length(m.Name, len(all)); err != nil {
+	if err := m.Shape.CheckLength(m.Name, len(all)); err != nil {
 		return err
 	}
 	for _, m := range all {
-		if err := role.nameShape.Refuse("role", m.Role); err != nil {
+		if err := role.nameShape.CheckText("role", m.Role); err != nil {
 			return err
 		}
 		asked := 0
@@ -340,7 +340,7 @@ func parseMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
 			if pattern != "" {
 				asked++
 			}
-			if err := validate.Named("MappingText").Refuse("mappings", pattern); err != nil {
+			if err := validate.Named("MappingText").CheckText("mappings", pattern); err != nil {
 				return err
 			}
 		}
@@ -362,7 +362,7 @@ func checkUpdateAnchor(r *gate.Request, q *kms.UpdateTrustAnchorRequest) error {
 
 func updateAnchor(r *gate.Request, q *kms.UpdateTrustAnchorRequest) (*gate.Change, error) {
 	return editProvider(r, kms.ProviderTrustAnchor, q.Provider, func(p *kms.Provider) error {
-		if err := mayReplace(r, p, kms.OpDeleteTrustAnchor, kms.OpCreateTrustAnchor); err != nil {
+		if err := allowReplace(r, p, kms.OpDeleteTrustAnchor, kms.OpCreateTrustAnchor); err != nil {
 			return err
 		}
 		if q.Certificate != "" {
@@ -383,8 +383,8 @@ func noteMappings(r *gate.Request, all []kms.CertificateMapping) {
 	r.NoteEntries("mappings", entries)
 }
 
-// parseAuthorities checks that pems holds one or more CA certificates in PEM format (RFC 7468).
-func parseAuthorities(_ *gate.Request, _, pems string) error {
+// parseCACertificates checks that pems holds one or more CA certificates in PEM format (RFC 7468).
+func parseCACertificates(_ *gate.Request, _, pems string) error {
 	bad := kms.Errorf(kms.CodeValidation, "A trust anchor has one or more certificates of certificate authorities in "+
 		"PEM, at most %d of one subject, %d bytes at most.", maxCertsPerSubject, maxAnchorPEM)
 	if len(pems) > maxAnchorPEM {
@@ -418,7 +418,7 @@ func createAnchor(r *gate.Request, q *kms.CreateTrustAnchorRequest) (*gate.Chang
 }
 
 func listAnchors(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	answer := &kms.ListTrustAnchorsAnswer{TrustAnchors: []kms.TrustAnchorEntry{}}

@@ -48,7 +48,8 @@ func replaceRootKeys(r *gate.Request, account string, shares []string, id string
 	}
 	ids := r.View.IDs()
 	scope := ids.CredentialsOf(root.Account, root.ID)
-	c := &gate.Change{Event: "access_key.recovered", Guards: []fsm.Guard{guard, root.Guard()}, Below: []fsm.ScopeGuard{r.View.Unchanged(scope)}}
+	c := &gate.Change{Event: "access_key.recovered", Guards: []fsm.Guard{guard, root.Guard()},
+		ScopeGuards: []fsm.ScopeGuard{r.View.Unchanged(scope)}}
 	for _, old := range r.View.Credentials(root.Account, root.ID) {
 		if err := dropAccessKey(r, c, old); err != nil {
 			return nil, err

@@ -37,12 +37,12 @@ const (
 )
 
 func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
-	l := &logins{fairqueue.NewTurns(64, 8), fairqueue.NewTurns(64, 4)}
+	l := &oidcLogins{fairqueue.NewTurns(64, 8), fairqueue.NewTurns(64, 4)}
 	all[kms.OpAssumeRole] = gate.Read(nil, assumeRole, gate.Lasting, gate.RequestConditions(assumeRoleConditions),
 		gate.AuditResponse(sessionAudit))
 	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, l.assumeRole, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit))
-	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Read(nil, l.finishSignIn, gate.Lasting,
+	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, l.finishSignIn, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
 	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn)
 	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(sessionTokenAudit))
@@ -78,9 +78,9 @@ func credentialsAudit(id string, until time.Time) audit.Pair {
 	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
 }
 
-// logins serves the logins with OpenID Connect tokens. It limits how many tokens are verified at once, in total and per
-// account, so that a slow issuer or a single account cannot block all other requests.
-type logins struct {
+// oidcLogins serves the logins with OpenID Connect tokens. It limits how many tokens are verified at once, in total and
+// per account, so that a slow issuer or a single account cannot block all other requests.
+type oidcLogins struct {
 	fairqueue.Turns
 	consoleSignIns fairqueue.Turns // console sign-ins that are waiting for an identity provider
 }
@@ -127,7 +127,7 @@ func parseRole(r *gate.Request, arn string) (account, name string, err error) {
 	p := strings.SplitN(arn, ":", 6)
 	if len(p) == 6 && p[0] == "arn" && p[1] == r.Partition && p[2] == "iam" && p[3] == "" &&
 		validate.AccountID(p[4]) == nil && strings.HasPrefix(p[5], "role/") {
-		if name = policyNameOf(arn); role.nameShape.Refuse("roleArn", name) == nil {
+		if name = policyNameOf(arn); role.nameShape.CheckText("roleArn", name) == nil {
 			return p[4], name, nil
 		}
 	}
@@ -173,8 +173,8 @@ func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
 	}
 	switch {
 	case i == nil:
-	case w.name != "" && mayAssume(r, i, "sts:AssumeRole", asks) == nil:
-		if len(asks.Tags) > 0 && mayAssume(r, i, tagSessionAction, asks) != nil {
+	case w.name != "" && allowAssume(r, i, "sts:AssumeRole", asks) == nil:
+		if len(asks.Tags) > 0 && allowAssume(r, i, tagSessionAction, asks) != nil {
 			return nil, r.Denied(tagSessionAction, w.role)
 		}
 		return issueRoleSession(r, i, w, &auth.Session{Issuer: r.Principal.ARN, Tags: asks.Tags,
@@ -192,7 +192,7 @@ func inheritTransitiveTags(r *gate.Request, q kms.AssumeRoleRequest) (*kms.Assum
 		tags := s.Inherited()
 		r.NoteMap("incomingTransitiveTags", tags)
 		maps.Copy(tags, q.Tags)
-		if len(tags) != len(s.Transitive)+len(q.Tags) || gate.CheckCases(tags) != nil {
+		if len(tags) != len(s.Transitive)+len(q.Tags) || gate.CheckTagKeyCase(tags) != nil {
 			return nil, kms.Errorf(kms.CodeInvalidTag, "One of the specified tag keys is that of a transitive tag of the calling session, which cannot be set again.")
 		}
 		if len(tags) > gate.MaxTags {
@@ -206,8 +206,8 @@ func inheritTransitiveTags(r *gate.Request, q kms.AssumeRoleRequest) (*kms.Assum
 	return &q, nil
 }
 
-// mayAssume authorizes action on a role, using the role's trust policy as its resource-based policy.
-func mayAssume(r *gate.Request, i *catalog.Identity, action string, asks *kms.AssumeRoleRequest) error {
+// allowAssume authorizes action on a role, using the role's trust policy as its resource-based policy.
+func allowAssume(r *gate.Request, i *catalog.Identity, action string, asks *kms.AssumeRoleRequest) error {
 	if i.TrustPolicy() == nil {
 		return r.Denied(action, i.ARN(r.Partition))
 	}
@@ -275,7 +275,7 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 		return nil, err
 	}
 	arn := "arn:" + r.Partition + ":sts::" + i.Account + ":assumed-role/" + i.Name + "/" + s.Name
-	r.Resource(i.ARN(r.Partition), role.resource)
+	r.NoteResource(i.ARN(r.Partition), role.resource)
 	return &kms.SessionAnswer{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken,
 		Expiration: c.Expiration, AssumedRoleARN: arn, AssumedRoleID: i.ID + ":" + s.Name,
 		PackedPolicySize: 100 * (len(s.Policy) + len(strings.Join(s.PolicyARNs, ""))) / auth.MaxSessionToken}, nil
@@ -317,7 +317,7 @@ func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error
 	if r.Principal.Session != nil {
 		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with session credentials")
 	}
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	seconds := gate.OrElse(q.DurationSeconds, defaultUserSessionSeconds)
@@ -333,7 +333,7 @@ func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error
 
 // assumeRole authenticates the caller by a token from an issuer that the role's account trusts. Until the token's
 // signature is verified, the caller is anonymous and learns nothing about the account.
-func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
+func (l *oidcLogins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
 	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil}
 	account, _, err := parseRole(r, q.RoleARN)
 	if err != nil {
@@ -380,7 +380,7 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 			break
 		}
 		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()},
-			gate.Facts{Message: asks, Tags: i.Tags, Known: web})
+			gate.Facts{Message: asks, Tags: i.Tags, Extra: web})
 		if kms.CodeOf(err) == kms.CodeAccessDenied {
 			return nil, refused("The trust policy of %s does not allow %s to %s's subject %+.100q.", i.Name, action, p.Name, claims.Subject)
 		}
@@ -423,7 +423,7 @@ func checkWebTags(t *oidc.SessionTags) error {
 }
 
 // verify verifies a token against the account's provider for the token's issuer.
-func (l *logins) verify(r *gate.Request, account, token string) (*catalog.Provider, *oidc.Claims, error) {
+func (l *oidcLogins) verify(r *gate.Request, account, token string) (*catalog.Provider, *oidc.Claims, error) {
 	// All invalid tokens get the same error. Different errors would tell outsiders which issuers an account trusts.
 	invalidToken := kms.Errorf(kms.CodeInvalidIdentityToken, "The token is not accepted: its issuer is not trusted "+
 		"by the role's account, its audience is another, it has expired, or its signature is wrong.")
@@ -458,8 +458,8 @@ func withReason(refusal *kms.Error, format string, args ...any) error {
 
 // claimConditions returns the claims of a web identity as condition keys of the form "ISSUER:CLAIM". See
 // https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html#condition-keys-wif.
-func claimConditions(issuer string, c *oidc.Claims) gate.Known {
-	w := make(gate.Known, len(c.Strings)+4)
+func claimConditions(issuer string, c *oidc.Claims) gate.ConditionValues {
+	w := make(gate.ConditionValues, len(c.Strings)+4)
 	set := func(claim string, values []string) { w[strings.ToLower(issuer+":"+claim)] = values }
 	// Among claims that differ only in case, the first in sort order wins.
 	for _, claim := range slices.Backward(slices.Sorted(maps.Keys(c.Strings))) {

@@ -23,7 +23,8 @@ func isCertificateRole(r *gate.Request, roleARN string) bool {
 func deniesCertificateSession(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
 	q.RoleSessionName = r.Principal.Session.Name
 	err := r.Allow(assumeRoleQuery(r, i, "sts:AssumeRole"),
-		gate.Facts{Tags: i.Tags, Message: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
+		gate.Facts{Tags: i.Tags, Message: &q,
+			Extra: gate.ConditionValues{"aws:sourcearn": {r.Principal.Session.Issuer}}})
 	return r.ExplicitlyDenied() || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
 }
 

@@ -156,8 +156,8 @@ func TestCertificateChainsItsRole(t *testing.T) {
 // role chaining, not the role's own limit.
 func TestChainingIsNamed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	first := w.NewRole(t, "first", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
-	next := w.NewRole(t, "next", servicetest.Trusting(first), "")
+	first := w.NewRole(t, "first", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	next := w.NewRole(t, "next", servicetest.TrustPolicy(first), "")
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: first})
 	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpAssumeRole,
 		&kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: new(7200)})

@@ -14,7 +14,7 @@ import (
 // withConsoleProvider finds the OIDC provider for console sign-ins in the role's account, and calls ask with it.
 // Unauthenticated callers reach this code. It therefore reveals only a provider that the account has tagged for the
 // console, and nothing about the role.
-func (l *logins) withConsoleProvider(r *gate.Request, role string,
+func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 	ask func(p *oidc.Provider, clientID string) error) error {
 	account, _, err := parseRole(r, role)
 	if err != nil {
@@ -39,7 +39,7 @@ func (l *logins) withConsoleProvider(r *gate.Request, role string,
 	return nil
 }
 
-func (l *logins) beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (any, error) {
+func (l *oidcLogins) beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (any, error) {
 	a := &kms.BeginSignInAnswer{}
 	err := l.withConsoleProvider(r, q.RoleARN, func(p *oidc.Provider, clientID string) (err error) {
 		a.ClientID = clientID
@@ -56,7 +56,7 @@ func (l *logins) beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (any, e
 // only once, but the gate evaluates a refused request twice.
 type redeemedCode struct{ token, issuer, clientID string }
 
-func (l *logins) finishSignIn(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
+func (l *oidcLogins) finishSignIn(r *gate.Request, q *kms.FinishSignInRequest) (any, error) {
 	got, err := gate.Once(r, func() (got redeemedCode, err error) {
 		err = l.withConsoleProvider(r, q.RoleARN, func(p *oidc.Provider, clientID string) (err error) {
 			got.issuer, got.clientID = p.Issuer, clientID

@@ -14,7 +14,7 @@ import (
 func TestOwnSession(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	arn := w.NewRole(t, "r", servicetest.Trusting("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
+	arn := w.NewRole(t, "r", servicetest.TrustPolicy("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
 	for name, who := range map[string]servicetest.Credentials{"user/carl": w.NewCarl(t), "root": w.Alice} {
 		s := w.SessionToken(t, who, nil)
 		by := servicetest.Bearer(s.SessionToken)
@@ -126,7 +126,7 @@ func TestSelf(t *testing.T) {
 			Status: kms.AccessKeyInactive})
 		w.Must(t, who, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{AccessKeyID: made.AccessKeyID})
 	}
-	arn := w.NewRole(t, "r", servicetest.Trusting("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
+	arn := w.NewRole(t, "r", servicetest.TrustPolicy("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn})
 	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpGetUser, &kms.IdentityRequest{})
 	servicetest.Want(t, "a session of a role", err, kms.CodeValidation)
@@ -139,11 +139,11 @@ func TestAWSOperations(t *testing.T) {
 	carl := w.NewCarl(t)
 	w.PutPolicy(t, "user/", "carl", servicetest.Permit("kms:*", "*"))
 	w.Must(t, w.Alice, kms.OpCreateRole,
-		&kms.CreateRoleRequest{Name: "carl", AssumeRolePolicyDocument: servicetest.Trusting("*")})
+		&kms.CreateRoleRequest{Name: "carl", AssumeRolePolicyDocument: servicetest.TrustPolicy("*")})
 	policy := w.Must(t, w.Alice, kms.OpCreatePolicy,
 		&kms.CreatePolicyRequest{Name: "carl", PolicyDocument: servicetest.AllowAll}).(*kms.PolicyAnswer).Policy.ARN
 	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
-		ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys}).(*kms.OIDCProviderAnswer).Provider.ARN
+		ClientIDList: []string{"a"}, JWKS: servicetest.UnusedJWKS}).(*kms.OIDCProviderAnswer).Provider.ARN
 	for _, op := range kms.AWSOperations {
 		request := op.NewRequest()
 		switch q := request.(type) {
@@ -160,7 +160,7 @@ func TestAWSOperations(t *testing.T) {
 		_, err := w.Do(carl, op, request)
 		servicetest.Want(t, op.Name+" without the right", err, kms.CodeAccessDenied)
 		w.PutPolicy(t, "user/", "carl", servicetest.Permit(op.Action, "*"))
-		before := w.Recorded()
+		before := w.RecordCount()
 		_, err = w.Do(carl, op, request)
 		code := kms.Code("")
 		if strings.HasSuffix(op.Name, "LoginProfile") {
@@ -192,7 +192,7 @@ func TestTagsOfPoliciesAndIssuers(t *testing.T) {
 	policy := w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "p",
 		PolicyDocument: servicetest.AllowAll, Tags: map[string]string{"Old": "1"}}).(*kms.PolicyAnswer).Policy.ARN
 	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
-		ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys,
+		ClientIDList: []string{"a"}, JWKS: servicetest.UnusedJWKS,
 		ThumbprintList: []string{strings.Repeat("0a", 20)}, Tags: map[string]string{"Old": "1"}}).(*kms.OIDCProviderAnswer).Provider.ARN
 	w.Must(t, w.Alice, kms.OpTagPolicy,
 		&kms.TagPolicyRequest{PolicyARN: policy, Tags: map[string]string{"Team": "blue"}})
@@ -234,7 +234,7 @@ func TestTagsOfPoliciesAndIssuers(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary,
 		&kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: policy})
 	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
-		AssumeRolePolicyDocument: servicetest.Trusting("*"), PermissionsBoundary: policy})
+		AssumeRolePolicyDocument: servicetest.TrustPolicy("*"), PermissionsBoundary: policy})
 	w.Must(t, w.Alice, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "g"})
 	w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: "g", PolicyARN: policy})
 	e := w.Must(t, w.Alice, kms.OpListEntitiesForPolicy,

@@ -97,9 +97,9 @@ func TestTagsOfTokens(t *testing.T) {
 
 	// Transitive tags pass from role to role, and cannot be replaced along the way.
 	first := login("transitive", "tagged", token(map[string]any{"Team": "red", "Cost": "7"}, "Team"), "", kms.CodeAccessDenied)
-	next := w.NewRole(t, "next", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), blue)
+	next := w.NewRole(t, "next", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), blue)
 	closed := w.NewRole(t, "closed",
-		kms.PolicyDocument(strings.Replace(string(servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID,
+		kms.PolicyDocument(strings.Replace(string(servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID,
 			"role/tagged"))), `,"sts:TagSession"`, "", 1)), blue)
 	chain := func(what string, from *kms.SessionAnswer, q kms.AssumeRoleRequest, code kms.Code) *kms.SessionAnswer {
 		t.Helper()
@@ -131,7 +131,7 @@ func TestTagsOfTokens(t *testing.T) {
 // TestTransitiveTagKeys checks that AssumeRole accepts transitive tags once every node supports them.
 func TestTransitiveTagKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	role := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	role := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	ask := func(tags map[string]string, keys ...string) error {
 		_, err := w.Do(w.Alice, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "session",
 			Tags: tags, TransitiveTagKeys: keys})

@@ -106,8 +106,8 @@ func TestWhoMayAssume(t *testing.T) {
 // TestSessionRules checks the validation of requests for a session.
 func TestSessionRules(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
-	short := w.NewRole(t, "short", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	arn := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	short := w.NewRole(t, "short", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	w.Must(t, w.Alice, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "short", MaxSessionDuration: new(3600)})
 	published := w.NewPolicy(t, "p", servicetest.AllowAll)
 	w.Must(t, w.Bob, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "p", PolicyDocument: servicetest.AllowAll})
@@ -146,7 +146,7 @@ func TestSessionRules(t *testing.T) {
 		"the largest":              {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2048, 0)}, ""},
 		"with blanks, which count": {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2048, 1)}, limit},
 		"no policy":                {kms.AssumeRoleRequest{Policy: "{}"}, kms.CodeMalformedPolicy},
-		"a trust policy": {kms.AssumeRoleRequest{Policy: servicetest.Trusting(
+		"a trust policy": {kms.AssumeRoleRequest{Policy: servicetest.TrustPolicy(
 			servicetest.IAMARN(servicetest.AliceID, "root"))}, kms.CodeMalformedPolicy},
 		"10 policies":                {kms.AssumeRoleRequest{PolicyARNs: repeat(published, 10)}, ""},
 		"11 policies":                {kms.AssumeRoleRequest{PolicyARNs: repeat(published, 11)}, bad},
@@ -179,7 +179,7 @@ func TestSessionRules(t *testing.T) {
 		servicetest.Want(t, what, err, row.code)
 	}
 	// A session obtained by role chaining lasts at most an hour, whatever the role's maximum is.
-	next := w.NewRole(t, "next", servicetest.Trusting(arn), "")
+	next := w.NewRole(t, "next", servicetest.TrustPolicy(arn), "")
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn})
 	for seconds, code := range map[int]kms.Code{0: "", 3600: "", 3601: bad} {
 		q := &kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained"}
@@ -206,10 +206,10 @@ func TestSessionRights(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	encrypt, describe := servicetest.Permit("kms:Encrypt", "*"), servicetest.Permit("kms:DescribeKey", "*")
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+	arn := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.Permit("kms:Encrypt kms:DescribeKey", "*"))
 	byEncrypt, byDescribe := w.NewPolicy(t, "e", encrypt), w.NewPolicy(t, "d", describe)
-	tagged := w.NewRole(t, "tagged", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+	tagged := w.NewRole(t, "tagged", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.Policy(
 			servicetest.Statement("Allow", "kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`),
 			servicetest.Statement("Allow", "kms:DescribeKey", "*",
@@ -277,7 +277,7 @@ func TestSessionProof(t *testing.T) {
 	c := servicetest.NewClock()
 	o := servicetest.Options{Now: c.Now}
 	w := newWorld(t, o)
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+	arn := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.AllowAll)
 	s, other := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn}),
 		w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn, RoleSessionName: "other"})
@@ -333,7 +333,7 @@ func TestSessionProof(t *testing.T) {
 		}
 	}
 	elsewhere := newWorld(t, o)
-	elsewhere.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+	elsewhere.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.AllowAll)
 	servicetest.Want(t, "another cluster's", servicetest.WhoAmI(elsewhere.Node, s), kms.CodeUnauthenticated)
 
@@ -363,11 +363,11 @@ func TestSessionsEnd(t *testing.T) {
 		}, kms.CodeUnauthenticated, kms.CodeAccessDenied},
 		{"and made again", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
 			w.Must(t, w.Alice, kms.OpDeleteRole, &kms.IdentityRequest{Name: "r"})
-			w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+			w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 		}, kms.CodeUnauthenticated, ""},
 		{"the trust policy is another", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
 			w.Must(t, w.Alice, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r",
-				PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root"))})
+				PolicyDocument: servicetest.TrustPolicy(servicetest.IAMARN(servicetest.BobID, "root"))})
 		}, "", kms.CodeAccessDenied},
 		{"all are revoked", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
 			w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r"})
@@ -408,7 +408,7 @@ func TestSessionsEnd(t *testing.T) {
 			w := newWorld(t, o)
 			second := w.Cluster.Node(o)
 			who := w.NewUser(t, "u", servicetest.Permit("sts:AssumeRole", "*"))
-			w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+			w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 			q := &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"),
 				RoleSessionName: "session"}
 			s := w.Assume(t, who, q)
@@ -443,9 +443,9 @@ func TestSessionsLeaveNothing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	who := w.NewUser(t, "u", servicetest.Permit("sts:*", "*"))
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+	arn := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
 		servicetest.AllowAll)
-	proposals, records := w.Counts().Proposals, w.Recorded()
+	proposals, records := w.Counts().Proposals, w.RecordCount()
 	s := w.Assume(t, who, &kms.AssumeRoleRequest{RoleARN: arn, Tags: map[string]string{"k": "v"}})
 	a, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
 	servicetest.Want(t, "who am I", err, "")
@@ -475,7 +475,7 @@ func TestSessionsLeaveNothing(t *testing.T) {
 		}
 	}
 	for _, secret := range []string{string(s.SessionToken), string(s.SecretAccessKey)} {
-		if servicetest.Shows(w.Lines(), secret) {
+		if servicetest.ContainsSecret(w.Lines(), secret) {
 			t.Error("the audit records show a secret of the session")
 		}
 	}

@@ -33,8 +33,8 @@ const maxWhoCanGrants = 1000 // maximum number of grants that are examined
 func parseSimulatedContext(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.SimulateRequest)
 	r.Note("resource", kms.Printable(q.Resource))
-	if len(q.Context) > m.Shape.Most || len(q.Resource) > 2048 {
-		return validate.Refusal(m.Name, m.Shape.Says)
+	if len(q.Context) > m.Shape.Max || len(q.Resource) > 2048 {
+		return validate.Refusal(m.Name, m.Shape.Message)
 	}
 	r.NoteEntries("contextEntries", paging.Each(slices.Sorted(maps.Keys(q.Context)), func(key string) audit.Pair {
 		return audit.Members("", audit.Pair{Key: "contextKeyName", Value: key}, audit.List("contextKeyValues", q.Context[key]))
@@ -112,7 +112,7 @@ func simulateDecision(r *gate.Request, p *auth.Principal, arn, action string, k 
 	given map[string][]string) (kms.Verdict, error) {
 	op := operationOf(action)
 	f := gate.Facts{Op: op, Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k,
-		Given: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
+		Overrides: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
 	q := auth.Query{Principal: p, Operation: op, Action: op.Action, Resource: resource, ResourceAccount: p.Account}
 	if k != nil {
 		f.Owner, q.ResourceAccount = k.Scope.Account, k.Scope.Account
@@ -211,7 +211,7 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 		return nil, err
 	}
 	place := func(i *catalog.Identity) string { return i.Key() + "\x00" }
-	shown, next := paging.Cut(p, r.View.PrincipalIdentities(k.Scope.Account, p.After, p.Read), place)
+	shown, next := paging.Cut(p, r.View.PrincipalIdentities(k.Scope.Account, p.After, p.ReadLimit), place)
 	answer := &kms.WhoCanAnswer{Allowed: []kms.Verdict{}}
 	for n, i := range shown {
 		goOn, err := r.NextItem()

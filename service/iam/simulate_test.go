@@ -175,7 +175,8 @@ func TestVerdictsNameTheirStatement(t *testing.T) {
 	attached := w.NewPolicy(t, "attached", servicetest.Policy(servicetest.Statement("Deny", "kms:Sign", "*")))
 	w.Must(t, w.Alice, kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "carl", PolicyARN: attached})
 	w.NewGroup(t, "staff", servicetest.Permit("kms:Verify", "*"), "carl")
-	w.PutKeyPolicy(t, key, servicetest.Delegating(strings.Replace(servicetest.AllowTo(carlARN, "kms:Decrypt"), "{",
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(strings.Replace(servicetest.AllowTo(carlARN, "kms:Decrypt"),
+		"{",
 		`{"Sid":"Opens",`, 1), servicetest.DenyTo(carlARN, "kms:DisableKey")))
 	grant := w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: carlARN,
 		Operations: []kms.GrantOperation{"GenerateDataKey"}}).GrantID
@@ -371,7 +372,7 @@ func TestWhoCanPages(t *testing.T) {
 		servicetest.IAMARN(servicetest.AliceID, "role/role"))
 	slices.Sort(expected)
 	doraARN := servicetest.IAMARN(servicetest.BobID, "user/dora")
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Decrypt")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:Decrypt")))
 	w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: doraARN,
 		Operations: []kms.GrantOperation{"Encrypt"}})
 	for _, limit := range []int{0, 1, 2, 5, 100} {

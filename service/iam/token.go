@@ -21,7 +21,7 @@ type Token struct {
 }
 
 func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	p := r.Principal

@@ -22,7 +22,7 @@ func identityHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetGroup] = gate.Read(nil, getGroup)
 	all[kms.OpAddUserToGroup] = gate.Write(nil, addUserToGroup, replayMembership)
 	all[kms.OpRemoveUserFromGroup] = gate.Write(nil, removeUserFromGroup, replayMembership)
-	all[kms.OpListGroupsForUser] = gate.Read(nil, groupsOfUser, withIdentityName(user))
+	all[kms.OpListGroupsForUser] = gate.Read(nil, listGroupsOfUser, withIdentityName(user))
 	all[kms.OpCreateRole] = gate.Write(checkCreateRole, createRole, replayIdentity, gate.AuditResponse(roleAudit),
 		gate.ConditionKey(permissionsBoundary, func(q *kms.CreateRoleRequest) string { return q.PermissionsBoundary }))
 	all[kms.OpListRoles] = gate.Read(nil, listRoles)
@@ -148,7 +148,7 @@ func replayMembership(r *gate.Request, _ *gate.Records) (any, error) {
 	return &kms.Empty{}, nil
 }
 
-func groupsOfUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+func listGroupsOfUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 	u, err := findIdentity(r, user, q.Name)
 	if err != nil {
 		return nil, err

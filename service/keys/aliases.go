@@ -68,9 +68,10 @@ func createAlias(r *gate.Request, q *kms.CreateAliasRequest) (*gate.Change, erro
 }
 
 func writeNewAlias(r *gate.Request, c *gate.Change, name string, k *catalog.Key) (*gate.Change, error) {
-	arn := aliasResource(r, name)
+	arn := noteAliasResource(r, name)
 	_, err := r.View.Alias(r.Scope, name)
-	if err := c.Absent(err, r.View.IDs().Alias(r.Scope, name), "An alias with the name %s already exists", arn); err != nil {
+	if err := c.RequireAbsent(err, r.View.IDs().Alias(r.Scope, name), "An alias with the name %s already exists",
+		arn); err != nil {
 		return nil, err
 	}
 	now := r.LogNow()
@@ -104,11 +105,11 @@ func aliasNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name str
 }
 
 // resolveAliasName returns the name of the alias that a request refers to, after checking that the caller may change
-// it. A REST path can be ambiguous between name and r.Call.OrAlias. In that case the alias that exists is chosen, and
-// the request is rejected if both exist. The returned guards fail the transaction if the other alias is created
+// it. A REST path can be ambiguous between name and r.Call.FallbackAlias. In that case the alias that exists is chosen,
+// and the request is rejected if both exist. The returned guards fail the transaction if the other alias is created
 // concurrently.
 func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error) {
-	other := r.Call.OrAlias
+	other := r.Call.FallbackAlias
 	if other == "" {
 		return name, nil, r.AllowAlias(name)
 	}
@@ -124,9 +125,9 @@ func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error)
 	}
 	err := r.AllowAlias(name)
 	if err == nil && exists(other) {
-		short, long := strings.TrimPrefix(r.Call.OrAlias, kms.AliasPrefix), kms.AliasPrefix+r.Call.OrAlias
+		short, long := strings.TrimPrefix(r.Call.FallbackAlias, kms.AliasPrefix), kms.AliasPrefix+r.Call.FallbackAlias
 		err = kms.Errorf(kms.CodeValidation, "There are both %s and %s, and the path can mean either. It ends in %s for the first and in %s for the second.",
-			r.Call.OrAlias, long, url.PathEscape(short), url.PathEscape(long))
+			r.Call.FallbackAlias, long, url.PathEscape(short), url.PathEscape(long))
 	}
 	return name, []fsm.Guard{catalog.Absent(r.View.IDs().Alias(r.Scope, other))}, err
 }
@@ -177,7 +178,7 @@ func checkSameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error
 // findAlias returns an alias, and makes c fail if the alias or its target key changes concurrently. If the target key
 // still exists, findAlias also checks that the caller may perform the operation on that key.
 func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, error) {
-	arn := aliasResource(r, name)
+	arn := noteAliasResource(r, name)
 	old, err := r.View.Alias(r.Scope, name)
 	if err != nil {
 		return nil, gate.NotFound(err, "Alias %s is not found.", arn)
@@ -187,7 +188,7 @@ func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, er
 	switch {
 	case err == nil:
 		c.Guard(from.Guard())
-		r.Resource(from.ARN, gate.TypeKey)
+		r.NoteResource(from.ARN, gate.TypeKey)
 		err = r.AllowKey(from, r.Op.Action, name, nil)
 	case errors.Is(err, catalog.ErrNotFound):
 		c.Guard(catalog.Absent(r.View.IDs().Key(r.Scope, old.KeyID)))
@@ -196,10 +197,10 @@ func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, er
 	return old, err
 }
 
-// aliasResource adds an alias to the resources of the audit record and returns its ARN.
-func aliasResource(r *gate.Request, name string) string {
+// noteAliasResource adds an alias to the resources of the audit record and returns its ARN.
+func noteAliasResource(r *gate.Request, name string) string {
 	arn := kms.ARN(r.Partition, r.Scope, name)
-	r.Resource(arn, gate.TypeAlias)
+	r.NoteResource(arn, gate.TypeAlias)
 	return arn
 }
 
@@ -223,7 +224,7 @@ func replayedAlias(r *gate.Request, rs *gate.Records) (*kms.Alias, error) {
 	if err != nil {
 		return nil, err
 	}
-	aliasResource(r, a.Name)
+	noteAliasResource(r, a.Name)
 	return a, r.AllowAlias(a.Name)
 }
 
@@ -242,7 +243,7 @@ func deleteAlias(r *gate.Request, q *kms.DeleteAliasRequest) (*gate.Change, erro
 }
 
 func listAliases(r *gate.Request, q *kms.ListAliasesRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 50)
@@ -251,13 +252,13 @@ func listAliases(r *gate.Request, q *kms.ListAliasesRequest) (any, error) {
 	}
 	var all []*catalog.Alias
 	if q.KeyID == "" {
-		all = r.View.Aliases(r.Scope, p.After, p.Read)
+		all = r.View.Aliases(r.Scope, p.After, p.ReadLimit)
 	} else {
 		k, err := r.FindKey(r.Key, r.Op.Action)
 		if err != nil {
 			return nil, err
 		}
-		all = r.View.AliasesOf(r.Scope, k.Raw, p.After, p.Read)
+		all = r.View.AliasesOf(r.Scope, k.Raw, p.After, p.ReadLimit)
 	}
 	shown, next := paging.Cut(p, all, func(a *catalog.Alias) string { return a.Name })
 	return &kms.ListAliasesAnswer{NextMarker: next,

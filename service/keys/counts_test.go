@@ -24,8 +24,8 @@ func TestUsesByDay(t *testing.T) {
 	}
 	check := func(what string, deaf bool, counts ...int64) {
 		t.Helper()
-		a.Break(servicetest.Faults{Deaf: deaf})
-		b.Break(servicetest.Faults{Deaf: deaf})
+		a.SetFaults(servicetest.Faults{IgnoreMembers: deaf})
+		b.SetFaults(servicetest.Faults{IgnoreMembers: deaf})
 		answer, err := asked.Do(c.Root, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})
 		servicetest.Want(t, what, err, "")
 		if days := answer.(*kms.KeyLastUsageAnswer).UsesByDay; !slices.EqualFunc(days, counts, func(d kms.DayUses, n int64) bool { return d.Uses == n }) {

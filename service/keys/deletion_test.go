@@ -58,14 +58,14 @@ func cancelLate(t *testing.T, materialGoes bool, code kms.Code) {
 		w.Must(t, w.Alice, kms.OpCreateGrant, servicetest.GrantRequest(key))
 	}
 	w.Advance(time.Duration(w.ScheduleDeletion(t, key, 7).DeletionDate.UnixMilli()-w.Now()-50) * time.Millisecond)
-	n.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
+	n.SetFaults(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
 		if txn.Event == "key.destroyed" {
 			return servicetest.ErrFault
 		}
 		return nil
 	}})
 	first := true
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if first {
 			first = false
 			w.Advance(time.Second)
@@ -99,7 +99,7 @@ func TestAliasLeavesADestroyedKey(t *testing.T) {
 	w.Advance(8 * oneDay)
 	decided, mayMove, moved := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	first := true
-	n.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	n.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if first {
 			first = false
 			close(decided)
@@ -113,7 +113,7 @@ func TestAliasLeavesADestroyedKey(t *testing.T) {
 	<-decided
 	w.CreateKey(w.Alice) // Force the destruction to be planned on a later state.
 	begun := false
-	w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "key.destroyed" && !begun {
 			begun = true
 			close(mayMove)

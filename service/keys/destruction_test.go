@@ -118,7 +118,7 @@ func TestDeletionIsCancelled(t *testing.T) {
 	_, err := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
 	servicetest.Want(t, "decrypt with a disabled key", err, kms.CodeKeyDisabled)
 	p.Must(t, p.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
-	p.Decrypts(t, ciphertext, servicetest.Message)
+	p.WantDecrypts(t, ciphertext, servicetest.Message)
 	if !p.Must(t, p.Alice, kms.OpGetKeyRotationStatus,
 		&kms.KeyRequest{KeyID: key}).(*kms.KeyRotationStatusAnswer).KeyRotationEnabled {
 		t.Error("the rotation did not come back")
@@ -228,12 +228,12 @@ func TestDestruction(t *testing.T) {
 		t.Fatalf("before its day the key is %s", got)
 	}
 	p.Advance(2 * time.Minute)
-	p.Break(servicetest.Faults{Due: func(int64) bool { return false }})
+	p.SetFaults(servicetest.Faults{Due: func(int64) bool { return false }})
 	p.MustRunDue(t)
 	if servicetest.KeyOn(t, p.Node, key) == nil {
 		t.Fatal("the key was destroyed though no majority said that it is time")
 	}
-	p.Break(servicetest.Faults{})
+	p.SetFaults(servicetest.Faults{})
 	p.MustRunDue(t)
 
 	wantGone(t, p.World, key, ciphertext)
@@ -280,7 +280,7 @@ func TestDestruction(t *testing.T) {
 	if all, failed := servicetest.CountAudited("DeleteKey", key, p.Node, p.Second); all != 1 || failed != 0 {
 		t.Errorf("%d audit records of the destruction, %d of errors", all, failed)
 	}
-	p.Decrypts(t, kept, servicetest.Message)
+	p.WantDecrypts(t, kept, servicetest.Message)
 }
 
 // A large number of grants is destroyed in several transactions. Another node continues where the first node stopped,
@@ -292,7 +292,7 @@ func TestDestructionInParts(t *testing.T) {
 	p.ScheduleDeletion(t, key, 7)
 	p.Advance(8 * servicetest.Day)
 	parts := 0
-	p.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
+	p.SetFaults(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
 		if txn.Event == "grant.deleted" {
 			if parts++; parts > 1 {
 				return kms.Errorf(kms.CodeNoQuorum, "The test stops it.")
@@ -304,7 +304,7 @@ func TestDestructionInParts(t *testing.T) {
 		return nil
 	}})
 	servicetest.Want(t, "the first node", p.RunDue(t.Context()), kms.CodeNoQuorum)
-	p.Break(servicetest.Faults{})
+	p.SetFaults(servicetest.Faults{})
 	if n := len(p.Catalog.View().Grants(servicetest.AliceScope, servicetest.RawKeyID(t, key), "", 1000)); n != 250 {
 		t.Errorf("%d grants are left", n)
 	}
@@ -342,7 +342,7 @@ func TestDestructionLeavesNothingThatCameLate(t *testing.T) {
 			w.ScheduleDeletion(t, key, 7)
 			w.Advance(8 * servicetest.Day)
 			var once sync.Once
-			w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+			w.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 				once.Do(func() {
 					v := w.Catalog.View()
 					ref, body, scopes := make(v, key)
@@ -396,7 +396,7 @@ func TestDestructionOfRegionalKeys(t *testing.T) {
 	}
 	p.Must(t, p.Alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
 	p.Must(t, p.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
-	p.Decrypts(t, ciphertext, servicetest.Message) // The shared material was not destroyed with the replica key.
+	p.WantDecrypts(t, ciphertext, servicetest.Message) // The shared material was not destroyed with the replica key.
 	p.ScheduleDeletion(t, key, 7)
 	p.Advance(8 * servicetest.Day)
 	p.MustRunDue(t, p.Second)

@@ -183,7 +183,7 @@ func TestGrantsYieldToDenials(t *testing.T) {
 	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl",
 		servicetest.Policy(servicetest.Statement("Deny", "kms:Decrypt", "*")))
 	servicetest.Want(t, "an identity policy denies something else", servicetest.TryEncrypt(w.Node, carl, key), "")
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.DenyTo(carlARN, "kms:Encrypt")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.DenyTo(carlARN, "kms:Encrypt")))
 	servicetest.Want(t, "the key policy denies", servicetest.TryEncrypt(w.Node, carl, key), kms.CodeAccessDenied)
 	w.PutKeyPolicy(t, key, servicetest.Policy(servicetest.AllowTo(servicetest.AliceRoot, "kms:PutKeyPolicy")))
 	servicetest.Want(t, "the key policy is silent", servicetest.TryEncrypt(w.Node, carl, key), "")
@@ -284,7 +284,7 @@ func TestGrantEndsUnderAChange(t *testing.T) {
 			q := &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.IAMARN(servicetest.AliceID,
 				"user/carl"), Operations: []kms.GrantOperation{"CreateGrant", "Encrypt"}}
 			id := w.Grant(t, q).GrantID
-			w.Break(servicetest.BeforeFirstProposal(func() {
+			w.SetFaults(servicetest.BeforeFirstProposal(func() {
 				if code == "" {
 					w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Grant(servicetest.AliceScope, key, id) },
 						func(any) {})
@@ -413,7 +413,7 @@ func TestWhoRetiresGrants(t *testing.T) {
 func TestIssuersRetireGrants(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:CreateGrant")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:CreateGrant")))
 	dora := w.NewUserOf(t, w.Bob, "dora", servicetest.Permit("kms:*", "*"))
 	create := func() string {
 		return w.Must(t, dora, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: servicetest.KeyARN(key),
@@ -448,7 +448,7 @@ func TestRetirementIsRepeated(t *testing.T) {
 		RetiringPrincipal: servicetest.IAMARN(servicetest.AliceID, "user/carl"),
 		Operations:        []kms.GrantOperation{"Encrypt"}})
 	second := w.Cluster.Node(servicetest.Options{})
-	w.Break(servicetest.BeforeFirstProposal(func() {
+	w.SetFaults(servicetest.BeforeFirstProposal(func() {
 		_, err := second.Do(w.Alice, kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "carl", PolicyName: "p",
 			PolicyDocument: servicetest.Policy(servicetest.Statement("Deny", "kms:RetireGrant", "*"))})
 		servicetest.Want(t, "deny", err, "")

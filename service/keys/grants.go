@@ -21,7 +21,7 @@ import (
 
 func grantHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateGrant] = gate.Write(checkCreateGrant, createGrant, replayGrant,
-		gate.RequestConditions(createGrantConditions), gate.Within(isNarrowerGrant),
+		gate.RequestConditions(createGrantConditions), gate.WithinGrant(isNarrowerGrant),
 		gate.AuditResponse(createGrantAudit))
 	all[kms.OpListGrants] = gate.Read(nil, listGrants, gate.Conditions(grantConditions))
 	all[kms.OpListRetirableGrants] = gate.Read(nil, listRetirable)
@@ -64,18 +64,18 @@ func createGrantConditions(f *gate.Facts, q *kms.CreateGrantRequest, name string
 }
 
 func createGrantAudit(r *gate.Request, a *kms.CreateGrantAnswer) []audit.Pair {
-	return audit.Texts("grantId", a.GrantID, "keyId", r.KeyFound())
+	return audit.Texts("grantId", a.GrantID, "keyId", r.ResolvedKeyARN())
 }
 
 // parsePrincipal rejects a string that is not the ARN of a principal.
 func parsePrincipal(r *gate.Request, member, arn string) error {
-	if err := validate.Named("Principal").Length(member, len(arn)); err != nil {
+	if err := validate.Named("Principal").CheckLength(member, len(arn)); err != nil {
 		return err
 	}
 	p := strings.SplitN(arn, ":", 6)
 	if len(p) != 6 || p[0] != "arn" || p[1] != r.Partition || p[2] != "iam" && p[2] != "sts" || p[3] != "" ||
 		validate.AccountID(p[4]) != nil ||
-		p[5] == "" || !gate.InPattern(arn, "+=,.@:/_-") {
+		p[5] == "" || !gate.IsAlphanumericOr(arn, "+=,.@:/_-") {
 		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a principal.", kms.Printable(arn))
 	}
 	r.Note(member, arn)
@@ -109,12 +109,12 @@ func checkConstraints(c *kms.GrantConstraints) error {
 		return kms.Errorf(kms.CodeValidation, "A grant has one of EncryptionContextEquals and EncryptionContextSubset.")
 	}
 	for _, context := range []map[string]string{c.EncryptionContextEquals, c.EncryptionContextSubset} {
-		if err := validate.Named("ConstraintPairs").Length("constraints", len(context)); err != nil {
+		if err := validate.Named("ConstraintPairs").CheckLength("constraints", len(context)); err != nil {
 			return err
 		}
 		for key, value := range context {
-			if err := cmp.Or(validate.Named("ConstraintKey").Refuse("constraints", key),
-				validate.Named("ConstraintValue").Refuse("constraints", value)); err != nil {
+			if err := cmp.Or(validate.Named("ConstraintKey").CheckText("constraints", key),
+				validate.Named("ConstraintValue").CheckText("constraints", value)); err != nil {
 				return err
 			}
 		}
@@ -151,11 +151,12 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 		}
 	}
 	g := newGrant(r, k, q)
-	if g.Constraints != nil && (k.Spec != kms.SymmetricDefault || !slices.ContainsFunc(g.Operations, func(o kms.GrantOperation) bool { return slices.Contains(gate.Contextual, o) })) {
+	if g.Constraints != nil && (k.Spec != kms.SymmetricDefault || !slices.ContainsFunc(g.Operations,
+		func(o kms.GrantOperation) bool { return slices.Contains(gate.OperationsWithContext, o) })) {
 		return nil, kms.Errorf(kms.CodeValidation, "Constraints on the encryption context are for cryptographic operations of symmetric encryption keys.")
 	}
 	ids := r.View.IDs()
-	ref, scope := ids.Grant(k.Scope, k.ID, uniqueGrant(r, g)), ids.GrantsOf(k.Scope, k.ID)
+	ref, scope := ids.Grant(k.Scope, k.ID, grantRecordName(r, g)), ids.GrantsOf(k.Scope, k.ID)
 	if body, err := liveGrant(r, ref); err != nil {
 		return nil, err
 	} else if body != nil {
@@ -192,9 +193,9 @@ func newGrant(r *gate.Request, k *catalog.Key, q *kms.CreateGrantRequest) *kms.G
 	return g
 }
 
-// uniqueGrant returns the string that identifies a grant's record: a hash of the name and parameters, or the grant ID
-// if the grant has no name.
-func uniqueGrant(r *gate.Request, g *kms.Grant) string {
+// grantRecordName returns the string that identifies a grant's record: a hash of the name and parameters, or the grant
+// ID if the grant has no name.
+func grantRecordName(r *gate.Request, g *kms.Grant) string {
 	if g.Name == "" {
 		return g.ID
 	}
@@ -258,7 +259,7 @@ func replayedGrant(r *gate.Request, rs *gate.Records) (*kms.Grant, error) {
 	if r.Op == kms.OpRetireGrant {
 		k, err := r.FindKey(ref, r.Op.Action)
 		if err == nil {
-			err = r.MayRetire(k, &catalog.Grant{Grant: *g})
+			err = r.AllowRetire(k, &catalog.Grant{Grant: *g})
 		}
 		return g, hideKeyInDenial(r, err)
 	}
@@ -271,7 +272,7 @@ func parseGrantOrGrantee(r *gate.Request, member, id string) error {
 		return kms.Errorf(kms.CodeValidation, "Grants are listed by grant id or by grantee principal, not by both.")
 	}
 	r.Note(member, kms.Printable(id))
-	return validate.Named("Grant").Refuse(member, id)
+	return validate.Named("Grant").CheckText(member, id)
 }
 
 const defaultGrantsPageSize = 50 // grants per page
@@ -294,9 +295,9 @@ func listGrants(r *gate.Request, q *kms.ListGrantsRequest) (any, error) {
 		}
 		all = []*catalog.Grant{g}
 	case q.GranteePrincipal != "":
-		all = r.View.GrantsTo(k.Scope, k.Raw, q.GranteePrincipal, p.After, p.Read)
+		all = r.View.GrantsTo(k.Scope, k.Raw, q.GranteePrincipal, p.After, p.ReadLimit)
 	default:
-		all = r.View.Grants(k.Scope, k.Raw, p.After, p.Read)
+		all = r.View.Grants(k.Scope, k.Raw, p.After, p.ReadLimit)
 	}
 	return grantList(r, p, all, func(g *catalog.Grant) string { return g.ID }), nil
 }
@@ -320,7 +321,7 @@ func grantList(r *gate.Request, p paging.Page, all []*catalog.Grant, place func(
 }
 
 func listRetirable(r *gate.Request, q *kms.ListRetirableGrantsRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrantsPageSize)
@@ -329,7 +330,7 @@ func listRetirable(r *gate.Request, q *kms.ListRetirableGrantsRequest) (any, err
 	}
 	var key [16]byte
 	grant := p.After[copy(key[:], p.After):]
-	all := r.View.RetirableGrants(r.Scope, q.RetiringPrincipal, key, grant, p.Read)
+	all := r.View.RetirableGrants(r.Scope, q.RetiringPrincipal, key, grant, p.ReadLimit)
 	return grantList(r, p, all, func(g *catalog.Grant) string { return string(g.KeyRaw[:]) + g.ID }), nil
 }
 
@@ -361,7 +362,7 @@ func checkRetireGrant(r *gate.Request, q *kms.RetireGrantRequest) error {
 		if q.KeyID != "" || q.GrantID != "" {
 			return kms.Errorf(kms.CodeValidation, "A grant is named by its token, or by key and grant id, not by both.")
 		}
-		return validate.Named("GrantToken").Refuse("grantToken", q.GrantToken)
+		return validate.Named("GrantToken").CheckText("grantToken", q.GrantToken)
 	}
 	if q.KeyID == "" || q.GrantID == "" {
 		return kms.Errorf(kms.CodeValidation, "A grant is named by its token, or by key and grant id.")
@@ -370,7 +371,7 @@ func checkRetireGrant(r *gate.Request, q *kms.RetireGrantRequest) error {
 	if r.Key, err = r.ParseKey(q.KeyID); err != nil {
 		return err
 	}
-	return validate.Named("Grant").Refuse("grantId", q.GrantID)
+	return validate.Named("Grant").CheckText("grantId", q.GrantID)
 }
 
 func retireGrant(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
@@ -424,7 +425,7 @@ func retire(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
 	case err != nil:
 		return nil, err
 	}
-	if err := r.MayRetire(k, g); err != nil {
+	if err := r.AllowRetire(k, g); err != nil {
 		return nil, err
 	}
 	return deleteGrant(r, "grant.retired", k, g, q.DryRun)

@@ -133,7 +133,7 @@ func TestRevokedUnderARepetition(t *testing.T) {
 	first := w.Grant(t, q)
 	decided, may, revoked := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	begun := false
-	n.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	n.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if !begun {
 			begun = true
 			close(decided)
@@ -147,7 +147,7 @@ func TestRevokedUnderARepetition(t *testing.T) {
 	<-decided
 	w.CreateKey(w.Alice)
 	once := false
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if !once {
 			once = true
 			close(may)

@@ -11,14 +11,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// longestWindow is the longest waiting period of a deletion, in ms.
-const longestWindow = 30 * day
+// maxDeletionWaitMillis is the longest waiting period of a deletion, in ms.
+const maxDeletionWaitMillis = 30 * dayMillis
 
 // waitPeriod is a period, in ms, after which key material is destroyed. If until is 0, no destruction is scheduled.
 type waitPeriod struct{ from, until int64 }
 
 func deletionWait(k *kms.Key) waitPeriod {
-	return waitPeriod{k.Deletion - int64(k.Window)*day, k.Deletion}
+	return waitPeriod{k.Deletion - int64(k.Window)*dayMillis, k.Deletion}
 }
 
 func expiryWait(m *kms.Material) waitPeriod { return waitPeriod{m.Created, m.Expires} }
@@ -43,22 +43,22 @@ func (w waitPeriod) isOver(r *gate.Request) bool {
 	return allowed && r.LogNow() >= at && r.Node.Due(at)
 }
 
-// windowEnd returns the end, in Unix ms, of a waiting period that starts now. If the clocks are behind the latest time
-// that the cluster has recorded, the period counts from that recorded time, so that slow clocks do not shorten it. If
-// the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
-func windowEnd(r *gate.Request, days int32) int64 {
-	return max(r.LogNow(), cmp.Or(r.View.State().Clock().Seen, r.View.LogTime())) + int64(days)*day
+// waitPeriodEnd returns the end, in Unix ms, of a waiting period that starts now. If the clocks are behind the latest
+// time that the cluster has recorded, the period counts from that recorded time, so that slow clocks do not shorten it.
+// If the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
+func waitPeriodEnd(r *gate.Request, days int32) int64 {
+	return max(r.LogNow(), cmp.Or(r.View.State().Clock().Seen, r.View.LogTime())) + int64(days)*dayMillis
 }
 
-// Held returns the destructions of keys and of imported material that are waiting for an operator's approval at time
-// now, earliest date first. A deletion needs approval after a restore or a recovery, or if the cluster did not observe
-// its date. Held also lists deletions and expiries whose date has passed, but whose waiting period the cluster has not
-// fully observed. It examines at most limit keys, in order of due time.
-func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey {
+// HeldDeletions returns the destructions of keys and of imported material that are waiting for an operator's approval
+// at time now, earliest date first. A deletion needs approval after a restore or a recovery, or if the cluster did not
+// observe its date. Held also lists deletions and expiries whose date has passed, but whose waiting period the cluster
+// has not fully observed. It examines at most limit keys, in order of due time.
+func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey {
 	restored := v.Held()
 	horizon := now
 	if restored || c.Recovered > 0 {
-		horizon = max(horizon, max(v.State().RestoredAt(), c.Recovered)+longestWindow)
+		horizon = max(horizon, max(v.State().RestoredAt(), c.Recovered)+maxDeletionWaitMillis)
 	}
 	for _, g := range c.Gaps {
 		horizon = max(horizon, g.To)
@@ -72,7 +72,7 @@ func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey
 		add := func(what string, w waitPeriod) {
 			all = append(all, ceremony.HeldKey{ARN: k.ARN, What: what, Date: kms.Time(w.until), Passed: w.until <= now})
 		}
-		if m := expired(k, late); m != nil {
+		if m := findExpiredMaterial(k, late); m != nil {
 			add("imported material", expiryWait(m))
 		}
 		if w := deletionWait(&k.Key); w.until > 0 && (restored || c.Holds(w.from, w.until) || late(w)) {

@@ -23,7 +23,7 @@ import (
 )
 
 func importHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpGetParametersForImport] = gate.Read(nil, importParameters,
+	all[kms.OpGetParametersForImport] = gate.Read(nil, getImportParameters,
 		gate.RequestConditions(importParametersConditions))
 	all[kms.OpImportKeyMaterial] = gate.Write(checkImport, importMaterial, replayImport,
 		gate.RequestConditions(importConditions), gate.AuditResponse(materialAudit))
@@ -52,7 +52,7 @@ func materialAudit(_ *gate.Request, a *kms.KeyMaterialAnswer) []audit.Pair {
 
 const (
 	importPurpose  = "import"
-	importLifetime = day // lifetime of an import token, in ms
+	importLifetime = dayMillis // lifetime of an import token, in ms
 )
 
 // importToken is the plaintext of an encrypted import token. The private wrapping key exists only in the token, so any
@@ -88,7 +88,7 @@ func checkWrapping(a kms.WrappingAlgorithm, wrapping, spec kms.KeySpec) error {
 	return nil
 }
 
-func importParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (any, error) {
+func getImportParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func importParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (an
 		material.CheckWrappingAlgorithm(q.WrappingAlgorithm), material.CheckSupported(k.Spec)); err != nil {
 		return nil, err
 	}
-	leave, err := r.EnterHeavy(q.WrappingKeySpec)
+	leave, err := r.WaitForKeygenSlot(q.WrappingKeySpec)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func errImportToken() error {
 
 func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	if q.Vault != nil {
-		if err := checkMoved(r, q); err != nil {
+		if err := checkVaultImport(r, q); err != nil {
 			return err
 		}
 	}
@@ -167,7 +167,7 @@ func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	case q.ImportType == kms.ImportNewMaterial && q.KeyMaterialID != "":
 		return kms.Errorf(kms.CodeValidation, "A key material id names material that was imported before; it does not go with NEW_KEY_MATERIAL.")
 	}
-	return validate.Named("MaterialNote").Refuse("keyMaterialDescription", q.KeyMaterialDescription)
+	return validate.Named("MaterialNote").CheckText("keyMaterialDescription", q.KeyMaterialDescription)
 }
 
 // importMaterial imports wrapped material into a key.
@@ -182,7 +182,7 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	var expires int64
 	if q.ValidTo != nil {
 		expires = q.ValidTo.UnixMilli()
-		if now := r.LogNow(); expires <= now || expires > now+maxMaterialDays*day {
+		if now := r.LogNow(); expires <= now || expires > now+maxMaterialDays*dayMillis {
 			return nil, kms.Errorf(kms.CodeValidation, "ValidTo must be in the future and within %d days.",
 				maxMaterialDays)
 		}
@@ -192,7 +192,7 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 		return nil, err
 	}
 	defer plain.Wipe()
-	if material.LongMacKey(k.Spec, plain) {
+	if material.IsLongMacKey(k.Spec, plain) {
 		if err := r.View.Allow(level.LongMacKeys); err != nil {
 			return nil, err
 		}
@@ -209,9 +209,9 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	changed.Materials = slices.Clone(k.Materials)
 	added := false
 	if q.Vault != nil {
-		err = placeMoved(r, k, &changed, &m, q.Vault)
+		err = addVaultVersion(r, k, &changed, &m, q.Vault)
 	} else {
-		added, err = placeImported(k, &changed, &m, q.ImportType)
+		added, err = addImportedMaterial(k, &changed, &m, q.ImportType)
 	}
 	if err != nil {
 		return nil, err
@@ -222,7 +222,7 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 		return nil, err
 	}
 	if added {
-		if err := announce(r, c, k, m); err != nil {
+		if err := addMaterialToOtherRegions(r, c, k, m); err != nil {
 			return nil, err
 		}
 	}
@@ -265,10 +265,11 @@ func errIncorrectMaterial() error {
 	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not the one that was imported into this key before; to rotate a symmetric key, announce it with the import type NEW_KEY_MATERIAL.")
 }
 
-// placeImported adds imported material m to changed, a copy of k, and sets m's version. added is true if the material
-// is new to the key, and false if it is imported again. For a multi-Region key, the caller must also add new material
-// to the key's counterparts in the other regions.
-func placeImported(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool, err error) {
+// addImportedMaterial adds imported material m to changed, a copy of k, and sets m's version. added is true if the
+// material is new to the key, and false if it is imported again. For a multi-Region key, the caller must also add new
+// material to the key's counterparts in the other regions.
+func addImportedMaterial(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool,
+	err error) {
 	if how == "" {
 		how = kms.ImportExistingMaterial
 		if len(k.Materials) == 0 {
@@ -324,10 +325,10 @@ func addNewMaterial(k *kms.Key, m kms.Material) {
 	}
 }
 
-// announce adds an entry for the new material m to the counterparts of multi-Region key k in the other regions. Each
-// entry is marked as missing until the material is imported in that region too.
-func announce(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) error {
-	related, err := related(r, k, c)
+// addMaterialToOtherRegions adds an entry for the new material m to the counterparts of multi-Region key k in the other
+// regions. Each entry is marked as missing until the material is imported in that region too.
+func addMaterialToOtherRegions(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) error {
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return err
 	}
@@ -343,8 +344,8 @@ func announce(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) e
 	return nil
 }
 
-// materialOf returns the id of the material that an earlier request wrote or deleted, or "".
-func materialOf(rs *gate.Records) string {
+// replayedMaterialID returns the id of the material that an earlier request wrote or deleted, or "".
+func replayedMaterialID(rs *gate.Records) string {
 	for _, ref := range rs.Refs {
 		if ref.Kind == fsm.KindMaterial {
 			return hex.EncodeToString([]byte(ref.ID))
@@ -358,7 +359,8 @@ func replayImport(r *gate.Request, rs *gate.Records) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &kms.KeyMaterialAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), KeyMaterialID: materialOf(rs)}, nil
+	return &kms.KeyMaterialAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID),
+		KeyMaterialID: replayedMaterialID(rs)}, nil
 }
 
 // deleteImported deletes the material with the requested ID, or the current material by default. Deleting material that
@@ -401,7 +403,7 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	if at < 0 && merged < 0 && !announced {
 		return kms.Errorf(kms.CodeNotFound, "%s has no key material %s.", k.ARN, id)
 	}
-	related, err := related(r, k, c)
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return err
 	}
@@ -464,7 +466,7 @@ func replayDeleteImported(r *gate.Request, rs *gate.Records) (any, error) {
 	}
 	id := r.Call.Request.(*kms.DeleteImportedKeyMaterialRequest).KeyMaterialID
 	if id == "" {
-		id = materialOf(rs)
+		id = replayedMaterialID(rs)
 	}
 	if id == "" {
 		id = k.Current().ID

@@ -129,7 +129,7 @@ func TestImportOfEverySpec(t *testing.T) {
 		usage := s.Usages[len(s.Usages)-1]
 		create := &kms.CreateKeyRequest{KeySpec: spec, KeyUsage: usage, Origin: kms.OriginExternal}
 		if !s.Importable {
-			w.Refused(t, string(spec), do, kms.OpCreateKey, create, kms.CodeUnsupported)
+			w.WantRefused(t, string(spec), do, kms.OpCreateKey, create, kms.CodeUnsupported)
 			continue
 		}
 		t.Run(string(spec), func(t *testing.T) {
@@ -143,12 +143,12 @@ func TestImportOfEverySpec(t *testing.T) {
 				key := do.Must(t, kms.OpCreateKey, create).(*kms.KeyAnswer).Key.KeyID
 				wrapping, direct := kms.RSA2048, a == kms.WrapRSAESOAEPSHA1 || a == kms.WrapRSAESOAEPSHA256
 				if direct && (isRSA || spec == kms.ECCNISTP521) {
-					w.Refused(t, string(a), do, kms.OpGetParametersForImport,
+					w.WantRefused(t, string(a), do, kms.OpGetParametersForImport,
 						&kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: a, WrappingKeySpec: wrapping}, kms.CodeUnsupported)
 					wrapping = kms.RSA3072
 				}
 				if direct && isRSA {
-					w.Refused(t, string(a), do, kms.OpGetParametersForImport,
+					w.WantRefused(t, string(a), do, kms.OpGetParametersForImport,
 						&kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: a, WrappingKeySpec: kms.RSA4096}, kms.CodeUnsupported)
 					continue
 				}
@@ -180,7 +180,7 @@ func TestImportOfEverySpec(t *testing.T) {
 					if err != nil || !bytes.Equal(body.(*catalog.Material).Plain, plain) {
 						t.Errorf("%s: other material was written (%v)", a, err)
 					}
-					do.Decrypts(t, key, do.Encrypt(t, key), id)
+					do.WantDecrypts(t, key, do.Encrypt(t, key), id)
 				}
 				// Importing the same material again gives the same id. A key that is not symmetric never accepts
 				// different material.
@@ -205,7 +205,8 @@ func TestImportOfLongMacKeys(t *testing.T) {
 	key := do.Must(t, kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: kms.HMAC256, KeyUsage: kms.GenerateVerifyMac,
 		Origin: kms.OriginExternal}).(*kms.KeyAnswer).Key.KeyID
 	c, plain := do.BeginImport(t, key), servicetest.RandomBytes(100)
-	w.Refused(t, "before the level is taken", do, kms.OpImportKeyMaterial, c.Request(t, plain), kms.CodeLevelNotTaken)
+	w.WantRefused(t, "before the level is taken", do, kms.OpImportKeyMaterial, c.Request(t, plain),
+		kms.CodeLevelNotTaken)
 	w.TakeLevel()
 	c.Complete(t, plain)
 	mac := do.Must(t, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key, MacAlgorithm: kms.HMACSHA256,
@@ -220,16 +221,16 @@ func TestImportOfLongMacKeys(t *testing.T) {
 func (w *world) otherMaterial(t *testing.T, do servicetest.Caller, c *servicetest.Import, spec kms.KeySpec) {
 	t.Helper()
 	other, _ := customerMaterial(t, do, spec)
-	w.Refused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, other), kms.CodeIncorrectKeyMaterial)
+	w.WantRefused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, other), kms.CodeIncorrectKeyMaterial)
 	if spec != kms.SymmetricDefault {
-		w.Refused(t, "new material", do, kms.OpImportKeyMaterial, c.Request(t, other, asNew),
+		w.WantRefused(t, "new material", do, kms.OpImportKeyMaterial, c.Request(t, other, asNew),
 			kms.CodeIncorrectKeyMaterial)
 	}
-	w.Refused(t, "no material of the spec", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(17)),
+	w.WantRefused(t, "no material of the spec", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(17)),
 		kms.CodeIncorrectKeyMaterial)
 	q := c.Request(t, other)
 	q.EncryptedKeyMaterial[len(q.EncryptedKeyMaterial)-1] ^= 1
-	w.Refused(t, "what does not open", do, kms.OpImportKeyMaterial, q, kms.CodeInvalidCiphertext)
+	w.WantRefused(t, "what does not open", do, kms.OpImportKeyMaterial, q, kms.CodeInvalidCiphertext)
 }
 
 // An import token is valid for one key of one cluster, for a day, on any node.
@@ -247,7 +248,7 @@ func TestImportTokens(t *testing.T) {
 		t.Helper()
 		other := *q
 		other.ImportToken = token
-		w.Refused(t, what, do, kms.OpImportKeyMaterial, &other, code)
+		w.WantRefused(t, what, do, kms.OpImportKeyMaterial, &other, code)
 	}
 	for at := range len(q.ImportToken) {
 		if at < 64 || at%97 == 0 || at == len(q.ImportToken)-1 {
@@ -284,12 +285,12 @@ func TestImportTokens(t *testing.T) {
 	answer, err := second.Do(w.Alice, kms.OpImportKeyMaterial, q)
 	servicetest.Want(t, "on another node", err, "")
 	do.WantState(t, key, kms.StateEnabled)
-	do.Decrypts(t, key, do.Encrypt(t, key), answer.(*kms.KeyMaterialAnswer).KeyMaterialID)
+	do.WantDecrypts(t, key, do.Encrypt(t, key), answer.(*kms.KeyMaterialAnswer).KeyMaterialID)
 
 	w.Advance(c.Answer.ParametersValidTo.Sub(kms.Time(w.State().LogTime())) - time.Millisecond)
 	// The token is in its last millisecond. This import's own command moves log time past the limit.
 	do.Must(t, kms.OpImportKeyMaterial, q)
-	w.Refused(t, "after a day", do, kms.OpImportKeyMaterial, q, kms.CodeExpiredImportToken)
+	w.WantRefused(t, "after a day", do, kms.OpImportKeyMaterial, q, kms.CodeExpiredImportToken)
 }
 
 // keyRef returns the reference to the record of one of alice's keys.
@@ -307,7 +308,7 @@ func TestImportParameters(t *testing.T) {
 	parameters := func(key string, a kms.WrappingAlgorithm, spec kms.KeySpec) *kms.GetParametersForImportRequest {
 		return &kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: a, WrappingKeySpec: spec}
 	}
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"a key of AWS_KMS", kms.OpGetParametersForImport, parameters(own, kms.WrapRSAESOAEPSHA256, kms.RSA2048), kms.CodeUnsupported, "origin is AWS_KMS which is not valid for this operation."},
 		{"a dead algorithm", kms.OpGetParametersForImport, parameters(key, "RSAES_PKCS1_V1_5", kms.RSA2048), kms.CodeUnsupported, "RSAES_OAEP_SHA_256"},
 		{"no algorithm", kms.OpGetParametersForImport, parameters(key, "", kms.RSA2048), kms.CodeValidation, "wrappingAlgorithm"},
@@ -347,11 +348,11 @@ func TestImportRequests(t *testing.T) {
 		"too long a token":       func(q *kms.ImportKeyMaterialRequest) { q.ImportToken = make([]byte, 6145) },
 		"too much":               func(q *kms.ImportKeyMaterialRequest) { q.EncryptedKeyMaterial = make([]byte, 6145) },
 	} {
-		w.Refused(t, what, do, kms.OpImportKeyMaterial, c.Request(t, plain, change), kms.CodeValidation)
+		w.WantRefused(t, what, do, kms.OpImportKeyMaterial, c.Request(t, plain, change), kms.CodeValidation)
 	}
-	w.Refused(t, "existing material of a key that had none", do, kms.OpImportKeyMaterial,
+	w.WantRefused(t, "existing material of a key that had none", do, kms.OpImportKeyMaterial,
 		c.Request(t, plain, asExisting), kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "another id", do, kms.OpImportKeyMaterial,
+	w.WantRefused(t, "another id", do, kms.OpImportKeyMaterial,
 		c.Request(t, plain, func(q *kms.ImportKeyMaterialRequest) { q.KeyMaterialID = strings.Repeat("0", 64) }),
 		kms.CodeIncorrectKeyMaterial)
 	do.WantState(t, key, kms.StatePendingImport)
@@ -388,7 +389,7 @@ func TestImportExpires(t *testing.T) {
 	ciphertext := do.Encrypt(t, key)
 	w.pass(t, time.Hour-time.Minute)
 	do.WantState(t, key, kms.StateEnabled)
-	before := w.Recorded()
+	before := w.RecordCount()
 	w.pass(t, time.Minute)
 	if all := w.Records()[before:]; len(all) != 1 || all[0]["eventName"] != "DeleteExpiredKeyMaterial" {
 		t.Errorf("audit records: %v", all)
@@ -401,7 +402,8 @@ func TestImportExpires(t *testing.T) {
 		t.Errorf("without material: %+v", k)
 	}
 	do.WantMaterials(t, key, "CURRENT PENDING_IMPORT")
-	w.Refused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}, kms.CodeInvalidState)
+	w.WantRefused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext},
+		kms.CodeInvalidState)
 	index := w.State().Index()
 	w.pass(t, time.Hour)
 	if w.State().Index() != index {
@@ -410,13 +412,13 @@ func TestImportExpires(t *testing.T) {
 	if again := c.Complete(t, plain, until(w.After(3*time.Hour))); again != id {
 		t.Errorf("the same material has the ids %s and %s", id, again)
 	}
-	do.Decrypts(t, key, ciphertext, id)
+	do.WantDecrypts(t, key, ciphertext, id)
 
 	// Material that is reimported before it expires gets the new expiry time. A disabled key that loses its material is
 	// enabled after a reimport.
 	c.Complete(t, plain, until(w.After(5*time.Hour)))
 	w.pass(t, 4*time.Hour)
-	do.Decrypts(t, key, ciphertext, id)
+	do.WantDecrypts(t, key, ciphertext, id)
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	w.pass(t, 2*time.Hour)
 	do.WantState(t, key, kms.StatePendingImport)
@@ -442,9 +444,10 @@ func TestExpiredMaterialIsNotUsed(t *testing.T) {
 	do.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32), until(w.After(time.Hour)))
 	ciphertext := do.Encrypt(t, key)
 	w.Advance(time.Hour)
-	w.Refused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")},
+	w.WantRefused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")},
 		kms.CodeInvalidState)
-	w.Refused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}, kms.CodeInvalidState)
+	w.WantRefused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext},
+		kms.CodeInvalidState)
 	do.WantState(t, key, kms.StatePendingImport)
 	if k := do.Describe(t, key); k.Enabled || k.ExpirationModel != "" || k.ValidTo != nil {
 		t.Errorf("without material: %+v", k)
@@ -473,17 +476,18 @@ func TestImportAgain(t *testing.T) {
 			t.Error("the material is still there")
 		}
 	}
-	w.Refused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)},
+	w.WantRefused(t, "encrypt", do, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)},
 		kms.CodeInvalidState)
-	w.Refused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32)),
+	w.WantRefused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32)),
 		kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "the same as new", do, kms.OpImportKeyMaterial, c.Request(t, plain, asNew),
+	w.WantRefused(t, "the same as new", do, kms.OpImportKeyMaterial, c.Request(t, plain, asNew),
 		kms.CodeIncorrectKeyMaterial)
 	if again := c.Complete(t, plain, asExisting); again != id {
 		t.Errorf("the same material has the ids %s and %s", id, again)
 	}
 	do.WantState(t, key, kms.StateEnabled)
-	do.Decrypts(t, key, ciphertext, id)
+	do.WantDecrypts(t, key, ciphertext, id)
 
 	// The id reveals nothing about the material: another key with the same material gets a different id.
 	other := do.BeginImport(t, w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID)
@@ -530,7 +534,7 @@ func TestImportAndRotate(t *testing.T) {
 	first := c.Complete(t, plains[0], asNew)
 	old := do.Encrypt(t, key)
 	servicetest.Want(t, "nothing is announced", rotate(), kms.CodeInvalidState)
-	w.Refused(t, "automatic rotation", do, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key},
+	w.WantRefused(t, "automatic rotation", do, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key},
 		kms.CodeUnsupported)
 
 	second := c.Complete(t, plains[1], asNew, until(w.After(100*24*time.Hour)))
@@ -538,11 +542,11 @@ func TestImportAndRotate(t *testing.T) {
 	if k := do.Describe(t, key); k.CurrentKeyMaterialID != first || k.KeyState != kms.StateEnabled {
 		t.Errorf("with announced material: %+v", k)
 	}
-	do.Decrypts(t, key, do.Encrypt(t, key), first)
-	w.Refused(t, "a second announcement", do, kms.OpImportKeyMaterial, c.Request(t, plains[2], asNew),
+	do.WantDecrypts(t, key, do.Encrypt(t, key), first)
+	w.WantRefused(t, "a second announcement", do, kms.OpImportKeyMaterial, c.Request(t, plains[2], asNew),
 		kms.CodeInvalidState)
 	_, pending := do(kms.OpImportKeyMaterial, c.Request(t, plains[2], asNew))
-	w.Refused(t, "the announced as new", do, kms.OpImportKeyMaterial, c.Request(t, plains[1], asNew),
+	w.WantRefused(t, "the announced as new", do, kms.OpImportKeyMaterial, c.Request(t, plains[1], asNew),
 		kms.CodeIncorrectKeyMaterial)
 	if c.Complete(t, plains[1], until(w.After(100*24*time.Hour))) != second || c.Complete(t, plains[0]) != first {
 		t.Error("material that is imported again has another id")
@@ -566,8 +570,8 @@ func TestImportAndRotate(t *testing.T) {
 		t.Errorf("after the rotation the current material is %s", k.CurrentKeyMaterialID)
 	}
 	young := do.Encrypt(t, key)
-	do.Decrypts(t, key, old, first)
-	do.Decrypts(t, key, young, second)
+	do.WantDecrypts(t, key, old, first)
+	do.WantDecrypts(t, key, young, second)
 	servicetest.Want(t, "rotated already", rotate(), kms.CodeInvalidState)
 
 	// Deleted announced material leaves no trace.
@@ -600,12 +604,12 @@ func TestImportAndRotate(t *testing.T) {
 		}
 		do.WantState(t, key, kms.StatePendingImport)
 		for _, ciphertext := range [][]byte{old, young} {
-			w.Refused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext},
+			w.WantRefused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext},
 				kms.CodeInvalidState)
 		}
 		c.Complete(t, lost.plain)
-		do.Decrypts(t, key, old, first)
-		do.Decrypts(t, key, young, second)
+		do.WantDecrypts(t, key, old, first)
+		do.WantDecrypts(t, key, young, second)
 	}
 
 	// The key reports the expiry time of the material that expires first.
@@ -642,6 +646,6 @@ func TestExpiredMaterialIsNotRotatedTo(t *testing.T) {
 	ciphertext := do.Encrypt(t, key)
 	do.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32), asNew, until(w.After(time.Hour)))
 	w.Advance(time.Hour)
-	w.Refused(t, "rotate", do, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}, kms.CodeInvalidState)
+	w.WantRefused(t, "rotate", do, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}, kms.CodeInvalidState)
 	do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
 }

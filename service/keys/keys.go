@@ -40,7 +40,7 @@ func Bind(t *gate.Table) {
 	regionHandlers(t.Handlers)
 	storeHandlers(t.Handlers)
 	transitHandlers(t.Handlers)
-	t.Answers[questionUsage] = gate.Answering(answerUsage)
+	t.QuestionHandlers[questionUsage] = gate.NewQuestionHandler(answerUsage)
 }
 
 // These are AWS KMS's limits on stored resources. The limits on a single request are in package validate.
@@ -58,12 +58,12 @@ func keyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateKey] = gate.Write(checkCreateKey, createKey, replayKey, gate.RequestConditions(createKeyConditions),
 		gate.AuditResponse(createKeyAudit))
 	all[kms.OpDescribeKey] = gate.Read(nil, DescribeKey, CreatesManagedKey("kms:DescribeKey"))
-	all[kms.OpGetKeyLastUsage] = gate.Read(nil, lastUsage)
+	all[kms.OpGetKeyLastUsage] = gate.Read(nil, getKeyLastUsage)
 	all[kms.OpListKeys] = gate.Read(nil, listKeys)
 	all[kms.OpSearchKeys] = gate.Read(checkSearchKeys, searchKeys)
 	all[kms.OpEnableKey] = gate.Write(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
 	all[kms.OpDisableKey] = gate.Write(nil, setState(kms.StateDisabled, "key.disabled"), replayKey,
-		gate.Conditions(trailingDays))
+		gate.Conditions(unusedDaysCondition))
 	all[kms.OpUpdateKeyDescription] = gate.Write(nil, updateDescription, replayKey)
 	all[kms.OpScheduleKeyDeletion] = gate.Write(nil, scheduleDeletion, replayDeletion,
 		gate.Conditions(deletionConditions), gate.AuditResponse(deletionAudit))
@@ -71,7 +71,7 @@ func keyHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 func createKeyConditions(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Values, bool) {
-	spec, usage, origin, _ := kindOf(q)
+	spec, usage, origin, _ := specUsageAndOrigin(q)
 	switch name {
 	case "kms:keyspec", "kms:customermasterkeyspec":
 		return gate.One(string(spec))
@@ -94,14 +94,14 @@ func deletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
 		name == "kms:schedulekeydeletionpendingwindowindays" {
 		return policy.One(strconv.Itoa(gate.OrElse(q.PendingWindowInDays, defaultWindowDays))), true
 	}
-	return trailingDays(f, name)
+	return unusedDaysCondition(f, name)
 }
 
-// trailingDays supplies the condition key kms:TrailingDaysWithoutKeyUsage, the number of whole days since the key was
-// last used on any member. If a member does not respond, the value is 0, so a policy that requires a minimum number of
-// days denies the request. Asking all members is slow, so the condition key is available only for operations such as
-// DisableKey and ScheduleKeyDeletion.
-func trailingDays(f *gate.Facts, name string) (policy.Values, bool) {
+// unusedDaysCondition supplies the condition key kms:TrailingDaysWithoutKeyUsage, the number of whole days since the
+// key was last used on any member. If a member does not respond, the value is 0, so a policy that requires a minimum
+// number of days denies the request. Asking all members is slow, so the condition key is available only for operations
+// such as DisableKey and ScheduleKeyDeletion.
+func unusedDaysCondition(f *gate.Facts, name string) (policy.Values, bool) {
 	if name != "kms:trailingdayswithoutkeyusage" || f.Key == nil {
 		return policy.Values{}, false
 	}
@@ -109,17 +109,17 @@ func trailingDays(f *gate.Facts, name string) (policy.Values, bool) {
 	u, silent, err := clusterUsage(r, f.Key)
 	if err != nil {
 		f.Err = err
-		return f.Keep(name, policy.Values{}, false)
+		return f.Cache(name, policy.Values{}, false)
 	}
 	last := f.Key.Created
 	for _, use := range u.Operations {
 		last = max(last, use.At)
 	}
-	days := max(0, r.LogNow()-last) / day
+	days := max(0, r.LogNow()-last) / dayMillis
 	if _, _, err := r.View.Usage(f.Key); err != nil || silent > 0 { // Assume that unknown usage was recent.
 		days = 0
 	}
-	return f.Keep(name, policy.One(strconv.FormatInt(days, 10)), true)
+	return f.Cache(name, policy.One(strconv.FormatInt(days, 10)), true)
 }
 
 // Metadata returns the response that describes key k.
@@ -199,20 +199,20 @@ func describeExpiry(m *kms.KeyMetadata, k *kms.Key, now int64) {
 
 func checkCreateKey(r *gate.Request, q *kms.CreateKeyRequest) error {
 	if q.Origin == kms.OriginCloudHSM || q.Origin == kms.OriginExternalKeyStore {
-		return ErrStores("origin is AWS_KMS or EXTERNAL")
+		return ErrKeyStoresUnsupported("origin is AWS_KMS or EXTERNAL")
 	}
 	if q.CustomKeyStoreID != "" || q.XksKeyID != "" {
-		return ErrStores("leave CustomKeyStoreId and XksKeyId out")
+		return ErrKeyStoresUnsupported("leave CustomKeyStoreId and XksKeyId out")
 	}
-	spec, usage, origin, err := kindOf(q)
+	spec, usage, origin, err := specUsageAndOrigin(q)
 	r.Note("keySpec", string(spec))
 	r.Note("keyUsage", string(usage))
 	r.Note("origin", string(origin))
 	return err
 }
 
-// kindOf returns the key spec, usage and origin that q asks for, with the defaults of AWS KMS applied.
-func kindOf(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, error) {
+// specUsageAndOrigin returns the key spec, usage and origin that q asks for, with the defaults of AWS KMS applied.
+func specUsageAndOrigin(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, error) {
 	name, usage, origin := q.KeySpec, q.KeyUsage, q.Origin
 	if name == "" {
 		name = kms.SymmetricDefault
@@ -221,7 +221,7 @@ func kindOf(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, err
 		origin = kms.OriginAWSKMS
 	}
 	if name == kms.SM2 {
-		return name, usage, origin, gate.ErrUnserved(string(name))
+		return name, usage, origin, gate.CheckSupportedValue(string(name))
 	}
 	spec, _ := name.Spec()
 	if usage == "" {
@@ -240,14 +240,14 @@ func kindOf(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, err
 }
 
 func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	k, err := newKey(r, q)
 	if err != nil {
 		return nil, err
 	}
-	if err := mayTag(r, k, q.Tags); err != nil {
+	if err := allowTagNewKey(r, k, q.Tags); err != nil {
 		return nil, err
 	}
 	document, err := newPolicy(r, k, q.Policy, q.BypassPolicyLockoutSafetyCheck)
@@ -261,7 +261,7 @@ func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
 	if err := writeNewKey(r, c, k); err != nil {
 		return nil, err
 	}
-	keyResource(r, k)
+	noteKeyResource(r, k)
 	if q.AliasName != "" {
 		if err := aliasNewKey(r, c, k, document, q.AliasName); err != nil {
 			return nil, err
@@ -274,7 +274,7 @@ func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
 // newKey builds the metadata of a new key. The key gets its first material version unless its material is to be
 // imported.
 func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
-	spec, usage, origin, err := kindOf(q)
+	spec, usage, origin, err := specUsageAndOrigin(q)
 	if err != nil {
 		return nil, err
 	}
@@ -299,8 +299,9 @@ func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 	return k, nil
 }
 
-// mayTag checks that the caller may give tags to a new key. Identity policies decide, since the key has no policy yet.
-func mayTag(r *gate.Request, k *kms.Key, tags map[string]string) error {
+// allowTagNewKey checks that the caller may give tags to a new key. Identity policies decide, since the key has no
+// policy yet.
+func allowTagNewKey(r *gate.Request, k *kms.Key, tags map[string]string) error {
 	if len(tags) == 0 {
 		return nil
 	}
@@ -362,11 +363,11 @@ func writeMaterial(r *gate.Request, c *gate.Change, k *kms.Key, m kms.Material, 
 	return c.Put(r, r.View.IDs().Material(m.ID), &catalog.Material{Schema: 1, KeyID: raw, Version: m.Version, Plain: plain})
 }
 
-// keyResource adds a newly created key to the resources of the audit record. An existing key was already added when it
-// was looked up.
-func keyResource(r *gate.Request, k *kms.Key) {
+// noteKeyResource adds a newly created key to the resources of the audit record. An existing key was already added when
+// it was looked up.
+func noteKeyResource(r *gate.Request, k *kms.Key) {
 	if !r.HasResource() {
-		r.Resource(kms.ARN(r.Partition, k.Scope, "key/"+k.ID), gate.TypeKey)
+		r.NoteResource(kms.ARN(r.Partition, k.Scope, "key/"+k.ID), gate.TypeKey)
 	}
 }
 
@@ -378,14 +379,14 @@ func replayedKey(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
 		return nil, err
 	}
 	if r.Op == kms.OpCreateKey {
-		err = r.AllowAll()
+		err = r.AllowOperation()
 	} else {
 		_, err = r.UseKey(kms.KeyRef{ID: k.ID, Scope: k.Scope}, r.Op.Action, nil)
 	}
 	if err != nil {
 		return nil, err
 	}
-	keyResource(r, k)
+	noteKeyResource(r, k)
 	return k, nil
 }
 
@@ -471,7 +472,7 @@ func updateDescription(r *gate.Request, q *kms.UpdateKeyDescriptionRequest) (*ga
 }
 
 const (
-	day               = 24 * 60 * 60 * 1000 // ms
+	dayMillis         = 24 * 60 * 60 * 1000 // ms
 	defaultWindowDays = 30                  // default waiting period of a key deletion
 )
 
@@ -489,7 +490,7 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	window := gate.OrElse(q.PendingWindowInDays, defaultWindowDays)
 	changed := k.Key
 	changed.State, changed.Window = kms.StatePendingDeletion, int32(window)
-	changed.Deletion = windowEnd(r, changed.Window)
+	changed.Deletion = waitPeriodEnd(r, changed.Window)
 	if k.Primary() && len(k.MultiRegion.Regions) > 1 {
 		changed.State, changed.Deletion = kms.StatePendingReplicaDeletion, 0
 	}
@@ -513,7 +514,7 @@ func checkNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; 'lockstep secret list --key %s' names them. "+
 			"Disabling the key stops their use and loses nothing.", k.ARN, k.ID)
 	}
-	c.Below = append(c.Below, r.View.Unchanged(values))
+	c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(values))
 	return nil
 }
 
@@ -558,7 +559,7 @@ func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 }
 
 func listKeys(r *gate.Request, q *kms.ListRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 100)
@@ -567,7 +568,9 @@ func listKeys(r *gate.Request, q *kms.ListRequest) (any, error) {
 	}
 	var after [16]byte
 	copy(after[:], p.After)
-	shown, next := paging.Cut(p, r.View.Keys(r.Scope, after, p.Read), func(k *catalog.Key) string { return string(k.Raw[:]) })
+	shown, next := paging.Cut(p, r.View.Keys(r.Scope, after, p.ReadLimit), func(k *catalog.Key) string {
+		return string(k.Raw[:])
+	})
 	return &kms.ListKeysAnswer{NextMarker: next,
 		Keys: paging.Each(shown, func(k *catalog.Key) kms.KeyEntry { return kms.KeyEntry{KeyID: k.ID, ARN: k.ARN} })}, nil
 }

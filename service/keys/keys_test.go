@@ -20,7 +20,7 @@ func TestControlDecisions(t *testing.T) {
 	alias := func(name, target string) *kms.CreateAliasRequest {
 		return &kms.CreateAliasRequest{AliasName: name, TargetKeyID: target}
 	}
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"words of the defaults", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "SYMMETRIC_DEFAULT", KeyUsage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"}, "", ""},
 		{"default policy", kms.OpCreateKey,
 			&kms.CreateKeyRequest{Policy: servicetest.DefaultPolicy(servicetest.AliceID)}, "", ""},
@@ -72,7 +72,7 @@ func TestControlDecisions(t *testing.T) {
 		{"an alias that is none", kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "born"}, kms.CodeInvalidAliasName, ""},
 	})
 	w.Alice = w.Root // The rows below run as the operator.
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"chosen", kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: "123456789012"}, "", ""},
 		{"taken", kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: "123456789012"}, kms.CodeAlreadyExists, ""},
 		{"not 12 digits", kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: "12345678901x"}, kms.CodeValidation, "12 digits"},
@@ -105,7 +105,7 @@ func TestKeyAndAliasAreOne(t *testing.T) {
 	_, err := w.Do(keyAlone, kms.OpCreateKey, named)
 	servicetest.Want(t, "who may make no alias", err, kms.CodeAccessDenied)
 	_, err = w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/app",
-		Policy: servicetest.Delegating(servicetest.DenyTo(servicetest.AliceRoot, "kms:CreateAlias"))})
+		Policy: servicetest.DelegatingPolicy(servicetest.DenyTo(servicetest.AliceRoot, "kms:CreateAlias"))})
 	servicetest.Want(t, "a key policy that bars it", err, kms.CodeAccessDenied)
 	if keys := w.Keys(t, w.Alice); len(keys) != 0 {
 		t.Fatalf("keys without their alias: %v", keys)

@@ -21,8 +21,8 @@ const (
 	decisionEffort  = 4    // cost of one policy decision
 	bytesPerEffort  = 16   // bytes of compiled policy text per unit of effort
 	workPerEffort   = 100  // policy.Work per unit of effort
-	lockedPage      = 1000 // most keys in one page; also the batch size for reading accounts and keys
-	maxManagers     = 1000 // maximum number of an account's identities to try
+	lockedPageSize  = 1000 // most keys in one page; also the batch size for reading accounts and keys
+	maxCandidates   = 1000 // maximum number of an account's identities to try
 )
 
 // controllableConditions lists the condition keys whose values a caller or the account's root can influence, for
@@ -36,9 +36,9 @@ var controllableConditions = []string{"aws:sourceip", "aws:securetransport", "aw
 var endOfTime = auth.FoldKeys(map[string][]string{
 	"aws:CurrentTime": {"2999-01-01T00:00:00Z"}, "aws:EpochTime": {"32472144000"}})
 
-// allowAll returns an identity policy that allows everything. The search for locked keys uses it in place of each
+// allowAllPolicy returns an identity policy that allows everything. The search for locked keys uses it in place of each
 // identity's real policies, because the account's root can always change those.
-var allowAll = sync.OnceValue(func() *policy.Document {
+var allowAllPolicy = sync.OnceValue(func() *policy.Document {
 	d, _ := policy.Parse(policy.IdentityPolicy,
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`)
 	return d
@@ -50,13 +50,13 @@ type lockSearch struct {
 	effort int
 	// compiled caches parsed policies by their text. The search does not use the catalog's cache, which would keep the
 	// policies in memory afterwards, even for keys that nobody uses.
-	compiled map[string]*policy.Document
-	managers []*auth.Principal // identities of the account being searched, root first
-	found    []kms.LockedKey
+	compiled   map[string]*policy.Document
+	candidates []*auth.Principal // identities of the account being searched, root first
+	found      []kms.LockedKey
 }
 
 func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	from, after, err := parseLockedMarker(q.Marker)
@@ -66,9 +66,9 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 	s := &lockSearch{r: r, compiled: map[string]*policy.Document{}, found: []kms.LockedKey{}}
 	regions := slices.Sorted(maps.Keys(r.View.KeyRegions()))
 	v := r.View
-	for page := v.Accounts("", lockedPage); len(page) > 0; page = v.Accounts(page[len(page)-1].ID, lockedPage) {
+	for page := v.Accounts("", lockedPageSize); len(page) > 0; page = v.Accounts(page[len(page)-1].ID, lockedPageSize) {
 		for _, account := range page {
-			s.managers = nil
+			s.candidates = nil
 			for _, region := range regions {
 				at := kms.Scope{Account: account.ID, Region: region}
 				if account.Disabled || at.Account < from.Account || at.Account == from.Account && region < from.Region {
@@ -103,13 +103,14 @@ func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
 // the last key examined, and otherwise nil.
 func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 	v := s.r.View
-	for page := v.Keys(at, after, lockedPage); len(page) > 0; page = v.Keys(at, page[len(page)-1].Raw, lockedPage) {
+	for page := v.Keys(at, after, lockedPageSize); len(page) > 0; page = v.Keys(at, page[len(page)-1].Raw,
+		lockedPageSize) {
 		for _, k := range page {
 			if lock := s.lockOf(k); lock != "" {
 				s.found = append(s.found, kms.LockedKey{ARN: k.ARN, Lock: lock, KeyState: k.StateAt(s.r.LogNow()),
 					DeletionDate: deletionDate(s.r, &k.Key)})
 			}
-			if s.effort++; s.effort >= maxLockedEffort || len(s.found) == lockedPage {
+			if s.effort++; s.effort >= maxLockedEffort || len(s.found) == lockedPageSize {
 				return k
 			}
 		}
@@ -142,7 +143,7 @@ func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	}
 	atBest := d.Assuming(isFree)
 	switch {
-	case !sure && len(s.managers) >= maxManagers:
+	case !sure && len(s.candidates) >= maxCandidates:
 		// An identity that was not tried might be allowed to change the policy.
 		return kms.LockConditional
 	case !s.anybodyMay(put, k, atBest, nil):
@@ -169,22 +170,22 @@ func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Doc
 	may := func(p *auth.Principal) bool {
 		work := policy.Work(policy.MaxWork)
 		facts := &gate.Facts{Request: s.r, Op: op, Message: op.NewRequest(), Action: op.Action, Key: k,
-			Owner: k.Scope.Account, Region: k.Scope.Region, Given: given}
+			Owner: k.Scope.Account, Region: k.Scope.Region, Overrides: given}
 		decision := auth.Decide(&auth.Query{Principal: p, Operation: op, Resource: k.ARN,
 			ResourceAccount: k.Scope.Account, Key: true, Policy: d, Context: facts, Work: &work})
 		s.effort += decisionEffort + int(policy.MaxWork-work)/workPerEffort
 		return decision.Allow()
 	}
-	if s.managers == nil {
-		for _, who := range s.r.View.PrincipalIdentities(k.Scope.Account, "", maxManagers) {
-			if p := s.manager(who); p != nil {
-				s.managers = append(s.managers, p)
+	if s.candidates == nil {
+		for _, who := range s.r.View.PrincipalIdentities(k.Scope.Account, "", maxCandidates) {
+			if p := s.unrestrictedPrincipal(who); p != nil {
+				s.candidates = append(s.candidates, p)
 			}
 		}
-		s.effort += decisionEffort * len(s.managers)
+		s.effort += decisionEffort * len(s.candidates)
 	}
-	return len(s.managers) > 0 && may(s.managers[0]) ||
-		slices.ContainsFunc(s.namedPrincipals(k.Scope.Account, d), may) || slices.ContainsFunc(s.managers, may)
+	return len(s.candidates) > 0 && may(s.candidates[0]) ||
+		slices.ContainsFunc(s.namedPrincipals(k.Scope.Account, d), may) || slices.ContainsFunc(s.candidates, may)
 }
 
 // namedPrincipals returns the existing users, roles and role sessions of an account that policy d names.
@@ -205,7 +206,7 @@ func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []
 		if err != nil {
 			continue
 		}
-		if p := s.manager(who); p != nil {
+		if p := s.unrestrictedPrincipal(who); p != nil {
 			if path[0] == "assumed-role" { // The caller that assumes a role chooses the session name.
 				p.ARN = arn
 			}
@@ -215,15 +216,15 @@ func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []
 	return all
 }
 
-// manager returns a principal for the identity who, with identity policies that allow everything. Only the key policy
-// then limits what it may do. manager returns nil for an identity that cannot make requests.
-func (s *lockSearch) manager(who *catalog.Identity) *auth.Principal {
+// unrestrictedPrincipal returns a principal for the identity who, with identity policies that allow everything. Only
+// the key policy then limits what it may do. manager returns nil for an identity that cannot make requests.
+func (s *lockSearch) unrestrictedPrincipal(who *catalog.Identity) *auth.Principal {
 	p := s.r.View.PrincipalOf(who)
 	if p == nil {
 		return nil
 	}
 	free := &auth.Principal{Account: p.Account, ARN: p.ARN, UserID: p.UserID, Type: p.Type, Name: p.Name, Role: p.Role,
-		Tags: p.Tags, Session: p.Session, Identity: []auth.Policy{{Document: allowAll()}}}
+		Tags: p.Tags, Session: p.Session, Identity: []auth.Policy{{Document: allowAllPolicy()}}}
 	free.Complete(nil)
 	return free
 }

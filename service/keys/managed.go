@@ -28,19 +28,19 @@ func CreatesManagedKey(action string) gate.Option {
 				return refusal
 			}
 			return &gate.NeedsCreate{Refusal: refusal, Make: func(ctx context.Context) error {
-				return makeManaged(r, ctx, action, alias)
+				return createManagedKey(r, ctx, action, alias)
 			}}
 		}
 	}
 }
 
-// Managed returns the key of a managed alias (alias/aws/NAME). It checks no permissions, so the request must already be
-// authorized. If the key does not exist yet, the error is a *gate.NeedsCreate.
-func Managed(r *gate.Request, alias string) (*catalog.Key, error) {
+// ManagedKey returns the key of a managed alias (alias/aws/NAME). It checks no permissions, so the request must already
+// be authorized. If the key does not exist yet, the error is a *gate.NeedsCreate.
+func ManagedKey(r *gate.Request, alias string) (*catalog.Key, error) {
 	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: alias})
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = &gate.NeedsCreate{Refusal: err, Make: func(ctx context.Context) error {
-			return makeManaged(r, ctx, "", alias)
+			return createManagedKey(r, ctx, "", alias)
 		}}
 	}
 	return k, err
@@ -65,9 +65,9 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 		}
 	}
 	ids := r.View.IDs()
-	managed := ids.ManagedOf(k.Scope)
+	managed := ids.ManagedAliasesOf(k.Scope)
 	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k)}
-	if err := c.RequireBelow(r, managed, maxManaged, "The account", "managed keys in this region"); err != nil {
+	if err := c.RequireBelow(r, managed, maxManagedKeys, "The account", "managed keys in this region"); err != nil {
 		return nil, err
 	}
 	c.Guard(catalog.Absent(ids.Alias(k.Scope, alias)))
@@ -81,12 +81,12 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 		ids.AliasesOf(k.Scope, k.ID), managed)
 }
 
-// maxManaged is the maximum number of managed keys per account and region. The limit matters because managed keys
+// maxManagedKeys is the maximum number of managed keys per account and region. The limit matters because managed keys
 // cannot be deleted.
-const maxManaged = 64
+const maxManagedKeys = 64
 
-// makeManaged creates the key of a managed alias, unless a concurrent request has already created it.
-func makeManaged(r *gate.Request, ctx context.Context, action, alias string) error {
+// createManagedKey creates the key of a managed alias, unless a concurrent request has already created it.
+func createManagedKey(r *gate.Request, ctx context.Context, action, alias string) error {
 	if err := r.CheckAudit(); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func TestManagedKeyComesIntoBeing(t *testing.T) {
 	} {
 		for j, n := range []*servicetest.Node{w.Node, second} {
 			alias := fmt.Sprintf("%s%d-%d", kms.ManagedAliasPrefix, i, j)
-			before, keys := n.Recorded(), len(w.Keys(t, w.Alice))
+			before, keys := n.RecordCount(), len(w.Keys(t, w.Alice))
 			_, err := n.Do(w.Alice, row.op, row.request(alias))
 			servicetest.Want(t, row.op.Name, err, "")
 			k := w.DescribeAs(t, w.Alice, alias)
@@ -96,7 +96,7 @@ func TestManagedKeyIsNotMade(t *testing.T) {
 	rsa.EncryptionAlgorithm = kms.RSAESOAEPSHA256
 	dryEncrypt := enc(servicetest.ManagedAlias)
 	dryEncrypt.DryRun = true
-	rows := []servicetest.Verdict{
+	rows := []servicetest.ErrorCase{
 		{"decrypt", kms.OpDecrypt, &kms.DecryptRequest{KeyID: servicetest.ManagedAlias, CiphertextBlob: blob},
 			kms.CodeNotFound, ""},
 		{"source", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, SourceKeyID: servicetest.ManagedAlias,
@@ -121,15 +121,15 @@ func TestManagedKeyIsNotMade(t *testing.T) {
 			case *kms.RetireGrantRequest:
 				q.GrantID = strings.Repeat("0", 64)
 			}
-			rows = append(rows, servicetest.Verdict{"control", op, request, kms.CodeNotFound, ""})
+			rows = append(rows, servicetest.ErrorCase{"control", op, request, kms.CodeNotFound, ""})
 		}
 	}
 	for _, name := range []string{"A", "a_b", "-a", "a-", "a/b", strings.Repeat("a", 33)} {
-		rows = append(rows, servicetest.Verdict{name, kms.OpEncrypt, enc(kms.ManagedAliasPrefix + name),
+		rows = append(rows, servicetest.ErrorCase{name, kms.OpEncrypt, enc(kms.ManagedAliasPrefix + name),
 			kms.CodeNotFound, ""})
 	}
 	index := w.State().Index()
-	w.Judge(t, rows)
+	w.RunErrorCases(t, rows)
 	if w.State().Index() != index || len(w.Keys(t, w.Alice)) != 1 {
 		t.Error("something was made")
 	}
@@ -142,7 +142,7 @@ func TestManagedKeyMadeByTwo(t *testing.T) {
 	second := w.Cluster.Node(servicetest.Options{})
 	var once sync.Once
 	var theirs any
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		once.Do(func() {
 			var err error
 			if theirs, err = second.Do(w.Alice, kms.OpDescribeKey,
@@ -161,7 +161,7 @@ func TestManagedKeyMadeByTwo(t *testing.T) {
 		}
 	}
 
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	var wg sync.WaitGroup
 	for i := range 8 {
 		wg.Go(func() {
@@ -204,7 +204,7 @@ func TestManagedKeyIsChangedByNobody(t *testing.T) {
 	if walked < 15 || w.State().Index() != index {
 		t.Errorf("%d operations were walked, the log went from %d to %d", walked, index, w.State().Index())
 	}
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"moved", kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: servicetest.ManagedAlias, TargetKeyID: own},
 			kms.CodeInvalidAliasName, ""},
 		{"deleted", kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: servicetest.ManagedAlias},

@@ -15,7 +15,7 @@ import (
 // A key that is migrated from Vault is imported one version at a time. Each version keeps the number that Vault's
 // ciphertexts refer to.
 
-func checkMoved(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
+func checkVaultImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	r.NoteInt("vaultVersion", q.Vault.Version)
 	r.Note("vaultCipher", q.Vault.Cipher)
 	r.Note("vaultKdf", q.Vault.KDF)
@@ -25,9 +25,9 @@ func checkMoved(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	return nil
 }
 
-// placeMoved adds an imported Vault version to a key's materials. It never replaces material: if the key already has
-// that version, the imported material must be identical.
-func placeMoved(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Material, v *kms.VaultImport) error {
+// addVaultVersion adds an imported Vault version to a key's materials. It never replaces material: if the key already
+// has that version, the imported material must be identical.
+func addVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Material, v *kms.VaultImport) error {
 	if err := r.View.Allow(level.MovedKeys); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	do, key := w.In(servicetest.FirstRegion), w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	c := do.BeginImport(t, key)
-	w.Refused(t, "at level 1", do, kms.OpImportKeyMaterial, c.Request(t, vaultMaterial, fromVault(3, "")),
+	w.WantRefused(t, "at level 1", do, kms.OpImportKeyMaterial, c.Request(t, vaultMaterial, fromVault(3, "")),
 		kms.CodeLevelNotTaken)
 	w.TakeLevel()
 	id := c.Complete(t, vaultMaterial, fromVault(3, ""))
@@ -37,7 +37,7 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 		"a short key":        c.Request(t, servicetest.RandomBytes(16), fromVault(1, "")),
 		"not from Vault":     c.Request(t, servicetest.RandomBytes(32), asNew),
 	} {
-		w.Refused(t, what, do, kms.OpImportKeyMaterial, q, kms.CodeIncorrectKeyMaterial)
+		w.WantRefused(t, what, do, kms.OpImportKeyMaterial, q, kms.CodeIncorrectKeyMaterial)
 	}
 	importer := w.NewUser(t, "importer",
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:ImportKeyMaterial"}}`)
@@ -49,9 +49,10 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	if do.Describe(t, key).CurrentKeyMaterialID == id {
 		t.Error("it was not rotated")
 	}
-	w.Refused(t, "the only copy", do, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
-		KeyMaterialID: id}, kms.CodeUnsupported)
-	w.Refused(t, "after a rotation here", do, kms.OpImportKeyMaterial,
+	w.WantRefused(t, "the only copy", do, kms.OpDeleteImportedKeyMaterial,
+		&kms.DeleteImportedKeyMaterialRequest{KeyID: key,
+			KeyMaterialID: id}, kms.CodeUnsupported)
+	w.WantRefused(t, "after a rotation here", do, kms.OpImportKeyMaterial,
 		do.BeginImport(t, key).Request(t, servicetest.RandomBytes(32), fromVault(9, "")), kms.CodeIncorrectKeyMaterial)
 	a := do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key,
 		CiphertextBlob: []byte(vaultHello)}).(*kms.DecryptAnswer)
@@ -63,9 +64,9 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	plain := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	c = do.BeginImport(t, plain)
 	c.Complete(t, vaultMaterial)
-	w.Refused(t, "into another key", do, kms.OpImportKeyMaterial,
+	w.WantRefused(t, "into another key", do, kms.OpImportKeyMaterial,
 		c.Request(t, servicetest.RandomBytes(32), fromVault(2, "")), kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "with another key", do, kms.OpDecrypt, &kms.DecryptRequest{KeyID: plain,
+	w.WantRefused(t, "with another key", do, kms.OpDecrypt, &kms.DecryptRequest{KeyID: plain,
 		CiphertextBlob: []byte("vault:v1" + vaultHello[8:])}, kms.CodeInvalidCiphertext)
 }
 
@@ -83,7 +84,7 @@ func TestMovedCiphertextProvesItsContext(t *testing.T) {
 	do.Must(t, kms.OpDecrypt, decrypting(vaultHello, kms.VaultContext, "Y3R4"))
 	for _, q := range []*kms.DecryptRequest{decrypting(vaultHello, "tenant", "Y3R4"), decrypting(vaultHello, kms.VaultAssociatedData, ""),
 		decrypting(withData, kms.VaultAssociatedData, "YWR=")} {
-		w.Refused(t, fmt.Sprint(q.EncryptionContext), do, kms.OpDecrypt, q, kms.CodeInvalidCiphertext)
+		w.WantRefused(t, fmt.Sprint(q.EncryptionContext), do, kms.OpDecrypt, q, kms.CodeInvalidCiphertext)
 	}
 	tenant := w.NewUser(t, "tenant", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",`+
 		`"Action":"kms:Decrypt",
@@ -91,6 +92,6 @@ func TestMovedCiphertextProvesItsContext(t *testing.T) {
 	_, err := w.Do(tenant, kms.OpDecrypt, decrypting(vaultHello, kms.VaultContext, "Y3R4"))
 	servicetest.Want(t, "a context that Vault ignored", err, kms.CodeAccessDenied)
 	long := base64.StdEncoding.AppendEncode([]byte("vault:v3:"), make([]byte, 6100))
-	w.Refused(t, "too long once it is rewrapped", do, kms.OpReEncrypt,
+	w.WantRefused(t, "too long once it is rewrapped", do, kms.OpReEncrypt,
 		&kms.ReEncryptRequest{KeyID: key, SourceKeyID: key, CiphertextBlob: long}, kms.CodeValidation)
 }

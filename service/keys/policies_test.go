@@ -26,7 +26,7 @@ func TestKeyPolicyIsKept(t *testing.T) {
 	first, there := w.In(servicetest.FirstRegion), w.In(servicetest.SecondRegion)
 	own := kms.PolicyDocument("\t{\"Version\" : \"2012-10-17\",\r\n \"Statement\": " +
 		servicetest.AllowTo(servicetest.AliceRoot, "kms:*") + " , \"Id\":\"é\"}\n\n")
-	other := servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt"))
+	other := servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt"))
 
 	key := first.Must(t, kms.OpCreateKey,
 		&kms.CreateKeyRequest{Policy: own, MultiRegion: true}).(*kms.KeyAnswer).Key.KeyID
@@ -76,7 +76,7 @@ func TestKeyPolicyIsRefused(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID
 	of := func(size int) kms.PolicyDocument {
-		d := string(servicetest.Delegating())
+		d := string(servicetest.DelegatingPolicy())
 		return kms.PolicyDocument(d + strings.Repeat(" ", size-len(d)))
 	}
 	for _, row := range []struct {
@@ -91,7 +91,7 @@ func TestKeyPolicyIsRefused(t *testing.T) {
 		{"no resource", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"kms:*"}]}`, kms.CodeMalformedPolicy, "line 1, column"},
 		{"no principal's ARN", servicetest.Policy(servicetest.AllowTo("alice", "kms:*")), kms.CodeMalformedPolicy,
 			"line 1, column"},
-		{"an unknown operator", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*",
+		{"an unknown operator", servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:*",
 			`{"Equals":{"a":"b"}}`)), kms.CodeMalformedPolicy, "line 1, column"},
 		{"too long", of(32<<10 + 1), kms.CodeLimitExceeded, "32768"},
 		{"longest", of(32 << 10), "", ""},
@@ -110,7 +110,7 @@ func TestKeyPolicyIsRefused(t *testing.T) {
 			}
 		}
 	}
-	for _, q := range []*kms.PutKeyPolicyRequest{{KeyID: key}, {KeyID: key, Policy: servicetest.Delegating(),
+	for _, q := range []*kms.PutKeyPolicyRequest{{KeyID: key}, {KeyID: key, Policy: servicetest.DelegatingPolicy(),
 		PolicyName: "other"}} {
 		if _, err := w.Do(w.Alice, kms.OpPutKeyPolicy, q); err == nil {
 			t.Errorf("%+v is taken", q)
@@ -139,8 +139,9 @@ func TestLockoutSafetyCheck(t *testing.T) {
 			servicetest.Policy(servicetest.AllowTo(servicetest.AliceID, "kms:Put*")), true},
 		{"nobody", w.Alice, servicetest.Policy(servicetest.AllowTo(servicetest.AliceRoot, "kms:Encrypt")), false},
 		{"another account", w.Alice, servicetest.Policy(servicetest.AllowTo(servicetest.BobRoot, "kms:*")), false},
-		{"a Deny for all", w.Alice, servicetest.Delegating(servicetest.DenyTo("*", "kms:PutKeyPolicy")), false},
-		{"a Deny for the caller", carl, servicetest.Delegating(servicetest.DenyTo(carlARN, "kms:PutKeyPolicy")), true},
+		{"a Deny for all", w.Alice, servicetest.DelegatingPolicy(servicetest.DenyTo("*", "kms:PutKeyPolicy")), false},
+		{"a Deny for the caller", carl, servicetest.DelegatingPolicy(servicetest.DenyTo(carlARN, "kms:PutKeyPolicy")),
+			true},
 		{"a condition that does not hold", w.Alice, servicetest.Policy(servicetest.AllowTo(servicetest.AliceRoot,
 			"kms:*", `{"IpAddress":{"aws:SourceIp":"198.51.100.0/24"}}`)), false},
 		{"a condition that holds", w.Alice, servicetest.Policy(servicetest.AllowTo(servicetest.AliceRoot, "kms:*",
@@ -181,7 +182,7 @@ func TestPrincipalsOfKeyPolicies(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "carl", Path: "/a/"})
 	w.Must(t, w.Alice, kms.OpCreateRole,
-		&kms.CreateRoleRequest{Name: "role", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.AliceRoot)})
+		&kms.CreateRoleRequest{Name: "role", AssumeRolePolicyDocument: servicetest.TrustPolicy(servicetest.AliceRoot)})
 	w.Must(t, w.Bob, kms.OpCreateUser, &kms.CreateUserRequest{Name: "dora"})
 	key := w.CreateKey(w.Alice)
 	for principal, code := range map[string]kms.Code{
@@ -199,7 +200,7 @@ func TestPrincipalsOfKeyPolicies(t *testing.T) {
 		servicetest.IAMARN("999999999999", "user/x"):           "",
 	} {
 		_, err := w.Do(w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key,
-			Policy: servicetest.Delegating(servicetest.AllowTo(principal, "kms:Encrypt"))})
+			Policy: servicetest.DelegatingPolicy(servicetest.AllowTo(principal, "kms:Encrypt"))})
 		servicetest.Want(t, principal, err, code)
 		if err != nil && !strings.Contains(err.Error(), principal) {
 			t.Errorf("%s is not named: %v", principal, err)
@@ -224,18 +225,19 @@ func TestKeyPolicyAndIdentityPolicies(t *testing.T) {
 		{"another resource", "",
 			servicetest.Permit("kms:*", servicetest.KeyARN("00000000-0000-4000-8000-000000000001")), false, true},
 		{"its resource", "", servicetest.Permit("kms:*", servicetest.KeyARN(key)), true, true},
-		{"key policy names the user", servicetest.Delegating(servicetest.AllowTo(carlARN, "kms:Encrypt")), "", true,
+		{"key policy names the user", servicetest.DelegatingPolicy(servicetest.AllowTo(carlARN, "kms:Encrypt")), "",
+			true,
 			true},
 		{"key policy names the user alone", servicetest.Policy(servicetest.AllowTo(carlARN, "kms:Encrypt")), "", true,
 			false},
 		{"no delegation", servicetest.Policy(servicetest.AllowTo(servicetest.AliceRoot, "kms:PutKeyPolicy")),
 			servicetest.Permit("kms:*", "*"), false, false},
 		{"everyone", servicetest.Policy(servicetest.AllowTo("*", "kms:Encrypt")), "", true, true},
-		{"key policy denies", servicetest.Delegating(servicetest.DenyTo(carlARN, "kms:Encrypt")),
+		{"key policy denies", servicetest.DelegatingPolicy(servicetest.DenyTo(carlARN, "kms:Encrypt")),
 			servicetest.Permit("kms:*", "*"), false, true},
-		{"key policy allows and denies", servicetest.Delegating(servicetest.AllowTo(carlARN, "kms:*"),
+		{"key policy allows and denies", servicetest.DelegatingPolicy(servicetest.AllowTo(carlARN, "kms:*"),
 			servicetest.DenyTo("*", "kms:Encrypt")), "", false, false},
-		{"identity policy denies", servicetest.Delegating(servicetest.AllowTo(carlARN, "kms:Encrypt")),
+		{"identity policy denies", servicetest.DelegatingPolicy(servicetest.AllowTo(carlARN, "kms:Encrypt")),
 			servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"),
 				servicetest.Statement("Deny", "kms:Encrypt", "*")), false, true},
 		{"key policy of another resource", servicetest.Policy(strings.Replace(servicetest.AllowTo(carlARN, "kms:*"),
@@ -246,7 +248,7 @@ func TestKeyPolicyAndIdentityPolicies(t *testing.T) {
 			document = servicetest.DefaultPolicy(servicetest.AliceID)
 		}
 		// The key's policy may lock everyone out, in which case the next row gets a new key.
-		w.PutKeyPolicy(t, key, servicetest.Delegating())
+		w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy())
 		w.PutKeyPolicy(t, key, document)
 		w.Must(t, w.Alice, kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "carl", PolicyName: "p",
 			PolicyDocument: servicetest.Permit("iam:None", "*")})
@@ -268,15 +270,15 @@ func TestKeyPolicyAndIdentityPolicies(t *testing.T) {
 // A change that a policy allowed is not applied if the policy has been replaced in the meantime.
 func TestKeyPolicyChangesUnderAChange(t *testing.T) {
 	carlARN := servicetest.IAMARN(servicetest.AliceID, "user/carl")
-	with, without := servicetest.Delegating(servicetest.AllowTo(carlARN, "kms:UpdateKeyDescription")),
-		servicetest.Delegating()
+	with, without := servicetest.DelegatingPolicy(servicetest.AllowTo(carlARN, "kms:UpdateKeyDescription")),
+		servicetest.DelegatingPolicy()
 	for name, row := range map[string]struct {
 		before, after kms.PolicyDocument
 		code          kms.Code
 	}{
 		"own to own":              {with, without, kms.CodeAccessDenied},
 		"own to default":          {with, servicetest.DefaultPolicy(servicetest.AliceID), kms.CodeAccessDenied},
-		"own to one that lets it": {with, servicetest.Delegating(servicetest.AllowTo(carlARN, "kms:*")), ""},
+		"own to one that lets it": {with, servicetest.DelegatingPolicy(servicetest.AllowTo(carlARN, "kms:*")), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
@@ -284,7 +286,7 @@ func TestKeyPolicyChangesUnderAChange(t *testing.T) {
 			carl, key := w.NewUserOf(t, w.Alice, "carl", ""), w.CreateKey(w.Alice)
 			w.PutKeyPolicy(t, key, row.before)
 			policy := w.Catalog.View().IDs().Policy(servicetest.AliceScope, key)
-			w.Break(servicetest.BeforeFirstProposal(func() {
+			w.SetFaults(servicetest.BeforeFirstProposal(func() {
 				if row.code == "" { // Change only the policy's record, and leave the key's record as it is.
 					w.Touch(t, func(catalog.IDs) fsm.Ref { return policy }, func(body any) {
 						body.(*kms.Policy).Document = string(row.after)
@@ -307,7 +309,7 @@ func TestKeyPolicyChangesUnderAChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	carl, key := w.NewUserOf(t, w.Alice, "carl", ""), w.CreateKey(w.Alice)
 	w.PutKeyPolicy(t, key, with)
-	w.Break(servicetest.BeforeFirstProposal(func() {
+	w.SetFaults(servicetest.BeforeFirstProposal(func() {
 		w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Policy(servicetest.AliceScope, key) }, func(body any) {
 			body.(*kms.Policy).Document = string(without)
 		})
@@ -321,8 +323,8 @@ func TestKeyPolicyReplay(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	second := w.Cluster.Node(servicetest.TwoRegions)
 	key := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID
-	own, later := servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt")),
-		servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Decrypt"))
+	own, later := servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt")),
+		servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:Decrypt"))
 	for name, row := range map[string]struct {
 		op      *kms.Operation
 		request any
@@ -368,7 +370,7 @@ func TestKeyPolicyReplay(t *testing.T) {
 	call.IdempotencyKey = "carl"
 	_, err := w.Service.Do(t.Context(), call)
 	servicetest.Want(t, "put", err, "")
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.DenyTo(servicetest.IAMARN(servicetest.AliceID,
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.DenyTo(servicetest.IAMARN(servicetest.AliceID,
 		"user/carl"), "kms:PutKeyPolicy")))
 	_, err = w.Service.Do(t.Context(), call)
 	servicetest.Want(t, "put again", err, kms.CodeAccessDenied)
@@ -378,13 +380,13 @@ func TestKeyPolicyReplay(t *testing.T) {
 func TestKeyPolicyGoesWithItsKey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt")))
 	w.ScheduleDeletion(t, key, 7)
 	if n := w.policyRecords(t); n != 1 {
 		t.Errorf("%d policy records", n)
 	}
 	if got := w.As(w.Alice).Policy(t,
-		key); got != string(servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt"))) {
+		key); got != string(servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:Encrypt"))) {
 		t.Errorf("while it is pending deletion the policy is %s", got)
 	}
 	w.Advance(8 * 24 * time.Hour)

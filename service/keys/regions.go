@@ -54,9 +54,9 @@ func multiRegion(r *gate.Request, k *kms.Key) *kms.MultiRegionConfiguration {
 	return m
 }
 
-// related returns a multi-Region key's counterparts in the other regions. If c is not nil, it also makes c fail if one
-// of them is modified concurrently.
-func related(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, error) {
+// keysInOtherRegions returns a multi-Region key's counterparts in the other regions. If c is not nil, it also makes c
+// fail if one of them is modified concurrently.
+func keysInOtherRegions(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, error) {
 	if k.MultiRegion == nil {
 		return nil, nil
 	}
@@ -86,8 +86,8 @@ func primaryOf(r *gate.Request, k *catalog.Key) (*catalog.Key, error) {
 	return primary, gate.NotFound(err, "The primary key is not there.")
 }
 
-// beginPrimary is like beginKeyChange, but the key must be the primary key of a multi-Region key.
-func beginPrimary(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
+// beginPrimaryKeyChange is like beginKeyChange, but the key must be the primary key of a multi-Region key.
+func beginPrimaryKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, c, err := beginKeyChange(r, event)
 	if err == nil && !k.Primary() {
 		err = kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
@@ -108,7 +108,7 @@ func parseRegion(r *gate.Request, member, region string) error {
 
 // replicateKey creates a replica key. As at AWS, imported material must be imported separately into the replica key.
 func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, error) {
-	k, c, err := beginPrimary(r, "key.replicated")
+	k, c, err := beginPrimaryKeyChange(r, "key.replicated")
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	together := &kms.MultiRegion{Primary: k.Scope.Region, Regions: regions}
 	replica.MultiRegion = together
 	c.Guard(catalog.Absent(r.View.IDs().Key(s, k.ID)))
-	if err := mayTag(r, &replica, q.Tags); err != nil {
+	if err := allowTagNewKey(r, &replica, q.Tags); err != nil {
 		return nil, err
 	}
 	document, err := newPolicy(r, &replica, q.Policy, q.BypassPolicyLockoutSafetyCheck)
@@ -172,7 +172,7 @@ func markNotImported(m *kms.Material) { m.Missing, m.Expires = true, 0 }
 
 // writeMultiRegion stores a new multi-Region configuration in k and in all of k's existing counterparts.
 func writeMultiRegion(r *gate.Request, c *gate.Change, k *catalog.Key, together *kms.MultiRegion) error {
-	related, err := related(r, k, c)
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return err
 	}
@@ -206,14 +206,14 @@ func replayReplicate(r *gate.Request, rs *gate.Records) (any, error) {
 
 // updatePrimaryRegion makes a replica key the primary key. The rotation settings move to the new primary key.
 func updatePrimaryRegion(r *gate.Request, q *kms.UpdatePrimaryRegionRequest) (*gate.Change, error) {
-	k, c, err := beginPrimary(r, "key.primary_moved")
+	k, c, err := beginPrimaryKeyChange(r, "key.primary_moved")
 	if err != nil {
 		return nil, err
 	}
 	if q.PrimaryRegion == k.Scope.Region || !slices.Contains(k.MultiRegion.Regions, q.PrimaryRegion) {
 		return nil, kms.Errorf(kms.CodeUnsupported, "%s has no replica key in region %s.", k.ARN, q.PrimaryRegion)
 	}
-	related, err := related(r, k, c)
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func checkCrossRegion(t *testing.T, key, material string, all ...servicetest.Cal
 	for _, from := range all {
 		ciphertext := from.Encrypt(t, key)
 		for _, to := range all {
-			to.Decrypts(t, key, ciphertext, material)
+			to.WantDecrypts(t, key, ciphertext, material)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestRegionsShareMaterial(t *testing.T) {
 	if len(key) != 36 || !strings.HasPrefix(key, "mrk-") || !k.MultiRegion {
 		t.Errorf("made %+v", k)
 	}
-	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion)
+	first.WantMultiRegion(t, key, "PRIMARY", servicetest.FirstRegion)
 	single := first.NewKey(t, servicetest.SymmetricKey)
 	if strings.HasPrefix(single.KeyID, "mrk-") || single.MultiRegion || single.MultiRegionConfiguration != nil {
 		t.Errorf("made %+v", single)
@@ -52,14 +52,15 @@ func TestRegionsShareMaterial(t *testing.T) {
 	to := func(key, region string) *kms.ReplicateKeyRequest {
 		return &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: region}
 	}
-	w.Refused(t, "no region", first, kms.OpReplicateKey, to(key, ""), kms.CodeValidation)
-	w.Refused(t, "an unserved region", first, kms.OpReplicateKey, to(key, "eu-central-1"), kms.CodeValidation)
-	w.Refused(t, "its own region", first, kms.OpReplicateKey, to(key, servicetest.FirstRegion), kms.CodeAlreadyExists)
-	w.Refused(t, "a single-region key", first, kms.OpReplicateKey, to(single.KeyID, servicetest.SecondRegion),
+	w.WantRefused(t, "no region", first, kms.OpReplicateKey, to(key, ""), kms.CodeValidation)
+	w.WantRefused(t, "an unserved region", first, kms.OpReplicateKey, to(key, "eu-central-1"), kms.CodeValidation)
+	w.WantRefused(t, "its own region", first, kms.OpReplicateKey, to(key, servicetest.FirstRegion),
+		kms.CodeAlreadyExists)
+	w.WantRefused(t, "a single-region key", first, kms.OpReplicateKey, to(single.KeyID, servicetest.SecondRegion),
 		kms.CodeUnsupported)
-	w.Refused(t, "a key of another region", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
+	w.WantRefused(t, "a key of another region", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
 		kms.CodeNotFound)
-	w.Refused(t, "a policy that is none", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key,
+	w.WantRefused(t, "a policy that is none", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key,
 		ReplicaRegion: servicetest.SecondRegion, Policy: "{}"}, kms.CodeMalformedPolicy)
 
 	full := to(key, servicetest.SecondRegion)
@@ -72,16 +73,16 @@ func TestRegionsShareMaterial(t *testing.T) {
 		a.Key.CurrentKeyMaterialID != k.CurrentKeyMaterialID {
 		t.Errorf("replicated %+v", a)
 	}
-	w.Refused(t, "a region that has one", first, kms.OpReplicateKey, full, kms.CodeAlreadyExists)
-	w.Refused(t, "a replica", second, kms.OpReplicateKey, to(key, thirdRegion), kms.CodeUnsupported)
+	w.WantRefused(t, "a region that has one", first, kms.OpReplicateKey, full, kms.CodeAlreadyExists)
+	w.WantRefused(t, "a replica", second, kms.OpReplicateKey, to(key, thirdRegion), kms.CodeUnsupported)
 	first.Replicate(t, key, thirdRegion)
-	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
-	second.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
-	third.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
+	first.WantMultiRegion(t, key, "PRIMARY", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
+	second.WantMultiRegion(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
+	third.WantMultiRegion(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
 	checkCrossRegion(t, key, k.CurrentKeyMaterialID, first, second, third)
 
 	// A region's own properties do not affect the other regions.
-	w.Refused(t, "the ARN of another region", first, kms.OpEncrypt,
+	w.WantRefused(t, "the ARN of another region", first, kms.OpEncrypt,
 		&kms.EncryptRequest{KeyID: arn, Plaintext: []byte(servicetest.Message)}, kms.CodeNotFound)
 	first.Must(t, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key, Description: "changed"})
 	third.Must(t, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"c": "3"}})
@@ -102,7 +103,7 @@ func TestRegionsShareMaterial(t *testing.T) {
 	second.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/here"})
 	first.WantState(t, key, kms.StateEnabled)
 	second.WantState(t, key, kms.StateDisabled)
-	w.Refused(t, "where it is disabled", second, kms.OpEncrypt,
+	w.WantRefused(t, "where it is disabled", second, kms.OpEncrypt,
 		&kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}, kms.CodeKeyDisabled)
 	checkCrossRegion(t, key, k.CurrentKeyMaterialID, first, third)
 }
@@ -154,12 +155,12 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	first.Must(t, kms.OpRotateKeyOnDemand, byKey)
 	rotated("on demand")
 	for _, do := range all {
-		do.Decrypts(t, key, old, made)
+		do.WantDecrypts(t, key, old, made)
 	}
 	for _, op := range []*kms.Operation{kms.OpRotateKeyOnDemand, kms.OpDisableKeyRotation} {
-		w.Refused(t, op.Name+" of a replica", second, op, byKey, kms.CodeUnsupported)
+		w.WantRefused(t, op.Name+" of a replica", second, op, byKey, kms.CodeUnsupported)
 	}
-	w.Refused(t, "automatic rotation of a replica", second, kms.OpEnableKeyRotation, enable, kms.CodeUnsupported)
+	w.WantRefused(t, "automatic rotation of a replica", second, kms.OpEnableKeyRotation, enable, kms.CodeUnsupported)
 
 	first.Must(t, kms.OpEnableKeyRotation, enable)
 	for i, do := range all {
@@ -175,11 +176,13 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	move := func(region string) *kms.UpdatePrimaryRegionRequest {
 		return &kms.UpdatePrimaryRegionRequest{KeyID: key, PrimaryRegion: region}
 	}
-	w.Refused(t, "to where it is", first, kms.OpUpdatePrimaryRegion, move(servicetest.FirstRegion), kms.CodeUnsupported)
-	w.Refused(t, "to an unserved region", first, kms.OpUpdatePrimaryRegion, move("eu-central-1"), kms.CodeValidation)
-	w.Refused(t, "from a replica", second, kms.OpUpdatePrimaryRegion, move(thirdRegion), kms.CodeUnsupported)
+	w.WantRefused(t, "to where it is", first, kms.OpUpdatePrimaryRegion, move(servicetest.FirstRegion),
+		kms.CodeUnsupported)
+	w.WantRefused(t, "to an unserved region", first, kms.OpUpdatePrimaryRegion, move("eu-central-1"),
+		kms.CodeValidation)
+	w.WantRefused(t, "from a replica", second, kms.OpUpdatePrimaryRegion, move(thirdRegion), kms.CodeUnsupported)
 	second.Must(t, kms.OpDisableKey, byKey)
-	w.Refused(t, "to a disabled replica", first, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion),
+	w.WantRefused(t, "to a disabled replica", first, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion),
 		kms.CodeKeyDisabled)
 	second.Must(t, kms.OpEnableKey, byKey)
 	if a := first.Must(t, kms.OpUpdatePrimaryRegion,
@@ -187,10 +190,10 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 		"REPLICA" {
 		t.Errorf("the former primary key is answered as %+v", a)
 	}
-	first.WantRelation(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
-	second.WantRelation(t, key, "PRIMARY", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
-	third.WantRelation(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
-	w.Refused(t, "the former primary key", first, kms.OpRotateKeyOnDemand, byKey, kms.CodeUnsupported)
+	first.WantMultiRegion(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
+	second.WantMultiRegion(t, key, "PRIMARY", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
+	third.WantMultiRegion(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
+	w.WantRefused(t, "the former primary key", first, kms.OpRotateKeyOnDemand, byKey, kms.CodeUnsupported)
 	for i, do := range all {
 		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.OnDemandRotations != 1 || r.NextRotationDate == nil ||
 			!r.NextRotationDate.Equal(next) {
@@ -199,7 +202,7 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	}
 	second.Must(t, kms.OpRotateKeyOnDemand, byKey)
 	rotated("by the new primary key")
-	before := w.Recorded()
+	before := w.RecordCount()
 	w.pass(t, 91*24*time.Hour)
 	rotated("automatically by the new primary key")
 	var events []any
@@ -212,7 +215,7 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 		t.Errorf("rotations in %v", events)
 	}
 	single := first.NewKey(t, servicetest.RegionalKey).KeyID
-	w.Refused(t, "where it has no replica", first, kms.OpUpdatePrimaryRegion,
+	w.WantRefused(t, "where it has no replica", first, kms.OpUpdatePrimaryRegion,
 		&kms.UpdatePrimaryRegionRequest{KeyID: single, PrimaryRegion: servicetest.SecondRegion}, kms.CodeUnsupported)
 }
 
@@ -233,7 +236,7 @@ func TestRegionsAreDestroyed(t *testing.T) {
 		t.Errorf("scheduled %+v", a)
 	}
 	checkCrossRegion(t, key, k.CurrentKeyMaterialID, second, third) // The replica keys keep working.
-	w.Refused(t, "replicate", first, kms.OpReplicateKey,
+	w.WantRefused(t, "replicate", first, kms.OpReplicateKey,
 		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
 	w.pass(t, 30*days) // Waiting does not delete the primary key.
 	first.WantState(t, key, kms.StatePendingReplicaDeletion)
@@ -248,35 +251,36 @@ func TestRegionsAreDestroyed(t *testing.T) {
 		t.Errorf("scheduled %+v", a)
 	}
 	w.pass(t, 7*days)
-	w.Refused(t, "a destroyed replica", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
+	w.WantRefused(t, "a destroyed replica", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
 		kms.CodeNotFound)
 	first.WantState(t, key, kms.StatePendingReplicaDeletion)
-	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion, thirdRegion)
-	third.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, thirdRegion)
-	third.Decrypts(t, key, ciphertext, k.CurrentKeyMaterialID)
+	first.WantMultiRegion(t, key, "PRIMARY", servicetest.FirstRegion, thirdRegion)
+	third.WantMultiRegion(t, key, "REPLICA", servicetest.FirstRegion, thirdRegion)
+	third.WantDecrypts(t, key, ciphertext, k.CurrentKeyMaterialID)
 
 	schedule(third, 8)
 	w.pass(t, 8*days)
-	w.Refused(t, "the last replica", third, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	w.WantRefused(t, "the last replica", third, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
+		kms.CodeNotFound)
 	got := first.Describe(t, key)
 	if at := w.After(9 * days); got.KeyState != kms.StatePendingDeletion || got.DeletionDate == nil ||
 		at.Sub(*got.DeletionDate).Abs() > time.Second {
 		t.Fatalf("after its last replica the primary key is %+v, want its deletion at %v", got, at)
 	}
-	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion)
+	first.WantMultiRegion(t, key, "PRIMARY", servicetest.FirstRegion)
 	if !w.live(k.CurrentKeyMaterialID) {
 		t.Fatal("the material did not outlive the replicas")
 	}
 	first.Must(t, kms.OpCancelKeyDeletion, byKey)
 	first.Must(t, kms.OpEnableKey, byKey)
-	first.Decrypts(t, key, ciphertext, k.CurrentKeyMaterialID)
+	first.WantDecrypts(t, key, ciphertext, k.CurrentKeyMaterialID)
 	schedule(first, 7)
 	w.pass(t, 7*days-time.Minute)
 	if !w.live(k.CurrentKeyMaterialID) {
 		t.Fatal("the material went before the window was over")
 	}
 	w.pass(t, time.Minute)
-	w.Refused(t, "the primary key", first, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	w.WantRefused(t, "the primary key", first, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
 	if w.live(k.CurrentKeyMaterialID) {
 		t.Error("the material outlived the last key")
 	}
@@ -287,7 +291,7 @@ func TestRegionsAreDestroyed(t *testing.T) {
 func TestRegionsOfImportedMaterial(t *testing.T) {
 	w, first, second, _ := threeRegions(t)
 	key := first.NewKey(t, &kms.CreateKeyRequest{MultiRegion: true, Origin: kms.OriginExternal}).KeyID
-	w.Refused(t, "without material", first, kms.OpReplicateKey,
+	w.WantRefused(t, "without material", first, kms.OpReplicateKey,
 		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
 	here, one, two := first.BeginImport(t, key), servicetest.RandomBytes(32), servicetest.RandomBytes(32)
 	id := here.Complete(t, one)
@@ -295,14 +299,15 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	first.Replicate(t, key, servicetest.SecondRegion)
 	second.WantState(t, key, kms.StatePendingImport)
 	second.WantMaterials(t, key, "CURRENT PENDING_IMPORT")
-	w.Refused(t, "before its import", second, kms.OpDecrypt,
+	w.WantRefused(t, "before its import", second, kms.OpDecrypt,
 		&kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidState)
 	there := second.BeginImport(t, key)
 	q := there.Request(t, one)
 	q.ImportToken = here.Answer.ImportToken
-	w.Refused(t, "a token of the primary key", second, kms.OpImportKeyMaterial, q, kms.CodeInvalidImportToken)
-	w.Refused(t, "other material", second, kms.OpImportKeyMaterial, there.Request(t, two), kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "new material of a replica", second, kms.OpImportKeyMaterial, there.Request(t, two, asNew),
+	w.WantRefused(t, "a token of the primary key", second, kms.OpImportKeyMaterial, q, kms.CodeInvalidImportToken)
+	w.WantRefused(t, "other material", second, kms.OpImportKeyMaterial, there.Request(t, two),
+		kms.CodeIncorrectKeyMaterial)
+	w.WantRefused(t, "new material of a replica", second, kms.OpImportKeyMaterial, there.Request(t, two, asNew),
 		kms.CodeUnsupported)
 	if got := there.Complete(t, one); got != id {
 		t.Errorf("the replica calls the material %s, the primary key %s", got, id)
@@ -312,7 +317,7 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	// Material can be deleted or expire in one region without affecting the other.
 	first.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
 	first.WantState(t, key, kms.StatePendingImport)
-	second.Decrypts(t, key, ciphertext, id)
+	second.WantDecrypts(t, key, ciphertext, id)
 	here.Complete(t, one)
 	there.Complete(t, one, until(w.After(time.Hour)))
 	if k := first.Describe(t, key); k.ExpirationModel != kms.MaterialDoesNotExpire {
@@ -320,7 +325,7 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	}
 	w.pass(t, 2*time.Hour)
 	second.WantState(t, key, kms.StatePendingImport)
-	first.Decrypts(t, key, ciphertext, id)
+	first.WantDecrypts(t, key, ciphertext, id)
 	if !w.live(id) {
 		t.Error("the material is gone, which the primary key has")
 	}
@@ -353,7 +358,7 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	rotate("")
 	for _, do := range []servicetest.Caller{first, second} {
 		do.WantMaterials(t, key, "NON_CURRENT IMPORTED", "CURRENT IMPORTED ON_DEMAND")
-		do.Decrypts(t, key, ciphertext, id)
+		do.WantDecrypts(t, key, ciphertext, id)
 	}
 	checkCrossRegion(t, key, next, first, second)
 
@@ -386,7 +391,7 @@ func TestRegionsAreLimited(t *testing.T) {
 	first := w.In("")
 	key := first.NewKey(t, servicetest.RegionalKey).KeyID
 	first.Replicate(t, key, o.Regions[1:8]...)
-	w.Refused(t, "a ninth region", first, kms.OpReplicateKey,
+	w.WantRefused(t, "a ninth region", first, kms.OpReplicateKey,
 		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: o.Regions[8]}, kms.CodeLimitExceeded)
 	first.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
 	checkCrossRegion(t, key, first.Describe(t, key).CurrentKeyMaterialID, first, w.In(o.Regions[7]))
@@ -396,7 +401,7 @@ func TestRegionsAreLimited(t *testing.T) {
 		PendingWindowInDays: new(7)})
 	w.pass(t, 7*24*time.Hour)
 	first.Replicate(t, key, o.Regions[8])
-	w.Refused(t, "an unserved region", w.In("eu-central-1"), kms.OpListKeys, &kms.ListRequest{}, kms.CodeValidation)
+	w.WantRefused(t, "an unserved region", w.In("eu-central-1"), kms.OpListKeys, &kms.ListRequest{}, kms.CodeValidation)
 }
 
 // A change in one region guards the records that it writes for other regions. It must not overwrite a concurrent change
@@ -409,7 +414,7 @@ func TestRegionsKeepWhatTheOthersChanged(t *testing.T) {
 		thirdRegion}})
 	caughtUp(t, n)
 	decided, may, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	n.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { close(decided); <-may }})
+	n.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) { close(decided); <-may }})
 	go func() {
 		call := servicetest.Call(w.Alice, kms.OpTagResource,
 			&kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"a": "b"}})
@@ -422,7 +427,7 @@ func TestRegionsKeepWhatTheOthersChanged(t *testing.T) {
 		w.CreateKey(w.Alice)
 	}
 	var once sync.Once
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		once.Do(func() {
 			close(may)
 			servicetest.Want(t, "tag", <-done, "")

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxHeld is the maximum number of held deletions that the response to a release lists.
-const maxHeld = 1000
+// maxHeldListed is the maximum number of held deletions that the response to a release lists.
+const maxHeldListed = 1000
 
 func releaseHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseAudit))
@@ -40,7 +40,7 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 	var a *ceremony.ReleaseAnswer
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
 		now := r.LogNow()
-		a = heldNow(r, now)
+		a = describeHeldDeletions(r, now)
 		if a.Released = !q.DryRun && (a.Passed == 0 || q.Destroy || q.Agreed == a.List); !a.Released {
 			return nil, nil
 		}
@@ -66,11 +66,12 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 	return &kms.Empty{}, index, nil
 }
 
-// heldNow returns the response that lists the deletions and expiries that are waiting for an operator at time now.
-func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
-	held := Held(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
+// describeHeldDeletions returns the response that lists the deletions and expiries that are waiting for an operator at
+// time now.
+func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
+	held := HeldDeletions(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
 	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
-	a.Keys = append([]ceremony.HeldKey{}, held[:min(len(held), maxHeld)]...)
+	a.Keys = append([]ceremony.HeldKey{}, held[:min(len(held), maxHeldListed)]...)
 	list := sha256.New()
 	for _, k := range held {
 		if k.Passed {

@@ -14,14 +14,14 @@ import (
 // carry a threshold of key shares. This gives the share holders no new power, because they could read the key from a
 // backup anyway. The reset writes the same records as PutKeyPolicy, so it works at every format level.
 func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	k, err := keyToReset(r, r.Key)
 	if err != nil {
 		return nil, err
 	}
-	r.Resource(k.ARN, gate.TypeKey)
+	r.NoteResource(k.ARN, gate.TypeKey)
 	shares, err := r.KeyShares(q.KeyShares, ceremony.ResetTerms(k.ARN))
 	if err != nil {
 		return nil, err
@@ -91,12 +91,12 @@ func resetAnswer(r *gate.Request, k *kms.Key) *kms.ResetKeyPolicyAnswer {
 func deletionDate(r *gate.Request, k *kms.Key) *time.Time { return Metadata(r, k).Key.DeletionDate }
 
 func replayedReset(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
 	if err == nil {
-		keyResource(r, k)
+		noteKeyResource(r, k)
 	}
 	return k, err
 }

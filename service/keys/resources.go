@@ -23,16 +23,16 @@ const (
 	maxResourceDecisions = 100  // checks of whether the caller may list a key's tags, which can be slow
 )
 
-// resourcesPurpose labels the encrypted page tokens of getResources and searchKeys, so that a token of another kind is
+// pageTokenPurpose labels the encrypted page tokens of getResources and searchKeys, so that a token of another kind is
 // not accepted as one. The tokens are encrypted because a page may end at a key that the caller must not learn about.
-const resourcesPurpose = "resources"
+const pageTokenPurpose = "resources"
 
 func checkGetResources(r *gate.Request, q *kms.GetResourcesRequest) error {
 	if len(q.ResourceARNList) > 0 && (len(q.TagFilters) > 0 || len(q.ResourceTypeFilters) > 0 || q.ResourcesPerPage != 0 || q.TagsPerPage != 0 || q.PaginationToken != "") {
 		return kms.Errorf(kms.CodeValidation, "A list of ARNs stands alone: leave out the filters and the paging.")
 	}
 	for _, arn := range q.ResourceARNList {
-		if err := validate.Named("ResourceARN").Refuse("resourceARNList", arn); err != nil {
+		if err := validate.Named("ResourceARN").CheckText("resourceARNList", arn); err != nil {
 			return err
 		}
 		if !strings.HasPrefix(arn, "arn:") {
@@ -45,14 +45,14 @@ func checkGetResources(r *gate.Request, q *kms.GetResourcesRequest) error {
 func parseTagFilters(r *gate.Request, filters []kms.TagFilter) error {
 	var entries []audit.Pair
 	for _, f := range filters {
-		if err := validate.Named("TagKey").Refuse("tagFilters", f.Key); err != nil {
+		if err := validate.Named("TagKey").CheckText("tagFilters", f.Key); err != nil {
 			return err
 		}
-		if err := validate.Named("FilterValues").Length("tagFilters", len(f.Values)); err != nil {
+		if err := validate.Named("FilterValues").CheckLength("tagFilters", len(f.Values)); err != nil {
 			return err
 		}
 		for _, value := range f.Values {
-			if err := validate.Named("TagValue").Refuse("tagFilters", value); err != nil {
+			if err := validate.Named("TagValue").CheckText("tagFilters", value); err != nil {
 				return err
 			}
 		}
@@ -65,13 +65,13 @@ func parseTagFilters(r *gate.Request, filters []kms.TagFilter) error {
 // getResources lists the tagged keys in the caller's account and the call's region. It leaves out keys whose tags the
 // caller may not list, so it reveals nothing that ListResourceTags would not.
 func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	if len(q.ResourceARNList) > 0 {
 		return listedResources(r, q.ResourceARNList)
 	}
-	last, err := openResources(r, q.PaginationToken)
+	last, err := decryptPageToken(r, q.PaginationToken)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 				more = true
 				break
 			}
-			shown, err := showsTags(r, k)
+			shown, err := hasVisibleTags(r, k)
 			if err != nil {
 				return nil, err
 			}
@@ -117,21 +117,21 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 		last = k.Raw
 	}
 	if more {
-		if answer.PaginationToken, err = sealResources(r, last); err != nil {
+		if answer.PaginationToken, err = encryptPageToken(r, last); err != nil {
 			return nil, err
 		}
 	}
 	return answer, nil
 }
 
-// sealResources returns an encrypted page token. The next page starts after the key whose id is last.
-func sealResources(r *gate.Request, last [16]byte) (string, error) {
-	token, err := r.View.SealToken(resourcesPurpose, []byte(r.Scope.Account+r.Scope.Region), last[:])
+// encryptPageToken returns an encrypted page token. The next page starts after the key whose id is last.
+func encryptPageToken(r *gate.Request, last [16]byte) (string, error) {
+	token, err := r.View.SealToken(pageTokenPurpose, []byte(r.Scope.Account+r.Scope.Region), last[:])
 	return base64.RawURLEncoding.EncodeToString(token), err
 }
 
-// openResources decrypts a page token. An empty token means the start of the list.
-func openResources(r *gate.Request, token string) (last [16]byte, err error) {
+// decryptPageToken decrypts a page token. An empty token means the start of the list.
+func decryptPageToken(r *gate.Request, token string) (last [16]byte, err error) {
 	if token == "" {
 		return last, nil
 	}
@@ -139,7 +139,7 @@ func openResources(r *gate.Request, token string) (last [16]byte, err error) {
 	if err != nil {
 		return last, paging.ErrMarker()
 	}
-	plain, err := r.View.OpenToken(resourcesPurpose, []byte(r.Scope.Account+r.Scope.Region), raw)
+	plain, err := r.View.OpenToken(pageTokenPurpose, []byte(r.Scope.Account+r.Scope.Region), raw)
 	if errors.Is(err, seal.ErrOpen) || err == nil && copy(last[:], plain) != len(last) {
 		err = paging.ErrMarker()
 	}
@@ -152,7 +152,7 @@ func listedResources(r *gate.Request, arns []string) (any, error) {
 	answer := &kms.GetResourcesAnswer{ResourceTagMappingList: []kms.ResourceTagMapping{}}
 	for _, arn := range slices.Compact(slices.Sorted(slices.Values(arns))) {
 		if goOn, err := r.NextItem(); err != nil || !goOn {
-			return nil, cmp.Or(err, gate.ErrWork())
+			return nil, cmp.Or(err, gate.ErrPolicyTooExpensive())
 		}
 		ref, err := r.ParseKey(arn)
 		if err != nil || ref.ID == "" || ref.Scope.Account != r.Scope.Account {
@@ -165,7 +165,7 @@ func listedResources(r *gate.Request, arns []string) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		shown, err := showsTags(r, k)
+		shown, err := hasVisibleTags(r, k)
 		if err != nil {
 			return nil, err
 		}
@@ -193,9 +193,9 @@ func matches(filters []kms.TagFilter, tags map[string]string) bool {
 	return true
 }
 
-// showsTags reports whether the key has tags that the caller may list. A key whose policy is too expensive to evaluate
-// is hidden, so that it does not prevent other keys from being listed.
-func showsTags(r *gate.Request, k *catalog.Key) (bool, error) {
+// hasVisibleTags reports whether the key has tags that the caller may list. A key whose policy is too expensive to
+// evaluate is hidden, so that it does not prevent other keys from being listed.
+func hasVisibleTags(r *gate.Request, k *catalog.Key) (bool, error) {
 	if len(k.Tags) == 0 {
 		return false, nil
 	}

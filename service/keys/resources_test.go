@@ -227,7 +227,7 @@ func TestResourcesOfOthersAreLookedForInBounds(t *testing.T) {
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
-	w.Break(servicetest.Faults{Confirm: func() error { cancel(); return nil }})
+	w.SetFaults(servicetest.Faults{Confirm: func() error { cancel(); return nil }})
 	_, err = w.Service.Do(ctx, servicetest.Call(w.Alice, kms.OpGetResources, &kms.GetResourcesRequest{}))
 	if kms.CodeOf(err) != kms.CodeUnavailable || !errors.Is(err, context.Canceled) {
 		t.Errorf("for nobody: %v", err)
@@ -241,9 +241,9 @@ func TestResourceQuestionsAreChecked(t *testing.T) {
 	filters := func(n int, key string, values ...string) *kms.GetResourcesRequest {
 		return &kms.GetResourcesRequest{TagFilters: slices.Repeat([]kms.TagFilter{{Key: key, Values: values}}, n)}
 	}
-	var tests []servicetest.Verdict
+	var tests []servicetest.ErrorCase
 	add := func(code kms.Code, q *kms.GetResourcesRequest) {
-		tests = append(tests, servicetest.Verdict{fmt.Sprintf("%.200v", *q), kms.OpGetResources, q, code, ""})
+		tests = append(tests, servicetest.ErrorCase{fmt.Sprintf("%.200v", *q), kms.OpGetResources, q, code, ""})
 	}
 	for _, code := range []kms.Code{"", kms.CodeValidation} {
 		over := 0
@@ -274,5 +274,5 @@ func TestResourceQuestionsAreChecked(t *testing.T) {
 		add(kms.CodeValidation, &with)
 	}
 	add(kms.CodeInvalidMarker, &kms.GetResourcesRequest{PaginationToken: "garbage"})
-	w.Judge(t, tests)
+	w.RunErrorCases(t, tests)
 }

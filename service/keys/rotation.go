@@ -31,7 +31,7 @@ func rotationConditions(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name str
 // nextRotation returns the rotation time for a period that starts at from. It adds up to a day of jitter, so that keys
 // created together are not all rotated together.
 func nextRotation(from int64, period int32) int64 {
-	return from + int64(period)*day + rand.Int64N(day)
+	return from + int64(period)*dayMillis + rand.Int64N(dayMillis)
 }
 
 // checkRotatable returns an error if the key does not support rotation. onDemand selects which kind is checked:
@@ -120,7 +120,7 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	}
 	changed := k.Key
 	changed.OnDemand++
-	related, err := related(r, k, c)
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +250,7 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 // announcedState returns the KeyMaterialState of the imported material that is waiting for the key's next rotation. The
 // state tells whether the material still has to be imported in some region.
 func announcedState(r *gate.Request, k *catalog.Key) (string, error) {
-	related, err := related(r, k, nil)
+	related, err := keysInOtherRegions(r, k, nil)
 	if err != nil {
 		return "", err
 	}

@@ -135,7 +135,7 @@ func TestAutomaticRotation(t *testing.T) {
 			t.Errorf("a ciphertext after the rotation has version %d, want %d", got, version)
 		}
 		for text, ciphertext := range texts {
-			p.Decrypts(t, ciphertext, text)
+			p.WantDecrypts(t, ciphertext, text)
 			got := p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}).(*kms.DecryptAnswer)
 			m, _ := k.MaterialVersion(versionOf(t, ciphertext))
 			if string(got.Plaintext) != text || got.KeyMaterialID != m.ID {
@@ -220,7 +220,7 @@ func TestRotationOnDemand(t *testing.T) {
 		if v := versionOf(t, ciphertext); v != uint32(i+1) {
 			t.Errorf("ciphertext %d has version %d", i, v)
 		}
-		w.Decrypts(t, ciphertext, servicetest.Message)
+		w.WantDecrypts(t, ciphertext, servicetest.Message)
 	}
 	w.Advance(400 * servicetest.Day) // The limit applies only to on-demand rotations.
 	w.MustRunDue(t)
@@ -352,7 +352,7 @@ func TestRotationOfImportedKeys(t *testing.T) {
 	if got := versionOf(t, w.Encrypt(t, w.Alice, key, servicetest.Message, nil)); got != 2 {
 		t.Errorf("a ciphertext after the rotation has version %d", got)
 	}
-	w.Decrypts(t, old, servicetest.Message)
+	w.WantDecrypts(t, old, servicetest.Message)
 
 	// The key is unusable without its old material, and usable again once that is reimported.
 	w.Must(t, w.Alice, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
@@ -360,7 +360,7 @@ func TestRotationOfImportedKeys(t *testing.T) {
 	_, err = w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	servicetest.Want(t, "encrypt without the old material", err, kms.CodeInvalidState)
 	w.Must(t, w.Alice, kms.OpImportKeyMaterial, servicetest.ImportRequest(t, w.World, key, first))
-	w.Decrypts(t, old, servicetest.Message)
+	w.WantDecrypts(t, old, servicetest.Message)
 	if got := w.describeKey(t, key); got.KeyState != kms.StateEnabled || got.CurrentKeyMaterialID != secondID {
 		t.Errorf("whole again: %+v", got)
 	}

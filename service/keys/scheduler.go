@@ -20,9 +20,9 @@ import (
 const (
 	// dueBatch is the number of keys that one call of RunDue examines, earliest due time first. Keys whose work keeps
 	// failing stay at the front of that order. The number is large so that they cannot crowd out the other keys.
-	dueBatch      = 1 << 17
-	destroyBatch  = 200 // grants or materials that one transaction deletes
-	manyMaterials = 100 // a key with more materials than this is destroyed in several transactions
+	dueBatch               = 1 << 17
+	destroyBatch           = 200 // grants or materials that one transaction deletes
+	maxMaterialsInLastStep = 100 // a key with more materials than this is destroyed in several transactions
 )
 
 // RunDue performs all scheduled work that is due. The leader calls it periodically, and on other nodes it does nothing.
@@ -138,7 +138,7 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	}
 	due := func(at int64) bool { return at > 0 && r.LogNow() >= at && r.Node.Due(at) }
 	over := func(w waitPeriod) bool { return w.isOver(r) }
-	switch m := expired(k, over); {
+	switch m := findExpiredMaterial(k, over); {
 	case k.State == kms.StatePendingDeletion && over(deletionWait(&k.Key)):
 		return destroyStep(r, k), nil
 	case m != nil:
@@ -152,9 +152,9 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	return step{}, nil
 }
 
-// expired returns an imported material of k that has expired, or nil if there is none. The function over decides
-// whether a material's lifetime has ended.
-func expired(k *catalog.Key, over func(waitPeriod) bool) *kms.Material {
+// findExpiredMaterial returns an imported material of k that has expired, or nil if there is none. The function over
+// decides whether a material's lifetime has ended.
+func findExpiredMaterial(k *catalog.Key, over func(waitPeriod) bool) *kms.Material {
 	all := k.AllMaterials()
 	for i := range all {
 		if !all[i].Missing && all[i].Expires > 0 && over(expiryWait(&all[i])) {
@@ -168,13 +168,13 @@ func expired(k *catalog.Key, over func(waitPeriod) bool) *kms.Material {
 // scheduled date rather than from now, unless the result would already be in the past.
 func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	changed := k.Key
-	period := int64(k.Rotation.Period) * day
+	period := int64(k.Rotation.Period) * dayMillis
 	next := k.Rotation.Next + period
 	if now := r.LogNow(); next <= now {
 		next = now + period
 	}
 	changed.Rotation = &kms.Rotation{Period: k.Rotation.Period, Next: next}
-	related, err := related(r, k, c)
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 // at any point.
 func destroyStep(r *gate.Request, k *catalog.Key) step {
 	grants := len(r.View.Grants(k.Scope, k.Raw, "", 1)) > 0
-	materials := !sharesMaterial(r, k) && len(liveMaterials(r, k)) > manyMaterials
+	materials := !sharesMaterial(r, k) && len(liveMaterials(r, k)) > maxMaterialsInLastStep
 	switch {
 	case (grants || materials) && !k.Destroying:
 		return step{k, "key.destroying", "", beginDestruction}
@@ -254,7 +254,7 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		}
 	}
 	// Fail the transaction if an alias or a usage record is created concurrently, because it would outlive the key.
-	c.Below = append(c.Below, r.View.Unchanged(ids.AliasesOf(k.Scope, k.ID)))
+	c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(ids.AliasesOf(k.Scope, k.ID)))
 	c.Guard(r.View.Guard(ids.Usage(k.Scope, k.ID)))
 	for _, a := range r.View.AliasesOf(k.Scope, k.Raw, "", gate.MaxAliasesOfKey) {
 		if err := c.Delete(r, fsm.Ref{Kind: fsm.KindAlias, ID: a.Record}, &a.Alias); err != nil {
@@ -266,14 +266,14 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 			return err
 		}
 	}
-	return leaveRelated(r, c, k)
+	return detachFromOtherRegions(r, c, k)
 }
 
-// leaveRelated removes the region of the destroyed key k from its counterparts in other regions, if it has any. It
-// deletes the material of k that no counterpart uses. A primary key that is scheduled for deletion waits for its
-// replica keys. If k was the last of them, the primary key's waiting period starts now.
-func leaveRelated(r *gate.Request, c *gate.Change, k *catalog.Key) error {
-	related, err := related(r, k, c)
+// detachFromOtherRegions removes the region of the destroyed key k from its counterparts in other regions, if it has
+// any. It deletes the material of k that no counterpart uses. A primary key that is scheduled for deletion waits for
+// its replica keys. If k was the last of them, the primary key's waiting period starts now.
+func detachFromOtherRegions(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func leaveRelated(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		left := slices.DeleteFunc(slices.Clone(k.MultiRegion.Regions), func(region string) bool { return region == k.Scope.Region })
 		changed.MultiRegion = &kms.MultiRegion{Primary: k.MultiRegion.Primary, Regions: left}
 		if changed.State == kms.StatePendingReplicaDeletion && len(left) == 1 {
-			changed.State, changed.Deletion = kms.StatePendingDeletion, windowEnd(r, changed.Window)
+			changed.State, changed.Deletion = kms.StatePendingDeletion, waitPeriodEnd(r, changed.Window)
 		}
 		if err := writeKey(r, c, &changed); err != nil {
 			return err

@@ -14,13 +14,14 @@ import (
 // TestDueIsDoneOnce checks that due work is done exactly once, however many nodes attempt it at the same time, and
 // whether or not they learn the outcome.
 func TestDueIsDoneOnce(t *testing.T) {
-	for name, run := range map[string]func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (
+	for name, run := range map[string]func(t *testing.T, p *servicetest.Pair, c servicetest.ScheduledTasks) (
 		uncertain int, nodes []*servicetest.Node){
-		"by one node": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
+		"by one node": func(t *testing.T, p *servicetest.Pair, _ servicetest.ScheduledTasks) (int,
+			[]*servicetest.Node) {
 			p.MustRunDue(t, p.Node, p.Node)
 			return 0, nil
 		},
-		"one node after the other, which lags": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+		"one node after the other, which lags": func(t *testing.T, p *servicetest.Pair, _ servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
 			p.Second.Lag(true)
 			p.MustRunDue(t)
@@ -30,7 +31,7 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.Second.Lag(false)
 			return 0, nil
 		},
-		"two nodes at the same moment": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+		"two nodes at the same moment": func(t *testing.T, p *servicetest.Pair, _ servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
 			// Both nodes have decided before the first one proposes.
 			var met sync.WaitGroup
@@ -38,7 +39,10 @@ func TestDueIsDoneOnce(t *testing.T) {
 			for _, n := range []*servicetest.Node{p.Node, p.Second} {
 				n.Lag(true)
 				var once sync.Once
-				n.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { met.Done(); met.Wait() }) }})
+				n.SetFaults(servicetest.Faults{BeforePropose: func(
+					*fsm.Txn) {
+					once.Do(func() { met.Done(); met.Wait() })
+				}})
 			}
 			var both sync.WaitGroup
 			for _, n := range []*servicetest.Node{p.Node, p.Second} {
@@ -51,17 +55,18 @@ func TestDueIsDoneOnce(t *testing.T) {
 			both.Wait()
 			return 0, nil
 		},
-		"a node that does not learn it, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+		"a node that does not learn it, then another": func(t *testing.T, p *servicetest.Pair,
+			_ servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
-			p.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
+			p.SetFaults(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 				return kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")
 			}})
 			servicetest.Want(t, "the first", p.RunDue(t.Context()), kms.CodeOutcomeUnknown)
-			p.Break(servicetest.Faults{})
+			p.SetFaults(servicetest.Faults{})
 			p.MustRunDue(t, p.Second, p.Node)
 			return 3, nil
 		},
-		"a node that is sealed, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+		"a node that is sealed, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
 			p.Second.Catalog.Seal()
 			if err := p.Second.RunDue(t.Context()); err != nil && kms.CodeOf(err) != kms.CodeSealed {
@@ -72,25 +77,25 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.MustRunDue(t, p.Second)
 			return 0, nil
 		},
-		"a node that is sealed in the middle": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+		"a node that is sealed in the middle": func(t *testing.T, p *servicetest.Pair, _ servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
 			var once sync.Once
 			sealed := make(chan struct{})
-			p.Break(servicetest.Faults{Propose: func(*fsm.Txn) error {
+			p.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error {
 				once.Do(func() { go func() { p.Catalog.Seal(); close(sealed) }() })
 				return kms.Errorf(kms.CodeNoQuorum, "The test stops it.")
 			}})
 			if err := p.RunDue(t.Context()); err == nil {
 				t.Error("what failed is said to be done")
 			}
-			p.Break(servicetest.Faults{})
+			p.SetFaults(servicetest.Faults{})
 			<-sealed
 			p.MustRunDue(t, p.Second)
 			p.Unseal()
 			p.MustRunDue(t)
 			return 0, nil
 		},
-		"a new node from the log": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+		"a new node from the log": func(t *testing.T, p *servicetest.Pair, _ servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
 			third := p.Cluster.Node(servicetest.TwoRegions)
 			p.MustRunDue(t, third, p.Node)
@@ -98,38 +103,42 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.MustRunDue(t, fourth)
 			return 0, []*servicetest.Node{third, fourth}
 		},
-		"a clock that jumps, until a majority agrees": func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (
+		"a clock that jumps, until a majority agrees": func(t *testing.T, p *servicetest.Pair,
+			c servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
 			for _, n := range []*servicetest.Node{p.Node, p.Second} {
-				n.Break(servicetest.Faults{Due: func(int64) bool { return false }})
+				n.SetFaults(servicetest.Faults{Due: func(int64) bool { return false }})
 			}
 			p.MustRunDue(t, p.Node, p.Second)
-			c.WantUndone(t, p.World, p.Node, p.Second)
+			c.WantNotDone(t, p.World, p.Node, p.Second)
 			for _, n := range []*servicetest.Node{p.Node, p.Second} {
-				n.Break(servicetest.Faults{})
+				n.SetFaults(servicetest.Faults{})
 			}
 			p.MustRunDue(t, p.Second, p.Node)
 			return 0, nil
 		},
-		"while no quorum is there, then again": func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (
+		"while no quorum is there, then again": func(t *testing.T, p *servicetest.Pair, c servicetest.ScheduledTasks) (
 			int, []*servicetest.Node) {
-			p.Break(servicetest.Faults{Propose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeNoQuorum, "The test has no leader.") }})
+			p.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error {
+				return kms.Errorf(kms.CodeNoQuorum,
+					"The test has no leader.")
+			}})
 			servicetest.Want(t, "without quorum", p.RunDue(t.Context()), kms.CodeNoQuorum)
-			p.Break(servicetest.Faults{})
-			c.WantUndone(t, p.World, p.Node, p.Second)
+			p.SetFaults(servicetest.Faults{})
+			c.WantNotDone(t, p.World, p.Node, p.Second)
 			p.MustRunDue(t)
 			return 0, nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := servicetest.NewPair(t)
-			c := p.NewChores(t)
+			c := p.NewScheduledTasks(t)
 			p.MustRunDue(t, p.Node, p.Second)
-			c.WantUndone(t, p.World, p.Node, p.Second)
+			c.WantNotDone(t, p.World, p.Node, p.Second)
 			p.Advance(100 * servicetest.Day)
 			uncertain, more := run(t, p, c)
-			p.Break(servicetest.Faults{})
-			p.Second.Break(servicetest.Faults{})
+			p.SetFaults(servicetest.Faults{})
+			p.Second.SetFaults(servicetest.Faults{})
 			c.WantDone(t, p.World, uncertain, append(more, p.Node, p.Second)...)
 		})
 	}
@@ -139,10 +148,10 @@ func TestDueIsDoneOnce(t *testing.T) {
 // all of it is done once afterwards.
 func TestNothingIsDoneWithoutAudit(t *testing.T) {
 	p := servicetest.NewPair(t)
-	c := p.NewChores(t)
+	c := p.NewScheduledTasks(t)
 	p.Advance(100 * servicetest.Day)
 	blocked := servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}
-	p.Break(blocked)
+	p.SetFaults(blocked)
 	if _, err := p.Do(p.Alice, kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1)}); err == nil {
 		t.Fatal("the audit is not blocked")
 	}
@@ -151,8 +160,8 @@ func TestNothingIsDoneWithoutAudit(t *testing.T) {
 	if p.State().Index() != before {
 		t.Error("something was written")
 	}
-	p.Break(servicetest.Faults{})
-	c.WantUndone(t, p.World, p.Node, p.Second)
+	p.SetFaults(servicetest.Faults{})
+	c.WantNotDone(t, p.World, p.Node, p.Second)
 	p.MustRunDue(t, p.Node)
 	p.MustRunDue(t, p.Second)
 	c.WantDone(t, p.World, 0, p.Node, p.Second)
@@ -171,7 +180,7 @@ func TestAFailingKeyStopsNobody(t *testing.T) {
 	for bad := range keys[:2] { // The failing key is the earliest of the remaining keys.
 		ids := w.Catalog.View().IDs()
 		ref := ids.Key(servicetest.AliceScope, keys[bad])
-		w.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
+		w.SetFaults(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
 			for _, one := range txn.Writes {
 				if one.Kind == ref.Kind && one.ID == ref.ID {
 					return kms.Errorf(kms.CodeInternal, "The test refuses this key.")
@@ -186,7 +195,7 @@ func TestAFailingKeyStopsNobody(t *testing.T) {
 			}
 		}
 		if bad == 0 {
-			w.Break(servicetest.Faults{})
+			w.SetFaults(servicetest.Faults{})
 			w.MustRunDue(t)
 			for i := range keys {
 				keys[i] = w.CreateKey(w.Alice)
@@ -201,14 +210,14 @@ func TestAFailingKeyStopsNobody(t *testing.T) {
 // next run.
 func TestRunDueEndsWithItsContext(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	c := w.NewChores(t)
+	c := w.NewScheduledTasks(t)
 	w.Advance(100 * servicetest.Day)
 	ctx, cancel := context.WithCancel(t.Context())
-	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { cancel() }})
+	w.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) { cancel() }})
 	if err := w.RunDue(ctx); err == nil {
 		t.Error("an ended run says that all is done")
 	}
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	w.MustRunDue(t)
 	if servicetest.KeyOn(t, w.Node, c.Destroy) != nil || len(servicetest.KeyOn(t, w.Node, c.Rotate).Materials) != 2 {
 		t.Error("the rest was not done")
@@ -229,7 +238,7 @@ func TestWhatIsNotDueAnyMore(t *testing.T) {
 				RotationPeriodInDays: new(90)})
 			p.Advance(92 * servicetest.Day)
 			var once sync.Once
-			p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+			p.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 				once.Do(func() {
 					p.On(t, row.op,
 						servicetest.ValidRequests[row.op].Request(&servicetest.Subject{Name: key}))
@@ -249,7 +258,7 @@ func TestWhatIsNotDueAnyMore(t *testing.T) {
 // TestScheduledWorkIsAudited checks that the audit records of scheduled work name the actor and the affected account.
 func TestScheduledWorkIsAudited(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	c := w.NewChores(t)
+	c := w.NewScheduledTasks(t)
 	w.Advance(100 * servicetest.Day)
 	w.MustRunDue(t)
 	for event, key := range c.Events() {

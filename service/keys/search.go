@@ -35,10 +35,10 @@ func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
 // ListResourceTags would show the caller. There is one side channel: words are matched before policies are evaluated. A
 // slow response or a short page can therefore hint that keys hidden from the caller match.
 func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	last, err := openResources(r, q.Marker)
+	last, err := decryptPageToken(r, q.Marker)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	s, decided := newSearch(r, q.Query), 0
 	answer := &kms.SearchKeysAnswer{Keys: []kms.FoundKey{}}
 	cut := func() (_ any, err error) {
-		answer.NextMarker, err = sealResources(r, last)
+		answer.NextMarker, err = encryptPageToken(r, last)
 		return answer, err
 	}
 	for k := range r.View.KeySummaries(r.Scope, last, r.LogNow()) {
@@ -70,7 +70,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 			if decided++; decided > maxSearchDecisions || !goOn {
 				return cut()
 			}
-			switch found, err := s.show(r, k); {
+			switch found, err := s.visibleResult(r, k); {
 			case err != nil:
 				return nil, err
 			case found == nil:
@@ -133,14 +133,14 @@ func lower(text []byte) []byte {
 	return text
 }
 
-// show returns the parts of a matching key that the caller may see. It returns nil if the caller may not see the key,
-// or if the visible parts do not match.
-func (s *search) show(r *gate.Request, g *catalog.KeySummary) (*kms.FoundKey, error) {
+// visibleResult returns the parts of a matching key that the caller may see. It returns nil if the caller may not see
+// the key, or if the visible parts do not match.
+func (s *search) visibleResult(r *gate.Request, g *catalog.KeySummary) (*kms.FoundKey, error) {
 	k := g.Key()
 	if ok, err := permitted(r.AllowKey(k, kms.OpDescribeKey.Action, "", nil)); !ok {
 		return nil, err
 	}
-	tagged, err := showsTags(r, k)
+	tagged, err := hasVisibleTags(r, k)
 	if err != nil || !tagged && !s.matches(g, k.Description) {
 		return nil, err
 	}

@@ -18,17 +18,17 @@ func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDescribeCustomKeyStores] = gate.Read(checkDescribeStores, describeStores)
 }
 
-// ErrStores returns the error for a request that would need a key store outside the cluster.
-func ErrStores(instead string) error {
+// ErrKeyStoresUnsupported returns the error for a request that would need a key store outside the cluster.
+func ErrKeyStoresUnsupported(instead string) error {
 	return kms.Errorf(kms.CodeUnsupported, "Key stores outside the cluster are not served: %s.", instead)
 }
 
 // refuseStore authorizes the caller and then reports that key stores are not supported.
 func refuseStore[Q any](r *gate.Request, _ *Q) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	return nil, ErrStores("keys are made and kept by the cluster itself")
+	return nil, ErrKeyStoresUnsupported("keys are made and kept by the cluster itself")
 }
 
 func checkDescribeStores(_ *gate.Request, q *kms.DescribeCustomKeyStoresRequest) error {
@@ -40,7 +40,7 @@ func checkDescribeStores(_ *gate.Request, q *kms.DescribeCustomKeyStoresRequest)
 
 // describeStores lists the custom key stores. The list is always empty.
 func describeStores(r *gate.Request, q *kms.DescribeCustomKeyStoresRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	if name := q.CustomKeyStoreID + q.CustomKeyStoreName; name != "" { // At least one of the two fields is empty.

@@ -17,7 +17,7 @@ func TestKeyStoresAreNotServed(t *testing.T) {
 	const unserved = "unsupported_operation: Key stores outside the cluster are not served: "
 	one := func(id string) *kms.CustomKeyStoreRequest { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: id} }
 	index := w.State().Index()
-	rows := []servicetest.Verdict{
+	rows := []servicetest.ErrorCase{
 		{"whole", kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest(), kms.CodeUnsupported, unserved},
 		{"a name only", kms.OpCreateCustomKeyStore, &kms.CreateCustomKeyStoreRequest{CustomKeyStoreName: "n"}, kms.CodeUnsupported, unserved},
 		{"whole", kms.OpUpdateCustomKeyStore, servicetest.UpdateStoreRequest(), kms.CodeUnsupported, unserved},
@@ -45,13 +45,13 @@ func TestKeyStoresAreNotServed(t *testing.T) {
 	}
 	for _, op := range []*kms.Operation{kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore} {
 		rows = append(rows,
-			servicetest.Verdict{"any", op, one(strings.Repeat("i", 256)), kms.CodeUnsupported, unserved},
-			servicetest.Verdict{"none", op, one(""), kms.CodeValidation,
+			servicetest.ErrorCase{"any", op, one(strings.Repeat("i", 256)), kms.CodeUnsupported, unserved},
+			servicetest.ErrorCase{"none", op, one(""), kms.CodeValidation,
 				"Value at 'customKeyStoreId' failed to satisfy constraint: Member must not be null"},
-			servicetest.Verdict{"long", op, one(strings.Repeat("i", 257)), kms.CodeValidation,
+			servicetest.ErrorCase{"long", op, one(strings.Repeat("i", 257)), kms.CodeValidation,
 				"Member must have length less than or equal to 256"})
 	}
-	w.Judge(t, rows)
+	w.RunErrorCases(t, rows)
 	if w.State().Index() != index {
 		t.Error("something was written")
 	}
@@ -116,7 +116,7 @@ func TestKeyStoreMembers(t *testing.T) {
 // nothing else.
 func TestKeyStoresNeedRights(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	ops := append([]*kms.Operation{kms.OpDescribeCustomKeyStores}, servicetest.Unserved...)
+	ops := append([]*kms.Operation{kms.OpDescribeCustomKeyStores}, servicetest.UnsupportedOps...)
 	for i, op := range ops {
 		carl := w.NewUserOf(t, w.Alice, fmt.Sprintf("carl-%d", i), servicetest.Permit(op.Action, "*"))
 		for _, other := range ops {
@@ -155,7 +155,7 @@ func TestKeyStoresInTheAuditRecord(t *testing.T) {
 	_, err := w.Do(w.Alice, kms.OpCreateCustomKeyStore, wrong)
 	servicetest.Want(t, "wrong", err, kms.CodeValidation)
 	for _, secret := range []string{servicetest.HSMPassword, servicetest.XKSAccessKey, servicetest.XKSSecret} {
-		if servicetest.Shows(w.Lines(), secret) || strings.Contains(err.Error(), secret) {
+		if servicetest.ContainsSecret(w.Lines(), secret) || strings.Contains(err.Error(), secret) {
 			t.Errorf("%s shows", secret)
 		}
 	}

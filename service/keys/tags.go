@@ -29,7 +29,7 @@ func checkKeyList(shape string) func(*gate.Request, *kms.KeyListRequest) error {
 		if q.Limit == 0 {
 			return nil
 		}
-		return validate.Named(shape).Number("limit", q.Limit)
+		return validate.Named(shape).CheckNumber("limit", q.Limit)
 	}
 }
 
@@ -50,7 +50,7 @@ func setTags(r *gate.Request, event string, edit func(map[string]string)) (*gate
 	if len(changed.Tags) > gate.MaxTags {
 		return nil, kms.Errorf(kms.CodeInvalidTag, "Too many tags")
 	}
-	if err := gate.CheckCases(changed.Tags); err != nil {
+	if err := gate.CheckTagKeyCase(changed.Tags); err != nil {
 		return nil, err
 	}
 	c.Answer = &kms.Empty{}

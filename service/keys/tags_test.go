@@ -85,7 +85,7 @@ func TestTags(t *testing.T) {
 	set := func(tags map[string]string) *kms.TagResourceRequest {
 		return &kms.TagResourceRequest{KeyID: key, Tags: tags}
 	}
-	w.Judge(t, []servicetest.Verdict{
+	w.RunErrorCases(t, []servicetest.ErrorCase{
 		{"none", kms.OpTagResource, set(nil), kms.CodeValidation, ""},
 		{"none", kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: key}, kms.CodeValidation, ""},
 		{"reserved", kms.OpTagResource, set(map[string]string{"aws:x": ""}), kms.CodeInvalidTag, "reserved"},

@@ -58,12 +58,13 @@ type (
 )
 
 func transitHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpDescribeKey].Or(gate.Read(nil, describeTransit))
-	all[kms.OpListAliases].Or(gate.Read(nil, listTransit))
-	all[kms.OpScheduleKeyDeletion].Or(gate.Write(nil, deleteTransit, replayDeletion,
+	all[kms.OpDescribeKey].AddAlternate(gate.Read(nil, describeTransit))
+	all[kms.OpListAliases].AddAlternate(gate.Read(nil, listTransit))
+	all[kms.OpScheduleKeyDeletion].AddAlternate(gate.Write(nil, deleteTransit, replayDeletion,
 		gate.Conditions(transitDeletionConditions), gate.AuditResponse(deletionAudit)))
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
-		all[op].Or(gate.Write(noteMinVersions, setMinVersions, replayKey, gate.Conditions(trailingDays)))
+		all[op].AddAlternate(gate.Write(noteMinVersions, setMinVersions, replayKey,
+			gate.Conditions(unusedDaysCondition)))
 	}
 }
 
@@ -124,7 +125,7 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 }
 
 func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	const page = 1000
@@ -149,7 +150,7 @@ func transitDeletionConditions(f *gate.Facts, name string) (policy.Values, bool)
 	if name == "kms:schedulekeydeletionpendingwindowindays" {
 		return gate.One(strconv.Itoa(defaultWindowDays))
 	}
-	return trailingDays(f, name)
+	return unusedDaysCondition(f, name)
 }
 
 func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, error) {
@@ -168,7 +169,8 @@ func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	q := &auth.Query{Action: kms.OpDeleteAlias.Action, Resource: aliasResource(r, alias.Name), ResourceAccount: r.Scope.Account}
+	q := &auth.Query{Action: kms.OpDeleteAlias.Action, Resource: noteAliasResource(r, alias.Name),
+		ResourceAccount: r.Scope.Account}
 	if err := r.Allow(q, gate.Facts{Alias: alias.Name}); err != nil {
 		return nil, err
 	}

@@ -78,11 +78,11 @@ func clusterUsage(r *gate.Request, k *catalog.Key) (u kms.Usage, silent int, err
 	if err != nil {
 		return u, 0, err
 	}
-	for _, other := range asked.known {
+	for _, other := range asked.reports {
 		capUseTimes(&other, r.LogNow())
 		u = catalog.MergeUsage(u, other)
 	}
-	return u, asked.silent, nil
+	return u, asked.silentMembers, nil
 }
 
 // writeUsage adds a write of the key's usage record to c, unless the key has no uses.
@@ -121,7 +121,7 @@ func lastUse(r *gate.Request, u kms.Usage) *kms.UseEntry {
 	return nil
 }
 
-func lastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
+func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
 		return nil, err
@@ -162,19 +162,20 @@ func answerUsage(_ context.Context, _ *gate.Gate, v *catalog.View, q *usageQuest
 
 // othersUsage is a key's usage as reported by the other members.
 type othersUsage struct {
-	known  []kms.Usage
-	silent int // number of members that did not respond
+	reports       []kms.Usage
+	silentMembers int // number of members that did not respond
 }
 
 // askUsage asks the other members for their uses of a key.
 func askUsage(r *gate.Request, k *catalog.Key) (others othersUsage, err error) {
-	others.silent, err = gate.AskMembers(r, questionUsage, usageQuestion{Scope: k.Scope, KeyID: k.ID}, func(u kms.Usage) bool {
-		ours := u.Scope == k.Scope && u.KeyID == k.ID
-		if ours {
-			others.known = append(others.known, u)
-		}
-		return ours
-	})
+	others.silentMembers, err = gate.AskMembers(r, questionUsage, usageQuestion{Scope: k.Scope, KeyID: k.ID},
+		func(u kms.Usage) bool {
+			ours := u.Scope == k.Scope && u.KeyID == k.ID
+			if ours {
+				others.reports = append(others.reports, u)
+			}
+			return ours
+		})
 	return others, err
 }
 
@@ -206,7 +207,7 @@ func writeUsageBatch(ctx context.Context, s *gate.Gate, n int) error {
 	keys := r.View.DrainUse(n)
 	if _, err = r.Commit(ctx, func() (*gate.Change, error) { return planUsage(r, keys) }); err != nil {
 		for _, k := range keys {
-			k.KeepUse()
+			k.RequeueUse()
 		}
 	}
 	return err

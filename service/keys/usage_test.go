@@ -165,7 +165,7 @@ func TestWriteUsage(t *testing.T) {
 		t.Errorf("a use is written at once: %+v", u)
 	}
 	var sizes []int
-	w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "key.usage_noted" {
 			sizes = append(sizes, len(txn.Writes))
 		}
@@ -215,7 +215,7 @@ func TestWriteUsageEndsUnderLoad(t *testing.T) {
 	proposals := 0
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	w.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event != "key.usage_noted" {
 			return
 		}
@@ -268,9 +268,9 @@ func TestWriteUsageConflicts(t *testing.T) {
 			if row.fail {
 				fault.Propose = func(*fsm.Txn) error { return kms.Errorf(kms.CodeNoQuorum, "The test has no leader.") }
 			}
-			p.Break(fault)
+			p.SetFaults(fault)
 			err := p.WriteUsage(t.Context())
-			p.Break(servicetest.Faults{})
+			p.SetFaults(servicetest.Faults{})
 			if row.fail {
 				servicetest.Want(t, "write", err, kms.CodeNoQuorum)
 				if usageRecord(t, p.World, p.Node, key) != nil {
@@ -402,7 +402,7 @@ func TestUsageOfAKeyThatGoes(t *testing.T) {
 	servicetest.KeyOn(t, p.Node, key).NoteUse("Encrypt", p.State().LogTime(),
 		"arn:aws:iam::"+servicetest.AliceID+":root", "r", [16]byte{1})
 	var once sync.Once
-	p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { p.MustRunDue(t, p.Second) }) }})
+	p.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { p.MustRunDue(t, p.Second) }) }})
 	writeUsageOn(t, p.Node)
 	if after := liveRecords(p.State()); !reflect.DeepEqual(after, before) {
 		t.Errorf("%d records are left, there were %d", len(after), len(before))
@@ -418,11 +418,14 @@ func TestUsageWrittenByTwoNodes(t *testing.T) {
 	p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
 	decided, commit, done := make(chan struct{}), make(chan struct{}), make(chan error)
 	var first, second sync.Once
-	p.Second.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { first.Do(func() { close(decided); <-commit }) }})
+	p.Second.SetFaults(servicetest.Faults{BeforePropose: func(
+		*fsm.Txn) {
+		first.Do(func() { close(decided); <-commit })
+	}})
 	go func() { done <- p.Second.WriteUsage(t.Context()) }()
 	<-decided
 	p.CreateKey(p.Alice) // Advance the log, so that the next decision has a higher revision.
-	p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+	p.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		second.Do(func() {
 			close(commit)
 			if err := <-done; err != nil {

@@ -69,7 +69,7 @@ func oaepFailures(t *testing.T, k *Key) map[string][]byte {
 		"a label": labelled, "another hash": otherHash, "nothing": nil,
 		"a byte less": good[1:], "a byte more": append([]byte{0}, good...),
 		"all ones": bytes.Repeat([]byte{0xff}, len(good)), "zero": make([]byte, len(good)),
-		"one": append(make([]byte, len(good)-1), 1), "random": random(len(good)),
+		"one": append(make([]byte, len(good)-1), 1), "random": randomBytes(len(good)),
 	}
 	zero := good
 	// One ciphertext in 256 starts with a zero byte, and so has the same value when it is one byte shorter.

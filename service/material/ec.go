@@ -133,23 +133,23 @@ func (k *Key) SharedSecret(peerSPKI []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Agreement, kms.ECDH) {
 		return nil, errAlgorithm(kms.ECDH, k.spec)
 	}
-	peer, err := parsePeer(peerSPKI)
+	peer, err := parsePeerKey(peerSPKI)
 	if err != nil {
-		return nil, errPeer(k.spec, err)
+		return nil, errPeerKey(k.spec, err)
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
 	shared, err := k.private.(*nistKey).ecdhKey.ECDH(peer)
 	if err != nil { // The peer's key belongs to another curve.
-		return nil, errPeer(k.spec, err)
+		return nil, errPeerKey(k.spec, err)
 	}
 	return shared, nil
 }
 
-// parsePeer parses a peer's public key. The standard library checks that its point is on the curve.
-func parsePeer(spki []byte) (*ecdh.PublicKey, error) {
+// parsePeerKey parses a peer's public key. The standard library checks that its point is on the curve.
+func parsePeerKey(spki []byte) (*ecdh.PublicKey, error) {
 	parsed, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func parsePeer(spki []byte) (*ecdh.PublicKey, error) {
 	return public.ECDH()
 }
 
-func errPeer(spec kms.KeySpec, cause error) error {
+func errPeerKey(spec kms.KeySpec, cause error) error {
 	return kms.Errorf(kms.CodeValidation, "The public key is not a DER-encoded public key of key spec %s.", spec).WithoutText().WithCause(cause)
 }
 

@@ -57,7 +57,7 @@ func Unwrap(a kms.WrappingAlgorithm, private, wrapped []byte) (secret.Bytes, err
 		return nil, err
 	}
 	h := oaepHash(a)
-	key, err := parseWrapping(private)
+	key, err := parseWrappingKey(private)
 	if err != nil {
 		return nil, errUnusable(err)
 	}
@@ -74,8 +74,8 @@ func Unwrap(a kms.WrappingAlgorithm, private, wrapped []byte) (secret.Bytes, err
 	return plain, nil
 }
 
-// parseWrapping parses the private key of a wrapping key pair of any supported size.
-func parseWrapping(private []byte) (*rsaKey, error) {
+// parseWrappingKey parses the private key of a wrapping key pair of any supported size.
+func parseWrappingKey(private []byte) (*rsaKey, error) {
 	k, err := parseAnyRSA(private)
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func unwrapAES(key *rsaKey, h crypto.Hash, wrapped []byte) ([]byte, error) {
 	if len(wrapped) < size {
 		return nil, errors.New("shorter than the modulus")
 	}
-	kek := random(kekSize)
+	kek := randomBytes(kekSize)
 	defer kek.Wipe()
 	opened, oaepErr := key.openOAEP(h, wrapped[:size])
 	defer secret.Wipe(opened)
@@ -140,12 +140,12 @@ func ParseImport(spec kms.KeySpec, plain []byte) (secret.Bytes, error) {
 		if len(plain) != SymmetricSize {
 			return nil, errImport(spec, fmt.Errorf("%d bytes", len(plain)))
 		}
-		return clone(plain), nil
+		return cloneSecret(plain), nil
 	case kms.HMAC224, kms.HMAC256, kms.HMAC384, kms.HMAC512:
 		if err := checkMacKey(spec, plain); err != nil {
 			return nil, errImport(spec, err)
 		}
-		return clone(plain), nil
+		return cloneSecret(plain), nil
 	}
 	p, err := parsePrivate(spec, plain)
 	if err != nil {

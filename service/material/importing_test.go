@@ -67,7 +67,7 @@ func TestKeyWrapWithPadding(t *testing.T) {
 	private := goldenImports(t)[0].Private
 	key := wrappingKey(t, private)
 	for _, size := range []int{16, 17, 23, 24, 28, 32, 48, 64, 128, 138, 1219, 2375, 4096} {
-		kek, plain := random(32), random(size)
+		kek, plain := randomBytes(32), randomBytes(size)
 		wrapped := append(oaep(t, key, kms.WrapRSAAESSHA256, kek), wrapRFC5649(t, kek, plain)...)
 		if got, err := Unwrap(kms.WrapRSAAESSHA256, private, wrapped); err != nil || !bytes.Equal(got, plain) {
 			t.Errorf("%d bytes: %x, error %v", size, []byte(got), err)
@@ -77,7 +77,7 @@ func TestKeyWrapWithPadding(t *testing.T) {
 
 func wrappingKey(t testing.TB, private []byte) *rsa.PublicKey {
 	t.Helper()
-	key, err := parseWrapping(private)
+	key, err := parseWrappingKey(private)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,13 +121,13 @@ func TestUnwrapFailuresAreAlike(t *testing.T) {
 			refused(fmt.Sprintf("%s, byte %d changed", c.Algorithm, at), c.Algorithm, flipped)
 		}
 	}
-	plain := random(32)
+	plain := randomBytes(32)
 	for _, size := range []int{16, 24} {
-		kek := random(size)
+		kek := randomBytes(size)
 		refused(fmt.Sprintf("an AES key of %d bytes", size), kms.WrapRSAAESSHA256,
 			append(oaep(t, key, kms.WrapRSAAESSHA256, kek), wrapRFC5649(t, kek, plain)...))
 	}
-	kek := random(32)
+	kek := randomBytes(32)
 	refused("only the AES key", kms.WrapRSAAESSHA256, oaep(t, key, kms.WrapRSAAESSHA256, kek))
 
 	_, err := Unwrap("RSAES_PKCS1_V1_5", g.Private, nil)
@@ -146,7 +146,7 @@ func TestWrapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, a := range kms.WrappingAlgorithms {
-		plain, kek := random(32), random(32)
+		plain, kek := randomBytes(32), randomBytes(32)
 		wrapped := oaep(t, parsed.(*rsa.PublicKey), a, plain)
 		if a == kms.WrapRSAAESSHA1 || a == kms.WrapRSAAESSHA256 {
 			wrapped = append(oaep(t, parsed.(*rsa.PublicKey), a, kek), wrapRFC5649(t, kek, plain)...)
@@ -171,7 +171,7 @@ func TestParseImportTakesLengths(t *testing.T) {
 				fmt.Sprintf("incorrect_key_material: The key material is not that of a key of key spec %s.", spec))
 		}
 		for _, size := range bounds {
-			plain := random(size)
+			plain := randomBytes(size)
 			got, err := ParseImport(spec, plain)
 			if err != nil || !bytes.Equal(got, plain) || &got[0] == &plain[0] {
 				t.Errorf("%d bytes of %s: %x, error %v", size, spec, []byte(got), err)

@@ -18,7 +18,7 @@ type Key struct {
 	spec kms.KeySpec // immutable after Open
 
 	mu      sync.RWMutex
-	open    bool         // guarded by mu; false once wiped
+	usable  bool         // guarded by mu; false once wiped
 	plain   secret.Bytes // guarded by mu; SYMMETRIC_DEFAULT and HMAC only
 	private privateKey   // guarded by mu; the asymmetric specs only
 }
@@ -40,13 +40,13 @@ func Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	}
 	switch spec {
 	case kms.SymmetricDefault:
-		return random(SymmetricSize), nil
+		return randomBytes(SymmetricSize), nil
 	case kms.HMAC224, kms.HMAC256, kms.HMAC384, kms.HMAC512:
-		return random(macSize(spec)), nil
+		return randomBytes(macSize(spec)), nil
 	case kms.MLDSA44, kms.MLDSA65, kms.MLDSA87:
-		return random(mldsaSeedSize), nil
+		return randomBytes(mldsaSeedSize), nil
 	case kms.MLKEM512, kms.MLKEM768, kms.MLKEM1024:
-		return random(mlkemSeedSize), nil
+		return randomBytes(mlkemSeedSize), nil
 	}
 	p, err := generatePrivate(spec)
 	if err != nil {
@@ -82,19 +82,19 @@ func Open(spec kms.KeySpec, plain []byte) (*Key, error) {
 	if err := CheckSupported(spec); err != nil {
 		return nil, err
 	}
-	k := &Key{spec: spec, open: true}
+	k := &Key{spec: spec, usable: true}
 	var err error
 	switch spec {
 	case kms.SymmetricDefault:
 		if len(plain) != SymmetricSize {
 			return nil, errUnusable(fmt.Errorf("symmetric material has %d bytes instead of %d", len(plain), SymmetricSize))
 		}
-		k.plain = clone(plain)
+		k.plain = cloneSecret(plain)
 	case kms.HMAC224, kms.HMAC256, kms.HMAC384, kms.HMAC512:
 		if err := checkMacKey(spec, plain); err != nil {
 			return nil, errUnusable(err)
 		}
-		k.plain = clone(plain)
+		k.plain = cloneSecret(plain)
 	default:
 		if k.private, err = parsePrivate(spec, plain); err != nil {
 			return nil, errUnusable(err)
@@ -130,7 +130,7 @@ func (k *Key) Spec() kms.KeySpec { return k.spec }
 // PublicKey returns the public key as a DER SubjectPublicKeyInfo. It returns CodeUnsupported if the spec has no public
 // key.
 func (k *Key) PublicKey() ([]byte, error) {
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
@@ -144,7 +144,7 @@ func (k *Key) PublicKey() ([]byte, error) {
 func (k *Key) Wipe() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.open = false
+	k.usable = false
 	k.plain.Wipe()
 	k.plain = nil
 	if k.private != nil {
@@ -153,11 +153,11 @@ func (k *Key) Wipe() {
 	}
 }
 
-// pin read-locks k.mu, so that the material cannot be wiped while it is in use. The caller must release the lock. If
-// the key is already wiped, pin returns CodeSealed and does not hold the lock.
-func (k *Key) pin() error {
+// rlockIfOpen read-locks k.mu, so that the material cannot be wiped while it is in use. The caller must release the
+// lock. If the key is already wiped, pin returns CodeSealed and does not hold the lock.
+func (k *Key) rlockIfOpen() error {
 	k.mu.RLock()
-	if !k.open {
+	if !k.usable {
 		k.mu.RUnlock()
 		return errWiped()
 	}
@@ -186,13 +186,13 @@ func CheckSupported(spec kms.KeySpec) error {
 	return nil
 }
 
-func random(size int) secret.Bytes {
+func randomBytes(size int) secret.Bytes {
 	b := make(secret.Bytes, size)
 	rand.Read(b) // rand.Read never returns an error. It crashes the process instead.
 	return b
 }
 
-func clone(b []byte) secret.Bytes { return append(make(secret.Bytes, 0, len(b)), b...) }
+func cloneSecret(b []byte) secret.Bytes { return append(make(secret.Bytes, 0, len(b)), b...) }
 
 // errWiped is the error for using material after Wipe.
 func errWiped() error {

@@ -39,9 +39,9 @@ func checkMacKey(spec kms.KeySpec, key []byte) error {
 	return nil
 }
 
-// LongMacKey reports whether plain is HMAC material that is longer than the digest. Nodes of release 1 cannot open such
-// material.
-func LongMacKey(spec kms.KeySpec, plain []byte) bool {
+// IsLongMacKey reports whether plain is HMAC material that is longer than the digest. Nodes of release 1 cannot open
+// such material.
+func IsLongMacKey(spec kms.KeySpec, plain []byte) bool {
 	switch spec {
 	case kms.HMAC224, kms.HMAC256, kms.HMAC384, kms.HMAC512:
 		return len(plain) > macSize(spec)
@@ -55,7 +55,7 @@ func (k *Key) Mac(a kms.MacAlgorithm, message []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Mac, a) {
 		return nil, errAlgorithm(a, k.spec)
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()

@@ -26,7 +26,7 @@ func parseMLKEM(spec kms.KeySpec, seed []byte) (*mlkemKey, error) {
 	if len(seed) != mlkemSeedSize {
 		return nil, fmt.Errorf("an ML-KEM seed of %d bytes instead of %d", len(seed), mlkemSeedSize)
 	}
-	k := &mlkemKey{seed: clone(seed)}
+	k := &mlkemKey{seed: cloneSecret(seed)}
 	var err error
 	switch spec {
 	case kms.MLKEM512:
@@ -42,7 +42,7 @@ func parseMLKEM(spec kms.KeySpec, seed []byte) (*mlkemKey, error) {
 	return k, err
 }
 
-func (k *mlkemKey) encode() (secret.Bytes, error) { return clone(k.seed), nil }
+func (k *mlkemKey) encode() (secret.Bytes, error) { return cloneSecret(k.seed), nil }
 
 // spki encodes the public key with the algorithm identifier from RFC 9935.
 func (k *mlkemKey) spki() ([]byte, error) {
@@ -66,7 +66,7 @@ func (k *mlkemKey) wipe() {
 // Encapsulate returns a new shared secret, and a ciphertext from which the private key recovers the secret. Errors:
 // CodeInvalidKeyUsage for a spec other than ML-KEM, CodeSealed.
 func (k *Key) Encapsulate() (sharedSecret, ciphertext []byte, err error) {
-	if err := k.pinMLKEM(); err != nil {
+	if err := k.rlockMLKEM(); err != nil {
 		return nil, nil, err
 	}
 	defer k.mu.RUnlock()
@@ -78,7 +78,7 @@ func (k *Key) Encapsulate() (sharedSecret, ciphertext []byte, err error) {
 // CodeInvalidCiphertext as Decrypt. A modified ciphertext gives an unrelated secret instead of an error, as FIPS 203
 // specifies. The other errors are those of Encapsulate.
 func (k *Key) Decapsulate(ciphertext []byte) ([]byte, error) {
-	if err := k.pinMLKEM(); err != nil {
+	if err := k.rlockMLKEM(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
@@ -89,11 +89,11 @@ func (k *Key) Decapsulate(ciphertext []byte) ([]byte, error) {
 	return shared, nil
 }
 
-func (k *Key) pinMLKEM() error {
+func (k *Key) rlockMLKEM() error {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Encapsulation, kms.MLKEM) {
 		return errAlgorithm(kms.MLKEM, k.spec)
 	}
-	return k.pin()
+	return k.rlockIfOpen()
 }
 
 // decapsulator512 implements crypto.Decapsulator for ML-KEM-512, which the standard library lacks.
@@ -123,7 +123,7 @@ func (e encapsulator512) Bytes() []byte {
 
 func (e encapsulator512) Encapsulate() (sharedSecret, ciphertext []byte) {
 	sharedSecret, ciphertext = make([]byte, mlkem512.SharedKeySize), make([]byte, mlkem512.CiphertextSize)
-	seed := random(mlkem512.EncapsulationSeedSize)
+	seed := randomBytes(mlkem512.EncapsulationSeedSize)
 	defer seed.Wipe()
 	e.public.EncapsulateTo(ciphertext, sharedSecret, seed)
 	return sharedSecret, ciphertext

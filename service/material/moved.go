@@ -57,7 +57,7 @@ func (k *Key) DecryptVault(form kms.VaultForm, ciphertext, context, associated [
 	if err != nil {
 		return nil, err
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
@@ -84,7 +84,7 @@ func (k *Key) DecryptVault(form kms.VaultForm, ciphertext, context, associated [
 func deriveVault(kdf string, key, context []byte) ([]byte, error) {
 	switch kdf {
 	case "":
-		return clone(key), nil
+		return cloneSecret(key), nil
 	case kms.VaultHKDF:
 		return hkdf.Key(sha256.New, key, nil, string(context), len(key))
 	case kms.VaultCounterKDF:

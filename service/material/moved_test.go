@@ -24,7 +24,7 @@ func TestVaultVectors(t *testing.T) {
 	}
 	if !FIPS() {
 		x, _ := chacha20poly1305.NewX(plain)
-		nonce := random(x.NonceSize())
+		nonce := randomBytes(x.NonceSize())
 		vectors = append(vectors, vector{cipher: kms.VaultXChaCha, text: base64.StdEncoding.EncodeToString(x.Seal(nonce, nonce, []byte("hello"), nil))})
 	}
 	for _, v := range vectors {
@@ -36,7 +36,7 @@ func TestVaultVectors(t *testing.T) {
 			t.Errorf("%v: %q, %v", v, got, err)
 		}
 		for i := range ciphertext {
-			flipped := clone(ciphertext)
+			flipped := cloneSecret(ciphertext)
 			flipped[i] ^= 1
 			for _, wrong := range [][]byte{flipped, ciphertext[:i]} {
 				if _, err := open(wrong); kms.CodeOf(err) != kms.CodeInvalidCiphertext {

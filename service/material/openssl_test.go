@@ -163,7 +163,7 @@ func TestOpenSSLEncryption(t *testing.T) {
 		private, public := o.file("private.der", plain), o.file("public.der", spki)
 		for a, md := range map[kms.EncryptionAlgorithm]string{kms.RSAESOAEPSHA1: "sha1", kms.RSAESOAEPSHA256: "sha256"} {
 			options := []string{"-keyform", "DER", "-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:" + md, "-pkeyopt", "rsa_mgf1_md:" + md}
-			message := random(MaxOAEP(spec, a))
+			message := randomBytes(MaxOAEP(spec, a))
 			theirs := o.run(append([]string{"pkeyutl", "-encrypt", "-pubin", "-inkey", public, "-in", o.file("message", message)}, options...)...)
 			if got, err := k.DecryptOAEP(a, theirs); err != nil || !bytes.Equal(got, message) {
 				t.Errorf("%s of %s by openssl: %x, error %v", a, spec, got, err)
@@ -221,7 +221,7 @@ func TestOpenSSLImports(t *testing.T) {
 	} {
 		made := o.file("made.der", o.run(append([]string{"genpkey", "-outform", "DER"}, tt.make...)...))
 		der := o.run("pkcs8", "-topk8", "-nocrypt", "-inform", "DER", "-in", made, "-outform", "DER")
-		kek := random(kekSize)
+		kek := randomBytes(kekSize)
 		wrappedKEK := o.run("pkeyutl", "-encrypt", "-pubin", "-inkey", to, "-keyform", "DER", "-in", o.file("kek", kek),
 			"-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:sha256", "-pkeyopt", "rsa_mgf1_md:sha256")
 		wrapped := o.run("enc", "-id-aes256-wrap-pad", "-K", hex.EncodeToString(kek), "-iv", "A65959A6", "-in", o.file("key.der", der))

@@ -61,15 +61,19 @@ func parseAnyRSA(der []byte) (*rsaKey, error) {
 		return nil, err
 	}
 	key, ok := parsed.(*rsa.PrivateKey)
+	k := &rsaKey{key}
 	switch {
 	case !ok:
 		return nil, errors.New("not an RSA private key")
 	case len(key.Primes) != 2:
-		return nil, fmt.Errorf("an RSA key of %d primes", len(key.Primes))
+		err = fmt.Errorf("an RSA key of %d primes", len(key.Primes))
 	case FIPS() && key.E < 65537:
-		return nil, fmt.Errorf("an RSA key with exponent %d in FIPS mode", key.E)
+		err = fmt.Errorf("an RSA key with exponent %d in FIPS mode", key.E)
+	default:
+		return k, nil
 	}
-	return &rsaKey{key}, nil
+	k.wipe()
+	return nil, err
 }
 
 func (k *rsaKey) encode() (secret.Bytes, error) { return x509.MarshalPKCS8PrivateKey(k.key) }
@@ -168,7 +172,7 @@ func (k *Key) EncryptOAEP(a kms.EncryptionAlgorithm, plaintext []byte) ([]byte, 
 	if limit := MaxOAEP(k.spec, a); len(plaintext) > limit {
 		return nil, kms.Errorf(kms.CodeValidation, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a, k.spec, limit)
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
@@ -183,7 +187,7 @@ func (k *Key) DecryptOAEP(a kms.EncryptionAlgorithm, ciphertext []byte) ([]byte,
 	if err := k.checkOAEP(a); err != nil {
 		return nil, err
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()

@@ -21,7 +21,7 @@ func (k *Key) Sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Signing, a) {
 		return nil, errAlgorithm(a, k.spec)
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
@@ -34,7 +34,7 @@ func (k *Key) Verify(a kms.SigningAlgorithm, t kms.MessageType, message, signatu
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Signing, a) {
 		return errAlgorithm(a, k.spec)
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return err
 	}
 	defer k.mu.RUnlock()

@@ -73,7 +73,7 @@ func (k *Key) Encrypt(dst []byte, keyID [16]byte, version uint32, context map[st
 	if err != nil {
 		return nil, err
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
@@ -97,7 +97,7 @@ func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()

@@ -83,7 +83,7 @@ func skipInShortMode(i int) bool { return testing.Short() && i%10 != 0 }
 // verifyOnlyKey returns a Key that can only verify.
 func verifyOnlyKey(t *testing.T, spec kms.KeySpec, p privateKey) *Key {
 	t.Helper()
-	return &Key{spec: spec, open: true, private: p}
+	return &Key{spec: spec, usable: true, private: p}
 }
 
 // verifier returns a Key for the public key of a group.

@@ -42,13 +42,13 @@ func (k *Key) EncryptXKS(keyID [16]byte, version uint32, data, plaintext []byte)
 	if err := k.checkXKS(data); err != nil {
 		return nil, err
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
 	blob := append(make([]byte, 0, XKSOverhead+len(plaintext)), xksVersion1)
 	blob = binary.BigEndian.AppendUint32(blob, version)
-	info, aad := bindXKS(keyID, version, data)
+	info, aad := xksInfoAndAAD(keyID, version, data)
 	return aead.SealCompact(blob, k.plain, xksLabel, info, aad, plaintext)
 }
 
@@ -62,11 +62,11 @@ func (k *Key) DecryptXKS(keyID [16]byte, data, blob []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := k.pin(); err != nil {
+	if err := k.rlockIfOpen(); err != nil {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
-	info, aad := bindXKS(keyID, version, data)
+	info, aad := xksInfoAndAAD(keyID, version, data)
 	plaintext, err := aead.OpenCompact(nil, k.plain, xksLabel, info, aad, blob[5:])
 	if errors.Is(err, aead.ErrOpen) {
 		return nil, errInvalidCiphertext()
@@ -84,10 +84,10 @@ func (k *Key) checkXKS(data []byte) error {
 	return nil
 }
 
-// bindXKS returns the two inputs that bind an XKS ciphertext to its key and data. info is for key derivation, and is
-// key id | key version. aad is the associated data: the length and bytes of data, then the length and bytes of the
+// xksInfoAndAAD returns the two inputs that bind an XKS ciphertext to its key and data. info is for key derivation, and
+// is key id | key version. aad is the associated data: the length and bytes of data, then the length and bytes of the
 // ciphertextMetadata. The metadata ends with the key commitment, which package aead appends to aad.
-func bindXKS(keyID [16]byte, version uint32, data []byte) (info, aad []byte) {
+func xksInfoAndAAD(keyID [16]byte, version uint32, data []byte) (info, aad []byte) {
 	info = binary.BigEndian.AppendUint32(append(make([]byte, 0, 20), keyID[:]...), version)
 	aad = binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(data)+1+XKSMetadataSize), uint16(len(data)))
 	aad = append(append(aad, data...), XKSMetadataSize, xksVersion1)

@@ -23,7 +23,7 @@ type keyName struct{ account, id string }
 func (m *merger) keySteps(now *catalog.View) (steps []step, accounts []string) {
 	regions, owners := map[keyName][]string{}, map[string]bool{}
 	forEachRecord(m.backup, fsm.KindKey, now, func(k *kms.Key) {
-		if !m.named.all() && !m.named.keys[m.keyARN(k)] {
+		if !m.selected.selectsAll() && !m.selected.keys[m.keyARN(k)] {
 			return
 		}
 		name := keyName{k.Scope.Account, k.ID}
@@ -83,9 +83,9 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 		p.Guard(r.View.Guard(ids.Key(k.Scope, k.ID)))
 		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
 		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
-			p.skip("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
+			p.noteSkipped("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
 		}
-		if err := m.extend(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
+		if err := m.addMaterial(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
 			return nil, err
 		}
 	}
@@ -114,20 +114,20 @@ func (m *merger) skipUnreadable(p *plan, what, name string, err error) (*plan, e
 	if kms.CodeOf(err) == kms.CodeSealed {
 		return nil, err
 	}
-	p.skip(what, name, "has a record that does not open, here or in the backup")
+	p.noteSkipped(what, name, "has a record that does not open, here or in the backup")
 	return p, nil
 }
 
 // canRestoreKey reports whether a key that the cluster lacks can be restored. If not, it records the reason in p.
 func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*kms.Key, offer *backupMaterial) bool {
 	arn := m.keyARN(k)
-	switch why := m.destroyedKey(now, k); {
-	case why != "" && !m.named.keys[arn]:
-		p.skip("key", arn, "%s; name it (--key) to bring it back", why)
+	switch why := m.whyKeyDestroyed(now, k); {
+	case why != "" && !m.selected.keys[arn]:
+		p.noteSkipped("key", arn, "%s; name it (--key) to bring it back", why)
 	case slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.Primary() && o.State == kms.StatePendingDeletion }):
-		p.skip("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
-	case k.Origin != kms.OriginExternal && !slices.ContainsFunc(k.Materials, offer.has):
-		p.skip("key", arn, "has no material in this backup")
+		p.noteSkipped("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
+	case k.Origin != kms.OriginExternal && !slices.ContainsFunc(k.Materials, offer.canSupply):
+		p.noteSkipped("key", arn, "has no material in this backup")
 	default:
 		return true
 	}
@@ -143,7 +143,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		if ours[0].Announced != nil {
 			k.Announced = new(*ours[0].Announced)
 		}
-		offer.keepImports(k, &own)
+		offer.restrictImports(k, &own)
 		k.MinDecryption, k.MinEncryption, k.Rotation = ours[0].MinDecryption, ours[0].MinEncryption, nil
 	} else {
 		offer.trimUnavailable(k)
@@ -153,29 +153,29 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		k.State = kms.StateEnabled // Callers cannot enable a managed key (alias/aws/...) themselves.
 	}
 	p.keys = append(p.keys, k)
-	p.add("key", m.keyARN(k), "comes back, %s", k.State)
+	p.noteAdded("key", m.keyARN(k), "comes back, %s", k.State)
 
 	if policy := r.View.IDs().Policy(k.Scope, k.ID); !k.DefaultPolicy {
 		if err := m.copyRecord(r, p, policy); kms.CodeOf(err) == kms.CodeSealed {
 			return err
 		} else if err != nil {
 			k.DefaultPolicy = true
-			p.skip("policy of key", m.keyARN(k), "does not open: the key has the default policy")
+			p.noteSkipped("policy of key", m.keyARN(k), "does not open: the key has the default policy")
 		}
 	}
 	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
 	if len(m.backup.Grants(k.Scope, raw, "", 1)) > 0 {
-		p.skip("grants of key", m.keyARN(k), "may have been revoked since: create those that are needed again")
+		p.noteSkipped("grants of key", m.keyARN(k), "may have been revoked since: create those that are needed again")
 	}
 	for _, a := range m.backup.AliasesOf(k.Scope, raw, "", gate.MaxAliasesOfKey) {
 		ref := r.View.IDs().Alias(a.Scope, a.Name)
 		switch {
 		case r.View.Has(ref):
-			p.skip("alias", a.Name, "names another key now, and no longer %s", k.ID)
+			p.noteSkipped("alias", a.Name, "names another key now, and no longer %s", k.ID)
 		case len(p.Writes) >= maxAliases:
-			p.skip("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
+			p.noteSkipped("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
 		default:
-			p.add("alias", a.Name, "names %s again", k.ID)
+			p.noteAdded("alias", a.Name, "names %s again", k.ID)
 			if err := m.copyRecord(r, p, ref); err != nil {
 				return err
 			}

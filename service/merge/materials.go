@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxMaterials is the maximum number of material records written in one transaction.
-const maxMaterials = 100
+// maxMaterialsPerTxn is the maximum number of material records written in one transaction.
+const maxMaterialsPerTxn = 100
 
 // backupMaterial holds the material that the backup has for one key, across all of the key's regions.
 type backupMaterial struct {
@@ -44,11 +44,11 @@ func (m *merger) loadBackupMaterial(r *gate.Request, p *plan, keys []*kms.Key) (
 			o.wipe()
 			return nil, err
 		case err != nil:
-			p.skip("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
+			p.noteSkipped("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
 		case record == nil:
 		case one.Expires > 0 && one.Expires <= r.LogNow():
 			secret.Wipe(record.Plain)
-			p.skip("key", m.keyARN(o.key), "has a version %d that has expired: import it again", one.Version)
+			p.noteSkipped("key", m.keyARN(o.key), "has a version %d that has expired: import it again", one.Version)
 		default:
 			o.records[one.ID] = record
 		}
@@ -67,21 +67,21 @@ func (o *backupMaterial) forKey(k *kms.Key) *backupMaterial {
 	return &backupMaterial{key: k, records: o.records, ids: o.ids, now: o.now}
 }
 
-// has reports whether the backup can supply the material m. Missing and expired material does not count.
-func (o *backupMaterial) has(m kms.Material) bool {
+// canSupply reports whether the backup can supply the material m. Missing and expired material does not count.
+func (o *backupMaterial) canSupply(m kms.Material) bool {
 	return o.records[m.ID] != nil && !m.Missing && (m.Expires == 0 || m.Expires > o.now)
 }
 
-// keepImports marks imported material in k as missing unless the backup has it for k's region. k is a replica key that
-// is being restored, and had is the same key as the backup stores it.
-func (o *backupMaterial) keepImports(k, had *kms.Key) {
+// restrictImports marks imported material in k as missing unless the backup has it for k's region. k is a replica key
+// that is being restored, and had is the same key as the backup stores it.
+func (o *backupMaterial) restrictImports(k, had *kms.Key) {
 	if k.Origin != kms.OriginExternal {
 		return
 	}
 	own := had.AllMaterials()
 	keep := func(m *kms.Material) {
 		at := slices.IndexFunc(own, func(other kms.Material) bool { return other.ID == m.ID })
-		if m.Missing, m.Expires = at < 0 || !o.has(own[at]), 0; !m.Missing {
+		if m.Missing, m.Expires = at < 0 || !o.canSupply(own[at]), 0; !m.Missing {
 			m.Expires = own[at].Expires
 		}
 	}
@@ -111,7 +111,7 @@ func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 func (o *backupMaterial) trimUnavailable(k *kms.Key) {
 	for _, list := range []*[]kms.Material{&k.Materials, &k.Merged} {
 		for i := range *list {
-			if m := &(*list)[i]; !o.has(*m) {
+			if m := &(*list)[i]; !o.canSupply(*m) {
 				m.Missing, m.Expires = true, 0
 			}
 		}
@@ -119,7 +119,7 @@ func (o *backupMaterial) trimUnavailable(k *kms.Key) {
 			*list = slices.DeleteFunc(*list, func(m kms.Material) bool { return m.Missing })
 		}
 	}
-	if k.Announced != nil && !o.has(*k.Announced) {
+	if k.Announced != nil && !o.canSupply(*k.Announced) {
 		k.Announced.Missing, k.Announced.Expires = true, 0
 	}
 }
@@ -138,28 +138,28 @@ func (o *backupMaterial) find(k *kms.Key, merged kms.Material) *kms.Material {
 	return nil
 }
 
-// continues reports whether the backup's key equals k plus further rotations, so that k can adopt the newer versions
-// unchanged.
-func (o *backupMaterial) continues(k *kms.Key) bool {
+// isRotatedFrom reports whether the backup's key equals k plus further rotations, so that k can adopt the newer
+// versions unchanged.
+func (o *backupMaterial) isRotatedFrom(k *kms.Key) bool {
 	theirs, n := o.key.Materials, len(k.Materials)
 	same := func(a, b kms.Material) bool { return a.Version == b.Version && a.ID == b.ID }
 	return len(theirs) > n && k.Announced == nil && slices.EqualFunc(k.Materials, theirs[:n], same) &&
 		!slices.ContainsFunc(theirs[n:], func(m kms.Material) bool {
-			return n > 0 && !o.has(m) || o.find(k, o.asMerged(m)) != nil
+			return n > 0 && !o.canSupply(m) || o.find(k, o.asMerged(m)) != nil
 		})
 }
 
-// extend adds to the cluster's key k the material that only the backup has, and records the changes in p.
-func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) error {
+// addMaterial adds to the cluster's key k the material that only the backup has, and records the changes in p.
+func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) error {
 	if k.Destroying {
-		p.skip("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")
+		p.noteSkipped("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")
 		return nil
 	}
 	arn, added := m.keyARN(k), len(p.added)
-	if o.continues(k) {
+	if o.isRotatedFrom(k) {
 		var versions []string
 		for _, one := range o.key.Materials[len(k.Materials):] {
-			if one.Missing = !o.has(one); one.Missing {
+			if one.Missing = !o.canSupply(one); one.Missing {
 				one.Expires = 0
 			} else {
 				versions = append(versions, strconv.Itoa(int(one.Version)))
@@ -167,7 +167,7 @@ func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial)
 			k.Materials = append(k.Materials, one)
 		}
 		if len(versions) > 0 {
-			p.add("key", arn, "gets version %s and encrypts with the newest", strings.Join(versions, ", "))
+			p.noteAdded("key", arn, "gets version %s and encrypts with the newest", strings.Join(versions, ", "))
 		}
 	}
 	for i, theirs := range slices.Concat(o.key.Materials, o.key.Merged) {
@@ -176,22 +176,23 @@ func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial)
 			merged = o.asMerged(theirs)
 		}
 		switch ours := o.find(k, merged); {
-		case !o.has(theirs), ours != nil && !ours.Missing:
-		case ours != nil && !m.named.keys[arn]:
-			p.skip("key", arn, "lacks its imported version %d, perhaps on purpose; name it (--key) to bring that back",
+		case !o.canSupply(theirs), ours != nil && !ours.Missing:
+		case ours != nil && !m.selected.keys[arn]:
+			p.noteSkipped("key", arn, "lacks its imported version %d, perhaps on purpose; "+
+				"name it (--key) to bring that back",
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
-			p.add("key", arn, "gets its deleted version %d back", theirs.Version)
+			p.noteAdded("key", arn, "gets its deleted version %d back", theirs.Version)
 		case k.Spec != kms.SymmetricDefault:
-			p.skip("key", arn, "has other imported material in the backup: import that into a new key")
+			p.noteSkipped("key", arn, "has other imported material in the backup: import that into a new key")
 		default:
 			if err := r.View.Allow(level.MergedMaterial); err != nil {
 				return err
 			}
 			merged.Missing, o.records[merged.ID] = false, record
 			k.Merged = append(k.Merged, merged)
-			p.add("key", arn, "also decrypts with the backup's version %d", theirs.Version)
+			p.noteAdded("key", arn, "also decrypts with the backup's version %d", theirs.Version)
 		}
 	}
 	if len(p.added) > added {
@@ -210,10 +211,10 @@ func (o *backupMaterial) write(r *gate.Request, c *gate.Change, keys []*kms.Key)
 	for _, k := range keys {
 		for _, m := range k.AllMaterials() {
 			ref := o.ids.Material(m.ID)
-			if m.Missing || written[m.ID] || !o.has(m) || r.View.Has(ref) {
+			if m.Missing || written[m.ID] || !o.canSupply(m) || r.View.Has(ref) {
 				continue
 			}
-			if len(written) == maxMaterials {
+			if len(written) == maxMaterialsPerTxn {
 				return true, nil
 			}
 			written[m.ID] = true

@@ -47,7 +47,7 @@ func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pai
 func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest) (any, uint64, error) {
 	var answer *ceremony.MergeSnapshotAnswer
 	index, err := r.Cluster.ReadStaged(ctx, q, func(from *catalog.View) (keep bool, err error) {
-		m := &merger{caller: r, backup: from}
+		m := &merger{request: r, backup: from}
 		if answer, err = m.run(ctx, q); err != nil {
 			return false, err
 		}
@@ -62,9 +62,9 @@ func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapsh
 
 // merger holds the state of one merge.
 type merger struct {
-	caller *gate.Request
-	backup *catalog.View // the decrypted backup
-	named  selection
+	request  *gate.Request
+	backup   *catalog.View // the decrypted backup
+	selected selection
 
 	// previewedKeys holds the ARNs of the keys that the merge would restore or add material to. The preview of a secret
 	// assumes that these keys are usable. The map is nil except during the preview.
@@ -86,11 +86,11 @@ type plan struct {
 	partial        bool       // the change is incomplete, so the step must be planned again after the commit
 }
 
-func (p *plan) add(what, name, format string, args ...any) {
+func (p *plan) noteAdded(what, name, format string, args ...any) {
 	p.added = append(p.added, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
 }
 
-func (p *plan) skip(what, name, format string, args ...any) {
+func (p *plan) noteSkipped(what, name, format string, args ...any) {
 	p.skipped = append(p.skipped, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
 }
 
@@ -138,7 +138,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 // steps finds the objects that the backup has and the cluster may lack. It returns three stages, for accounts, keys and
 // secrets, because each stage depends on the previous stage.
 func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([][]step, error) {
-	r, err := m.caller.Background(ctx)
+	r, err := m.request.Background(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	if err := m.checkOrigin(r.View); err != nil {
 		return nil, err
 	}
-	if m.named, err = m.selectNamed(q); err != nil {
+	if m.selected, err = m.selectNamed(q); err != nil {
 		return nil, err
 	}
 	keys, accounts := m.keySteps(r.View)
@@ -169,7 +169,7 @@ func (m *merger) checkOrigin(now *catalog.View) error {
 }
 
 func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
-	r, err := m.caller.Background(ctx)
+	r, err := m.request.Background(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -189,10 +189,10 @@ func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
 
 // commit carries out a step and records the result in the report and the audit trail.
 func (m *merger) commit(ctx context.Context, s step, done *report) error {
-	if err := m.caller.CheckAudit(); err != nil {
+	if err := m.request.CheckAudit(); err != nil {
 		return err
 	}
-	r, err := m.caller.BackgroundForCaller(ctx)
+	r, err := m.request.BackgroundForCaller(ctx)
 	if err != nil {
 		return err
 	}
@@ -236,11 +236,11 @@ func errUnfinished(err error) error {
 type report struct {
 	mu sync.Mutex
 	ceremony.MergeSnapshotAnswer
-	list hash.Hash // hash of all added objects, including those beyond maxListed
+	addedHash hash.Hash // hash of all added objects, including those beyond maxListed
 }
 
 func (m *merger) newReport() *report {
-	return &report{list: sha256.New(), MergeSnapshotAnswer: ceremony.MergeSnapshotAnswer{
+	return &report{addedHash: sha256.New(), MergeSnapshotAnswer: ceremony.MergeSnapshotAnswer{
 		ClusterID: m.backup.ClusterID(), At: kms.Time(m.backup.LogTime()), Unreadable: m.backup.Unreadable(),
 		Added: []ceremony.Difference{}, Left: []ceremony.Difference{},
 	}}
@@ -250,7 +250,7 @@ func (r *report) addPlan(p *plan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, d := range p.added {
-		fmt.Fprintf(r.list, "%q %q %q\n", d.What, d.Name, d.How)
+		fmt.Fprintf(r.addedHash, "%q %q %q\n", d.What, d.Name, d.How)
 	}
 	added, left := min(len(p.added), maxListed-len(r.Added)), min(len(p.skipped), maxListed-len(r.Left))
 	r.Added, r.OthersAdded = append(r.Added, p.added[:added]...), r.OthersAdded+len(p.added)-added
@@ -259,7 +259,7 @@ func (r *report) addPlan(p *plan) {
 
 func (r *report) response() *ceremony.MergeSnapshotAnswer {
 	if len(r.Added) > 0 && !r.Merged {
-		r.List = hex.EncodeToString(r.list.Sum(nil)[:16])
+		r.List = hex.EncodeToString(r.addedHash.Sum(nil)[:16])
 	}
 	return &r.MergeSnapshotAnswer
 }

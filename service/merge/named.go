@@ -16,8 +16,8 @@ type selection struct {
 	keys, secrets map[string]bool // by ARN
 }
 
-// all reports whether the request names no objects, which selects everything.
-func (s selection) all() bool { return len(s.keys)+len(s.secrets) == 0 }
+// selectsAll reports whether the request names no objects, which selects everything.
+func (s selection) selectsAll() bool { return len(s.keys)+len(s.secrets) == 0 }
 
 // selectNamed looks up the request's keys and secrets in the backup. A name that is not an ARN is matched in all
 // accounts and regions. An alias or secret name with more than one match is rejected.
@@ -37,7 +37,7 @@ func (m *merger) selectNamed(q *ceremony.MergeSnapshotRequest) (selection, error
 		})
 		forEachRecord(m.backup, fsm.KindAlias, nil, func(a *kms.Alias) {
 			arn := m.keyARN(&kms.Key{Scope: a.Scope, ID: a.KeyID})
-			note(keys, q.Keys, arn, a.Name, kms.ARN(m.caller.Partition, a.Scope, a.Name))
+			note(keys, q.Keys, arn, a.Name, kms.ARN(m.request.Partition, a.Scope, a.Name))
 		})
 	}
 	if len(q.Secrets) > 0 {
@@ -89,9 +89,9 @@ func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
 	return known
 }
 
-// destroyedKey returns the reason to suspect that a key missing from the cluster was destroyed on purpose, or "" if the
-// key was merely lost. The cluster remembers a deletion for only a week, so any key in an old backup is suspect.
-func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
+// whyKeyDestroyed returns the reason to suspect that a key missing from the cluster was destroyed on purpose, or "" if
+// the key was merely lost. The cluster remembers a deletion for only a week, so any key in an old backup is suspect.
+func (m *merger) whyKeyDestroyed(now *catalog.View, k *kms.Key) string {
 	earliest := m.backup.LogTime() + minDeletionWait
 	if k.Deletion > 0 {
 		earliest = k.Deletion
@@ -107,16 +107,16 @@ func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
 	return ""
 }
 
-// reusedName reports whether the backup's secret (theirs) may have been destroyed, and the cluster's secret (ours) then
-// created under the same name. That cannot have happened if the backup is the final state before a restore or recovery.
-// In that case the two secrets were created independently.
-func (m *merger) reusedName(now *fsm.View, ours, theirs *kms.Secret) bool {
+// isNameReused reports whether the backup's secret (theirs) may have been destroyed, and the cluster's secret (ours)
+// then created under the same name. That cannot have happened if the backup is the final state before a restore or
+// recovery. In that case the two secrets were created independently.
+func (m *merger) isNameReused(now *fsm.View, ours, theirs *kms.Secret) bool {
 	ended := m.backup.Epoch() < now.Epoch() && m.backup.LogTime()+epochStartSlack >= fsm.EpochTime(now.Epoch())*1000
 	return ours.Created != theirs.Created && ours.Created > m.backup.LogTime() && !ended
 }
 
-// destroyedSecret is like destroyedKey, but for a secret. Secrets have no waiting period.
-func (m *merger) destroyedSecret(now *catalog.View, s *kms.Secret) string {
+// whySecretDestroyed is like whyKeyDestroyed, but for a secret. Secrets have no waiting period.
+func (m *merger) whySecretDestroyed(now *catalog.View, s *kms.Secret) string {
 	switch {
 	case isDeleted(now, now.IDs().Secret(s.Scope, s.Name)):
 		return "was destroyed on purpose"

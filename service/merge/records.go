@@ -78,12 +78,12 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 		return p, nil
 	}
 	refs := []fsm.Ref{ids.Account(account), ids.Identity(account, account)}
-	p.add("account", account, "comes back with its root, but without users, roles and policies")
+	p.noteAdded("account", account, "comes back with its root, but without users, roles and policies")
 	forEachRecord(m.backup, fsm.KindCredential, nil, func(c *kms.Credential) {
 		secret.Wipe(c.Secret)
 		if c.Account == account && c.Identity == account && !c.Disabled {
 			refs = append(refs, ids.Credential(c.AccessKeyID))
-			p.add("access key", c.AccessKeyID, "of the root of %s works again", account)
+			p.noteAdded("access key", c.AccessKeyID, "of the root of %s works again", account)
 		}
 	})
 	for _, ref := range refs {
@@ -94,4 +94,4 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	return p, nil
 }
 
-func (m *merger) keyARN(k *kms.Key) string { return kms.ARN(m.caller.Partition, k.Scope, "key/"+k.ID) }
+func (m *merger) keyARN(k *kms.Key) string { return kms.ARN(m.request.Partition, k.Scope, "key/"+k.ID) }

@@ -19,13 +19,14 @@ import (
 const maxValueBytes = 96 << 10
 
 func (m *merger) secretARN(s *kms.Secret) string {
-	return secrets.ARN(m.caller.Partition, s.Scope, s.Name)
+	return secrets.ARN(m.request.Partition, s.Scope, s.Name)
 }
 
 // secretSteps returns a step for each secret that differs between the backup and the cluster.
 func (m *merger) secretSteps(now *catalog.View) (all []step) {
 	forEachRecord(m.backup, fsm.KindSecret, now, func(s *kms.Secret) {
-		if m.named.all() || m.named.secrets[m.secretARN(s)] || slices.ContainsFunc(s.Versions, m.underNamedKey(s)) {
+		if m.selected.selectsAll() || m.selected.secrets[m.secretARN(s)] ||
+			slices.ContainsFunc(s.Versions, m.underNamedKey(s)) {
 			all = append(all, func(r *gate.Request) (*plan, error) { return m.planSecret(r, s) })
 		}
 	})
@@ -33,7 +34,9 @@ func (m *merger) secretSteps(now *catalog.View) (all []step) {
 }
 
 func (m *merger) underNamedKey(s *kms.Secret) func(kms.SecretVersion) bool {
-	return func(v kms.SecretVersion) bool { return m.named.keys[m.keyARN(&kms.Key{Scope: s.Scope, ID: v.KeyID})] }
+	return func(v kms.SecretVersion) bool {
+		return m.selected.keys[m.keyARN(&kms.Key{Scope: s.Scope, ID: v.KeyID})]
+	}
 }
 
 // secretMerge holds the state for merging one secret.
@@ -44,7 +47,7 @@ type secretMerge struct {
 	// ours is the secret in the cluster, and theirs is the secret in the backup.
 	ours, theirs *kms.Secret
 	arn          string
-	size         int // total bytes of the values that the plan writes
+	valueBytes   int // total bytes of the values that the plan writes
 }
 
 // planSecret plans to add the versions of a secret that the cluster lacks. If the cluster and the backup each have
@@ -59,15 +62,16 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 		return m.skipUnreadable(p, "secret", s.arn, err)
 	}
 	if s.ours == nil {
-		if why := m.destroyedSecret(r.View, theirs); why != "" && !m.named.secrets[s.arn] {
-			p.skip("secret", s.arn, "%s; name it (--secret) to bring it back", why)
+		if why := m.whySecretDestroyed(r.View, theirs); why != "" && !m.selected.secrets[s.arn] {
+			p.noteSkipped("secret", s.arn, "%s; name it (--secret) to bring it back", why)
 			return p, nil
 		}
 		s.ours = new(*theirs)
 		s.ours.Versions = nil
 	}
-	if m.reusedName(r.View.State(), s.ours, theirs) && !m.named.secrets[s.arn] {
-		p.skip("secret", s.arn, "may have been destroyed before its name was used again; name it (--secret) to add it")
+	if m.isNameReused(r.View.State(), s.ours, theirs) && !m.selected.secrets[s.arn] {
+		p.noteSkipped("secret", s.arn, "may have been destroyed before its name was used again; "+
+			"name it (--secret) to add it")
 		return p, nil
 	}
 	if err := s.addVersions(); err != nil || len(p.Writes) == 0 {
@@ -90,7 +94,7 @@ func (s *secretMerge) addVersions() error {
 	for _, v := range s.theirs.Versions {
 		if v.Destroyed {
 			// Keep the destroyed version in the list, so that an older value does not become current.
-			if !diverged && s.liveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version {
+			if !diverged && s.countLiveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version {
 				s.ours.Versions = append(s.ours.Versions, v)
 			}
 			continue
@@ -99,26 +103,27 @@ func (s *secretMerge) addVersions() error {
 		if number == 0 && why == "" {
 			continue
 		}
-		if why == "" && s.size > maxValueBytes && !s.previewing() {
+		if why == "" && s.valueBytes > maxValueBytes && !s.previewing() {
 			s.p.partial = true
 			break
 		}
 		if why == "" {
 			why = s.write(s.backup, v, number)
-			if why != "" && !s.named.secrets[s.arn] { // Without this version, an older value might become current.
+			if why != "" && !s.selected.secrets[s.arn] { // Without this version, an older value might become current.
 				*s.p = plan{}
-				s.p.skip("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version,
+				s.p.noteSkipped("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others",
+					v.Version,
 					why)
 				return s.r.CheckSealing()
 			}
 		}
 		switch {
 		case why != "":
-			s.p.skip("secret", s.arn, "has a version %d that %s", v.Version, why)
+			s.p.noteSkipped("secret", s.arn, "has a version %d that %s", v.Version, why)
 		case number == v.Version:
-			s.p.add("secret", s.arn, "gets version %d", number)
+			s.p.noteAdded("secret", s.arn, "gets version %d", number)
 		default:
-			s.p.add("secret", s.arn, "gets the backup's version %d as version %d", v.Version, number)
+			s.p.noteAdded("secret", s.arn, "gets the backup's version %d as version %d", v.Version, number)
 		}
 	}
 	if !diverged || s.ours.Current().Version == current.Version {
@@ -135,7 +140,7 @@ func (s *secretMerge) targetVersion(v kms.SecretVersion, diverged bool) (number 
 	switch {
 	case at >= 0 && !s.ours.Versions[at].Destroyed:
 		return 0, ""
-	case s.liveVersions()+2 > secrets.MaxVersions && diverged, s.liveVersions() >= secrets.MaxVersions:
+	case s.countLiveVersions()+2 > secrets.MaxVersions && diverged, s.countLiveVersions() >= secrets.MaxVersions:
 		return 0, "is beyond the limit of versions"
 	case at >= 0:
 		number = s.ours.Versions[at].Version
@@ -146,15 +151,15 @@ func (s *secretMerge) targetVersion(v kms.SecretVersion, diverged bool) (number 
 	default:
 		return max(v.Version, newest+1), ""
 	}
-	if !s.named.secrets[s.arn] {
+	if !s.selected.secrets[s.arn] {
 		return 0, "was destroyed on purpose; name the secret (--secret) to bring it back"
 	}
 	return number, ""
 }
 
-// liveVersions counts the versions that must stay in the secret's list: the newest version and all versions that are
-// not destroyed.
-func (s *secretMerge) liveVersions() (n int) {
+// countLiveVersions counts the versions that must stay in the secret's list: the newest version and all versions that
+// are not destroyed.
+func (s *secretMerge) countLiveVersions() (n int) {
 	for i, v := range s.ours.Versions {
 		if !v.Destroyed || i == len(s.ours.Versions)-1 {
 			n++
@@ -192,10 +197,10 @@ func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
 	}
 	if why := s.write(s.r.View, current, number); why != "" {
 		*s.p = plan{}
-		s.p.skip("secret", s.arn, "has a current version that %s", why)
+		s.p.noteSkipped("secret", s.arn, "has a current version that %s", why)
 		return s.r.CheckSealing()
 	}
-	s.p.add("secret", s.arn, "keeps its current value, as version %d", number)
+	s.p.noteAdded("secret", s.arn, "keeps its current value, as version %d", number)
 	return nil
 }
 
@@ -256,7 +261,7 @@ func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (
 	if err != nil {
 		return "cannot be sealed"
 	}
-	s.p.Writes, s.size = append(s.p.Writes, w), s.size+len(w.Body)
+	s.p.Writes, s.valueBytes = append(s.p.Writes, w), s.valueBytes+len(w.Body)
 	v.Version = number
 	s.ours.Versions = slices.DeleteFunc(s.ours.Versions, func(o kms.SecretVersion) bool { return o.Version == number })
 	s.ours.Versions = append(s.ours.Versions, v)

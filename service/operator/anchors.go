@@ -10,17 +10,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// anchorHandlers registers the operations on audit anchors. An anchor is a replicated record that holds the latest head
-// (sequence number and hash) of one node's audit trail. An attacker who can change only the audit files cannot alter
-// the audit records up to that head without being detected.
-func anchorHandlers(all map[*kms.Operation]*gate.Handler) {
+// bindAnchorHandlers registers the operations on audit anchors. An anchor is a replicated record that holds the latest
+// head (sequence number and hash) of one node's audit trail. An attacker who can change only the audit files cannot
+// alter the audit records up to that head without being detected.
+func bindAnchorHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAuditCheckpoint] = gate.Read(nil, auditCheckpoint)
 }
 
 // auditCheckpoint returns, for each node, the latest head (sequence number and hash) of its audit trail that the node
 // has stored in the replicated state.
 func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	anchors, err := r.View.AuditAnchors()

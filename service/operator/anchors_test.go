@@ -74,7 +74,7 @@ func TestAuditAnchors(t *testing.T) {
 func TestAuditKeyThatIsGone(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	ref := w.Catalog.View().IDs().AuditAnchor(w.Name)
-	w.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
+	w.SetFaults(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 		drop := fsm.Txn{ID: fsm.TxnID{9}, Event: "gone", Based: w.Now(), Writes: []fsm.Write{{Kind: ref.Kind, ID: ref.ID, Revision: w.State().NextRevision(ref.Kind, ref.ID), Term: 1, Body: []byte{1}, Delete: true}}}
 		if o := w.Commit(&drop)[0]; o.Status != fsm.Applied {
 			t.Errorf("the key stays: %+v", o)
@@ -84,7 +84,7 @@ func TestAuditKeyThatIsGone(t *testing.T) {
 	if a, err := w.AuditAnchor(t.Context()); kms.CodeOf(err) != kms.CodeNotFound {
 		t.Errorf("%+v, %v", a, err)
 	}
-	w.Break(servicetest.Faults{})
+	w.SetFaults(servicetest.Faults{})
 	if a, err := w.AuditAnchor(t.Context()); err != nil || a == nil {
 		t.Errorf("another one: %+v, %v", a, err)
 	}

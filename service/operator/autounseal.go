@@ -13,9 +13,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// unsealHandlers registers the auto-unseal operations. The auto-unseal keys are stored in the seal configuration and
-// are covered by its MAC. A rekey replaces the whole configuration, and so removes all auto-unseal keys.
-func unsealHandlers(all map[*kms.Operation]*gate.Handler) {
+// bindAutoUnsealHandlers registers the auto-unseal operations. The auto-unseal keys are stored in the seal
+// configuration and are covered by its MAC. A rekey replaces the whole configuration, and so removes all auto-unseal
+// keys.
+func bindAutoUnsealHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAutoUnseal] = gate.Read(nil, getAutoUnseal)
 	all[kms.OpAddAutoUnseal] = gate.Write(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh,
 		gate.AuditResponse(autoUnsealAudit))
@@ -31,7 +32,7 @@ func autoUnsealAudit(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair
 	return []audit.Pair{audit.List("keys", names)}
 }
 
-func wrapperNames(c seal.Config) (all []string) {
+func autoUnsealKeyNames(c seal.Config) (all []string) {
 	for _, w := range c.Wrappers {
 		all = append(all, w.Name)
 	}
@@ -39,7 +40,7 @@ func wrapperNames(c seal.Config) (all []string) {
 }
 
 func getAutoUnseal(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	c, _, err := r.View.SealConfig()
@@ -68,7 +69,7 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The configuration of this node names no provider "+
 			"that could unseal it: set auto_unseal, or ask a node that has it.")
 	}
-	at := r.ProviderAt()
+	at := r.ProviderSetting()
 	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
 		at += " of " + r.NodeName() // The same setting refers to a different TPM on every node.
 	}
@@ -78,7 +79,7 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 // addAutoUnseal asks this node's auto-unseal provider to encrypt a key that unseals the cluster, and stores the result
 // in the seal configuration. The caller must supply a threshold of the key shares.
 func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	terms, err := AutoUnsealTerms(r)
@@ -112,7 +113,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	}
 	made.Made, made.Epoch = r.LogNow(), r.View.Epoch()
 	others := slices.DeleteFunc(slices.Clone(present.Wrappers), func(w seal.Wrapper) bool { return w.Name == made.Name })
-	return putWrappers(r, "auto_unseal.added", append(others, *made))
+	return putAutoUnsealKeys(r, "auto_unseal.added", append(others, *made))
 }
 
 // isOwnKey reports whether the provider key called name is a key of this cluster.
@@ -126,7 +127,7 @@ func isOwnKey(r *gate.Request, name string) bool {
 }
 
 func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	present, _, err := r.View.SealConfig()
@@ -137,10 +138,10 @@ func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*ga
 	if len(rest) == len(present.Wrappers) {
 		return nil, kms.Errorf(kms.CodeNotFound, "No such key unseals the cluster; 'lockstep operator auto-unseal' lists those that do.")
 	}
-	return putWrappers(r, "auto_unseal.removed", rest)
+	return putAutoUnsealKeys(r, "auto_unseal.removed", rest)
 }
 
-func putWrappers(r *gate.Request, event string, all []seal.Wrapper) (*gate.Change, error) {
+func putAutoUnsealKeys(r *gate.Request, event string, all []seal.Wrapper) (*gate.Change, error) {
 	present, guard, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err

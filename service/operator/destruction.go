@@ -38,12 +38,12 @@ func parseDeletedKey(r *gate.Request, member, key string) (err error) {
 // copiesQuestion asks a member for the age of its oldest Raft log entries, snapshots and backups.
 type copiesQuestion struct{}
 
-func answerCopies(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (any, error) {
+func handleCopiesQuestion(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (any, error) {
 	return s.Cluster.Copies(), nil
 }
 
-func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+func (l *lookupQueues) destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	keys, others, err := r.View.DeletedKeys(r.Key, maxDeletedKeys)
@@ -57,7 +57,7 @@ func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStat
 		}
 		keys = append(keys, found)
 	}
-	copies, nodes, err := askCopies(r)
+	copies, nodes, err := askCopyAges(r)
 	if err != nil {
 		return nil, err
 	}
@@ -112,9 +112,9 @@ func optionalTime(ms int64) *time.Time {
 	return &t
 }
 
-// askCopies asks every node for the age of its oldest Raft log entries, snapshots and backups. A node that cannot tell
-// is left out of copies, and its entry in nodes gives the reason.
-func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
+// askCopyAges asks every node for the age of its oldest Raft log entries, snapshots and backups. A node that cannot
+// tell is left out of copies, and its entry in nodes gives the reason.
+func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
 	members, err := r.Cluster.Members(r.Ctx)
 	if err != nil {
 		return nil, nil, err
@@ -169,7 +169,7 @@ func oldest(a, b int64) int64 {
 
 // findDeletionInTrail searches the audit trail for the deletion time of a key that was deleted so long ago that no
 // tombstone is left.
-func (l *lookups) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
+func (l *lookupQueues) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 	s := r.Scope
 	if r.Key.Scope.Region != "" {
 		s = r.Key.Scope

@@ -41,16 +41,16 @@ const (
 	maxLookupsPerAccount = 8  // the same limit for a single account
 )
 
-// lookups limits the number of concurrent searches of the audit trail, in total and per account, because each search
-// costs disk reads and memory on every node. Searches that this node starts and searches that it runs for other nodes
-// have separate queues. With one queue, two nodes could fill their queues and then wait for each other forever.
-type lookups struct {
+// lookupQueues limits the number of concurrent searches of the audit trail, in total and per account, because each
+// search costs disk reads and memory on every node. Searches that this node starts and searches that it runs for other
+// nodes have separate queues. With one queue, two nodes could fill their queues and then wait for each other forever.
+type lookupQueues struct {
 	asking    *fairqueue.Queue // lookups that this node starts across all nodes' trails
 	answering *fairqueue.Queue // searches of this node's trail for other members
 }
 
-func newLookups() *lookups {
-	return &lookups{fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount),
+func newLookupQueues() *lookupQueues {
+	return &lookupQueues{fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount),
 		fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount)}
 }
 
@@ -60,7 +60,7 @@ func errTooManyLookups() error {
 	return kms.Errorf(kms.CodeThrottled, "Too many look-ups in the audit trail are under way; try again later.").RetryIn(time.Second)
 }
 
-func (l *lookups) bind(all map[*kms.Operation]*gate.Handler) {
+func (l *lookupQueues) bind(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, l.lookUp)
 	all[kms.OpDestructionStatus] = gate.Read(nil, l.destructionStatus)
 }
@@ -68,7 +68,8 @@ func (l *lookups) bind(all map[*kms.Operation]*gate.Handler) {
 // parseFilter validates a filter field of a LookupEvents request and adds it to the audit record. Errors use the
 // filter's name in the query string.
 func parseFilter(r *gate.Request, m *validate.Field, v reflect.Value) error {
-	if err := m.Shape.Refuse(reflect.TypeFor[kms.LookupEventsRequest]().FieldByIndex(m.Index).Tag.Get("query"), v.String()); err != nil {
+	if err := m.Shape.CheckText(reflect.TypeFor[kms.LookupEventsRequest]().FieldByIndex(m.Index).Tag.Get("query"),
+		v.String()); err != nil {
 		return err
 	}
 	r.Note(m.Name, v.String())
@@ -115,8 +116,8 @@ func parseEventTime(field, text string) (int64, error) {
 }
 
 // lookUp returns one page of the audit records that the caller may see.
-func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	ask, err := newEventsQuestion(r, q)
@@ -141,7 +142,7 @@ func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, erro
 }
 
 // find waits for the caller's turn in the queue, and then searches the trails of all nodes.
-func (l *lookups) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
+func (l *lookupQueues) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	if r.Trail() == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node keeps its audit records in no file, so there is nothing to look in.")
 	}
@@ -232,7 +233,7 @@ func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silen
 	}
 	ownPart := make(chan own, 1)
 	go func() {
-		answer, err := answerEvents(r.Ctx, r.NodeName(), r.Trail(), q)
+		answer, err := searchOwnTrail(r.Ctx, r.NodeName(), r.Trail(), q)
 		ownPart <- own{answer, err}
 	}()
 	silent, err = gate.AskMembers(r, questionEvents, q, func(a eventsAnswer) bool {
@@ -278,18 +279,20 @@ type eventsAnswer struct {
 	Page index.Page `cbor:"1,keyasint"`
 }
 
-// answerMember searches this node's audit file for another member, after waiting for the caller's turn in the queue.
-func (l *lookups) answerMember(ctx context.Context, s *gate.Gate, _ *catalog.View, q *eventsQuestion) (any, error) {
+// handleEventsQuestion searches this node's audit file for another member, after waiting for the caller's turn in the
+// queue.
+func (l *lookupQueues) handleEventsQuestion(ctx context.Context, s *gate.Gate, _ *catalog.View,
+	q *eventsQuestion) (any, error) {
 	leave, ok := l.answering.Wait(ctx, q.Account)
 	if !ok {
 		return nil, errTooManyLookups()
 	}
 	defer leave()
-	return answerEvents(ctx, s.NodeName, s.Trail, q)
+	return searchOwnTrail(ctx, s.NodeName, s.Trail, q)
 }
 
-// answerEvents searches this node's audit file.
-func answerEvents(ctx context.Context, node string, trail gate.Trail, q *eventsQuestion) (eventsAnswer, error) {
+// searchOwnTrail searches this node's audit file.
+func searchOwnTrail(ctx context.Context, node string, trail gate.Trail, q *eventsQuestion) (eventsAnswer, error) {
 	if trail == nil {
 		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", node)
 	}

@@ -128,7 +128,7 @@ func pageOf(nodes []*gate.Gate, after *eventPosition, limit int) ([]index.Hit, *
 	var found []eventsAnswer
 	for _, s := range nodes {
 		q := &eventsQuestion{Query: index.Query{Limit: limit}, After: after}
-		a, err := answerEvents(context.Background(), s.NodeName, s.Trail, q)
+		a, err := searchOwnTrail(context.Background(), s.NodeName, s.Trail, q)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -159,9 +159,9 @@ func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error)
 // others.
 func TestMembersAreAnsweredInTurn(t *testing.T) {
 	trail := &busyTrail{release: make(chan struct{})}
-	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookups()
+	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookupQueues()
 	look := func(account string) error {
-		_, err := l.answerMember(context.Background(), s, nil, &eventsQuestion{Account: account})
+		_, err := l.handleEventsQuestion(context.Background(), s, nil, &eventsQuestion{Account: account})
 		return err
 	}
 	const beyond = 5

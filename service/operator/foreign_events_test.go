@@ -24,7 +24,7 @@ func (r released) Search(ctx context.Context, q index.Query) (index.Page, error)
 func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key, own := p.CreateKey(p.Alice), p.CreateKey(p.Bob)
-	p.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
+	p.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
 	p.Must(t, p.Bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/private", TargetKeyID: own})
 	arn := servicetest.KeyARN(key)
 	ciphertext := p.Encrypt(t, p.Bob, arn, servicetest.Message, map[string]string{"private": "source"})
@@ -69,7 +69,7 @@ func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 // account.
 func TestOwnersSeeWhoMadeASession(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	role := w.NewRole(t, "r", servicetest.Trusting(servicetest.BobRoot), servicetest.AllowAll)
+	role := w.NewRole(t, "r", servicetest.TrustPolicy(servicetest.BobRoot), servicetest.AllowAll)
 	made := w.Must(t, w.Bob, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: role,
 		RoleSessionName: "build"}).(*kms.SessionAnswer)
 	events, a := lookUp(t, w.Node, w.Alice, kms.LookupEventsRequest{EventName: "AssumeRole"})
@@ -84,7 +84,7 @@ func TestOwnersSeeWhoMadeASession(t *testing.T) {
 func TestLastUseNamesNobodyElses(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
+	w.PutKeyPolicy(t, key, servicetest.DelegatingPolicy(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
 	w.Encrypt(t, w.NewUserOf(t, w.Bob, "carl", servicetest.AllowAll), servicetest.KeyARN(key), servicetest.Message, nil)
 	got := servicetest.LastUsage(t, w.Node, w.Alice, key)
 	for _, u := range append(got.RecentCallers, *got.LastUse) {

@@ -41,9 +41,11 @@ func TestDestructionStatus(t *testing.T) {
 	}
 	at := s.Keys[0].DeletedAt.UnixMilli()
 	const minute = 60_000
-	c.Break(servicetest.Faults{Copies: ceremony.Copies{Log: at - 1, Snapshots: at + 1, Backups: at - minute, Keep: minute}})
-	c.second.Break(servicetest.Faults{Copies: ceremony.Copies{Log: at + 1, Snapshots: at, Backups: at + minute, Kept: at - minute}})
-	c.third.Break(servicetest.Faults{Deaf: true})
+	c.SetFaults(servicetest.Faults{Copies: ceremony.Copies{Log: at - 1, Snapshots: at + 1, Backups: at - minute,
+		Keep: minute}})
+	c.second.SetFaults(servicetest.Faults{Copies: ceremony.Copies{Log: at + 1, Snapshots: at, Backups: at + minute,
+		Kept: at - minute}})
+	c.third.SetFaults(servicetest.Faults{IgnoreMembers: true})
 	until := kms.Time(at + minute)
 	left := []ceremony.LeftCopy{{Node: c.Name, Copy: ceremony.CopyLog}, {Node: c.Name, Copy: ceremony.CopyBackups, Until: &until},
 		{Node: c.second.Name, Copy: ceremony.CopySnapshots}, {Node: c.second.Name, Copy: ceremony.CopyBackups}}
@@ -52,7 +54,7 @@ func TestDestructionStatus(t *testing.T) {
 			t.Errorf("%q: %+v", key, s)
 		}
 	}
-	c.third.Break(servicetest.Faults{Copies: ceremony.Copies{Trouble: true}})
+	c.third.SetFaults(servicetest.Faults{Copies: ceremony.Copies{Trouble: true}})
 	if s = c.destruction(t, ""); s.Nodes[2].Reason != "its log says why" {
 		t.Errorf("copies that cannot be read: %+v", s.Nodes)
 	}
@@ -71,7 +73,7 @@ func TestDestructionStatus(t *testing.T) {
 		t.Errorf("without a tombstone: %+v", s)
 	}
 	// Audit records carry this machine's time, not the test's log time.
-	c.Break(servicetest.Faults{Copies: ceremony.Copies{Log: 1}})
+	c.SetFaults(servicetest.Faults{Copies: ceremony.Copies{Log: 1}})
 	if k := c.destruction(t, arn).Keys[0]; k.Keyring != ceremony.KeyringReplaced || len(k.Left) != 1 {
 		t.Errorf("by the audit trail: %+v", k)
 	}

@@ -21,20 +21,20 @@ func Bind(t *gate.Table) {
 		"KeyShares":    parseKeyShares,
 		"DeletedKey":   gate.StringParser(parseDeletedKey),
 	})
-	l := newLookups()
-	clusterHandlers(t.Handlers)
-	settingHandlers(t.Handlers)
-	anchorHandlers(t.Handlers)
-	rekeyHandlers(t.Handlers)
-	unsealHandlers(t.Handlers)
+	l := newLookupQueues()
+	bindClusterHandlers(t.Handlers)
+	bindSettingHandlers(t.Handlers)
+	bindAnchorHandlers(t.Handlers)
+	bindRekeyHandlers(t.Handlers)
+	bindAutoUnsealHandlers(t.Handlers)
 	l.bind(t.Handlers)
-	t.Answers[questionKeys] = gate.Answering(answerKeys)
-	t.Answers[questionCopies] = gate.Answering(answerCopies)
-	t.Answers[questionStatus] = gate.Answering(handleStatusQuestion)
-	t.Answers[questionEvents] = gate.Answering(l.answerMember)
+	t.QuestionHandlers[questionKeys] = gate.NewQuestionHandler(handleKeysQuestion)
+	t.QuestionHandlers[questionCopies] = gate.NewQuestionHandler(handleCopiesQuestion)
+	t.QuestionHandlers[questionStatus] = gate.NewQuestionHandler(handleStatusQuestion)
+	t.QuestionHandlers[questionEvents] = gate.NewQuestionHandler(l.handleEventsQuestion)
 }
 
-func clusterHandlers(all map[*kms.Operation]*gate.Handler) {
+func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpReadMembers] = gate.Admin(nil, readMembers)
 	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus)
 	all[kms.OpAllowMember] = gate.Admin(nil, allowMember)
@@ -64,7 +64,7 @@ func readMembers(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint6
 }
 
 func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest) (any, uint64, error) {
-	r.Resource(q.Name, gate.TypeMember)
+	r.NoteResource(q.Name, gate.TypeMember)
 	if q.Key != "" {
 		index, err := r.Cluster.AllowKey(ctx, q.Name, q.Key)
 		return &kms.Empty{}, index, err
@@ -74,7 +74,7 @@ func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest
 }
 
 func removeMember(ctx context.Context, r *gate.Request, q *kms.RemoveMemberRequest) (any, uint64, error) {
-	r.Resource(q.Name, gate.TypeMember)
+	r.NoteResource(q.Name, gate.TypeMember)
 	index, err := r.Cluster.RemoveMember(ctx, q.Name)
 	return &kms.Empty{}, index, err
 }
@@ -88,7 +88,7 @@ func demoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (a
 }
 
 func setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
-	r.Resource(name, gate.TypeMember)
+	r.NoteResource(name, gate.TypeMember)
 	if err := r.View.Allow(level.Votes); err != nil {
 		return nil, 0, err
 	}

@@ -32,8 +32,8 @@ const (
 	questionKeys = 4
 	// rekeyRecordTimeout is how long a member waits for the rekey record to be replicated to it. It must be less than
 	// one second, which is how long the asking node waits for a response.
-	rekeyRecordTimeout = 700 * time.Millisecond
-	handoverAttempts   = 3
+	rekeyRecordTimeout   = 700 * time.Millisecond
+	distributionAttempts = 3
 
 	restoreIdleTimeout = 10 * time.Minute // a restore that is inactive for this long counts as abandoned
 
@@ -41,7 +41,7 @@ const (
 	provenReserveBytes = 128
 )
 
-func rekeyHandlers(all map[*kms.Operation]*gate.Handler) {
+func bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpRekey] = gate.Write(checkRekey, rekey, replayRekey, gate.Fresh,
 		gate.AuditResponse(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
 			return audit.Texts("rekeyId", a.RekeyID)
@@ -57,7 +57,7 @@ func rekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 // parseKeyShares validates the shares. It records their number in the audit record, and nothing else about them.
 func parseKeyShares(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	r.NoteInt(m.Name, v.Len())
-	return m.Refuse("", v)
+	return m.Check("", v)
 }
 
 func proveSharesAudit(_ *gate.Request, a *ceremony.RekeyStatusAnswer) []audit.Pair {
@@ -93,9 +93,9 @@ func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 	return seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: true}.Check()
 }
 
-// mayRekey returns an error if the format level does not allow a rekey, or if another rekey or a restore is in
+// checkCanRekey returns an error if the format level does not allow a rekey, or if another rekey or a restore is in
 // progress.
-func mayRekey(r *gate.Request) error {
+func checkCanRekey(r *gate.Request) error {
 	if err := r.View.Allow(level.Rekeying); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func mayRekey(r *gate.Request) error {
 // rekey generates a new set of shares, which takes effect when the rekey is finished. The caller needs a threshold of
 // the current shares.
 func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	terms, err := RekeyTerms(r, q)
@@ -212,7 +212,7 @@ func replayRekey(r *gate.Request, rs *gate.Records) (any, error) {
 }
 
 func replayedRekeyRecord(r *gate.Request, rs *gate.Records) (*kms.Rekey, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	return gate.Record[kms.Rekey](rs, fsm.KindRekey)
@@ -220,7 +220,7 @@ func replayedRekeyRecord(r *gate.Request, rs *gate.Records) (*kms.Rekey, error) 
 
 // pendingRekey authorizes the request and returns the pending rekey with its new seal configuration.
 func pendingRekey(r *gate.Request) (*kms.Rekey, seal.Config, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, seal.Config{}, err
 	}
 	return readRekey(r.View)
@@ -239,7 +239,7 @@ func readRekey(v *catalog.View) (*kms.Rekey, seal.Config, error) {
 }
 
 func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	answer, err := rekeyStatusAnswer(r)
@@ -258,7 +258,8 @@ func rekeyStatusAnswer(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares), OldKeys: oldKeys(r.View)}
+	answer := &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares),
+		OldKeys: oldKeysStatus(r.View)}
 	pending, err := r.View.Rekey()
 	if err != nil || pending == nil {
 		return answer, err
@@ -319,7 +320,7 @@ func proveShares(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	}
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: "rekey.proven", Answer: &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold),
-		Shares: int(present.Shares), Pending: describePendingRekey(pending, next), OldKeys: oldKeys(r.View)}}
+		Shares: int(present.Shares), Pending: describePendingRekey(pending, next), OldKeys: oldKeysStatus(r.View)}}
 	c.Guard(r.View.Guard(ref))
 	return c, c.Put(r, ref, pending)
 }
@@ -332,7 +333,7 @@ func replayProve(r *gate.Request, rs *gate.Records) (any, error) {
 }
 
 func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	collected, err := cancelCollections(r)
@@ -349,7 +350,9 @@ func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 	return endRekey(r, "rekey.cancelled", pending, 0, &kms.Empty{})
 }
 
-func replayCancel(r *gate.Request, _ *gate.Records) (any, error) { return &kms.Empty{}, r.AllowAll() }
+func replayCancel(r *gate.Request, _ *gate.Records) (any, error) {
+	return &kms.Empty{}, r.AllowOperation()
+}
 
 // endRekey returns the change that deletes the rekey record. tookOver is the log time at which the new shares took
 // effect, or 0 if they never did. The record's tombstone is kept for a week. The tombstone lets a retried request be
@@ -374,21 +377,23 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if err := markProven(pending, next, shares); err != nil {
 		return nil, err
 	}
-	given, err := gate.Once(r, func() (*handoverResult, error) { return handOver(r, pending, next, shares) })
+	given, err := gate.Once(r, func() (*distributionResult, error) {
+		return distributeNewKeys(r, pending, next, shares)
+	})
 	if err != nil {
 		return nil, err
 	}
-	if given.rekey != pending.ID {
+	if given.rekeyID != pending.ID {
 		return nil, kms.Errorf(kms.CodeConflict, "Another rekey has begun meanwhile; nothing was changed.")
 	}
 	present, guard, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
-	pending.AutoUnseal = wrapperNames(present)
+	pending.AutoUnseal = autoUnsealKeyNames(present)
 	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &ceremony.RekeyFinishAnswer{RekeyID: pending.ID,
 		Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: unprovenShares(pending, next),
-		Missed:          given.missed,
+		Missed:          given.unreachable,
 		AutoUnsealEnded: pending.AutoUnseal})
 	if err == nil {
 		c.Guard(guard)
@@ -408,10 +413,10 @@ func finishedRekeyAnswer(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinis
 	return answer
 }
 
-// handoverResult is the outcome of giving the new keys to the members.
-type handoverResult struct {
-	rekey  string
-	missed []string // members that did not respond and may be unsealed
+// distributionResult is the outcome of giving the new keys to the members.
+type distributionResult struct {
+	rekeyID     string
+	unreachable []string // members that did not respond and may be unsealed
 }
 
 // keysQuestion asks a member to load the new keys of a rekey.
@@ -426,21 +431,21 @@ type keysAnswer struct {
 	Node string `cbor:"1,keyasint"`
 }
 
-// handOver loads the new keys of a rekey on this node and on the other unsealed members. It fails if a healthy member
-// does not load them. An unreachable member is only listed in the result, and will seal itself after the rekey. But
-// handOver also fails if the unreachable members are at least as many as the members with the new keys. This node may
-// then be cut off from the rest, and finishing the rekey would seal most of the cluster.
-func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) (
-	*handoverResult, error) {
+// distributeNewKeys loads the new keys of a rekey on this node and on the other unsealed members. It fails if a healthy
+// member does not load them. An unreachable member is only listed in the result, and will seal itself after the rekey.
+// But distributeNewKeys also fails if the unreachable members are at least as many as the members with the new keys.
+// This node may then be cut off from the rest, and finishing the rekey would seal most of the cluster.
+func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) (
+	*distributionResult, error) {
 	if err := r.View.Barrier().Prepare(next, shareStrings(shares)); err != nil {
 		return nil, err
 	}
 	if pending.SharesOnly { // The other members already have the root key, and switch on their own.
-		return &handoverResult{rekey: pending.ID}, nil
+		return &distributionResult{rekeyID: pending.ID}, nil
 	}
 	question := keysQuestion{Rekey: pending.ID, Index: r.View.Index(), Shares: shareStrings(shares)[:next.Threshold]}
-	have, given, refusing, taken := []string{r.NodeName()}, &handoverResult{rekey: pending.ID}, []string(nil), 0
-	for range handoverAttempts {
+	have, given, refusing, taken := []string{r.NodeName()}, &distributionResult{rekeyID: pending.ID}, []string(nil), 0
+	for range distributionAttempts {
 		if _, err := gate.AskMembers(r, questionKeys, question, func(a keysAnswer) bool { have = append(have, a.Node); return true }); err != nil {
 			return nil, err
 		}
@@ -448,7 +453,7 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 		if err != nil {
 			return nil, err
 		}
-		given.missed, refusing, taken = nil, nil, 0
+		given.unreachable, refusing, taken = nil, nil, 0
 		for _, m := range members {
 			switch {
 			case slices.Contains(have, m.Name):
@@ -457,10 +462,10 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 			case m.Healthy:
 				refusing = append(refusing, m.Name)
 			default:
-				given.missed = append(given.missed, m.Name)
+				given.unreachable = append(given.unreachable, m.Name)
 			}
 		}
-		if len(refusing)+len(given.missed) == 0 {
+		if len(refusing)+len(given.unreachable) == 0 {
 			return given, nil
 		}
 	}
@@ -469,16 +474,16 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 			"changed: look at the log there, or seal it, and give the shares again.",
 			strings.Join(refusing, ", "))
 	}
-	if taken <= len(given.missed) {
+	if taken <= len(given.unreachable) {
 		return nil, kms.Errorf(kms.CodeUnavailable, "%s could not be reached, and would be sealed: no majority would be left. Nothing was changed: see that this node reaches the others, remove those that are gone for good, and give the shares again.",
-			strings.Join(given.missed, ", "))
+			strings.Join(given.unreachable, ", "))
 	}
 	return given, nil
 }
 
-// answerKeys loads the new keys on this member. If that fails, the reason appears only in this member's log.
-func answerKeys(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuestion) (any, error) {
-	err := prepareKeys(ctx, s, q)
+// handleKeysQuestion loads the new keys on this member. If that fails, the reason appears only in this member's log.
+func handleKeysQuestion(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuestion) (any, error) {
+	err := loadNewKeys(ctx, s, q)
 	if err == nil {
 		return &keysAnswer{Node: s.NodeName}, nil
 	}
@@ -490,7 +495,7 @@ func answerKeys(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuest
 	return nil, err
 }
 
-func prepareKeys(ctx context.Context, s *gate.Gate, q *keysQuestion) error {
+func loadNewKeys(ctx context.Context, s *gate.Gate, q *keysQuestion) error {
 	ctx, cancel := context.WithTimeout(ctx, rekeyRecordTimeout)
 	defer cancel()
 	if err := s.Catalog.WaitOpened(ctx, q.Index); err != nil {

@@ -138,8 +138,8 @@ func TestRekey(t *testing.T) {
 func TestRekeySharesOnly(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, true)
-	c.second.Break(servicetest.Faults{Deaf: true})
-	c.third.Break(servicetest.Faults{Deaf: true, Unwell: true})
+	c.second.SetFaults(servicetest.Faults{IgnoreMembers: true})
+	c.third.SetFaults(servicetest.Faults{IgnoreMembers: true, Unhealthy: true})
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "finish", err, "")
 	if f := answer.(*ceremony.RekeyFinishAnswer); f.Missed != nil {
@@ -194,13 +194,13 @@ func TestRekeyRefusals(t *testing.T) {
 func TestRekeyWithoutAMember(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, false)
-	c.third.Break(servicetest.Faults{Deaf: true})
+	c.third.SetFaults(servicetest.Faults{IgnoreMembers: true})
 	_, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "a member that is well does not take the keys", err, kms.CodeUnavailable)
 	if !strings.Contains(err.Error(), "node-3") || c.status(t).Pending == nil {
 		t.Fatalf("%v", err)
 	}
-	c.third.Break(servicetest.Faults{Deaf: true, Unwell: true})
+	c.third.SetFaults(servicetest.Faults{IgnoreMembers: true, Unhealthy: true})
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "a member cannot be reached", err, "")
 	if f := answer.(*ceremony.RekeyFinishAnswer); !slices.Equal(f.Missed, []string{"node-3"}) {
@@ -248,7 +248,7 @@ func TestRekeyRefusedByAMember(t *testing.T) {
 func TestRekeyAlone(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, false)
-	c.Break(servicetest.Faults{Alone: func() bool { return true }})
+	c.SetFaults(servicetest.Faults{Isolated: func() bool { return true }})
 	_, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "nobody else has the keys", err, kms.CodeUnavailable)
 	if !strings.Contains(err.Error(), "node-2, node-3 could not be reached") || c.status(t).Pending == nil {
@@ -256,7 +256,7 @@ func TestRekeyAlone(t *testing.T) {
 	}
 	looks := 0
 	// The node is alone for one question and one check of the members.
-	c.Break(servicetest.Faults{Alone: func() bool { looks++; return looks <= 2 }})
+	c.SetFaults(servicetest.Faults{Isolated: func() bool { looks++; return looks <= 2 }})
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "the others are back", err, "")
 	if f := answer.(*ceremony.RekeyFinishAnswer); f.Missed != nil {
@@ -291,7 +291,7 @@ func TestRekeyCrashes(t *testing.T) {
 						request = finishWith(shares...)
 					}
 				}
-				c.Break(fault)
+				c.SetFaults(fault)
 				if _, err := c.Do(c.Root, step.op, request); err == nil {
 					t.Fatal("no power was cut")
 				}

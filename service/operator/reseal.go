@@ -44,7 +44,7 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 		started := time.Now()
 		from := part.Next
 		var err error
-		if part, err = resealPart(ctx, s, from); err != nil {
+		if part, err = resealBatch(ctx, s, from); err != nil {
 			return err
 		}
 		done += len(part.Writes)
@@ -67,8 +67,8 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 	return errUndecryptableRecords(broken)
 }
 
-// resealPart re-encrypts the next batch of records in one transaction.
-func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.Resealed, err error) {
+// resealBatch re-encrypts the next batch of records in one transaction.
+func resealBatch(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.Resealed, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
 		return part, err
@@ -132,8 +132,8 @@ func errUndecryptableRecords(all []fsm.Ref) error {
 	return fmt.Errorf("%d records do not open, and stay sealed under the keys before the rekey: %s", len(all), strings.Join(names, ", "))
 }
 
-// oldKeys reports why the keys that a rekey replaced still exist. It returns nil if there are no such keys.
-func oldKeys(v *catalog.View) *ceremony.OldKeys {
+// oldKeysStatus reports why the keys that a rekey replaced still exist. It returns nil if there are no such keys.
+func oldKeysStatus(v *catalog.View) *ceremony.OldKeys {
 	end, _ := v.TermsEnd()
 	if end == 0 {
 		return nil

@@ -108,14 +108,14 @@ func TestResealCrashes(t *testing.T) {
 			f = servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return cut }}
 		}
 		servicetest.Want(t, n.Name, n.CatchUp(t.Context()), "")
-		n.Break(f)
+		n.SetFaults(f)
 		if err := n.Reseal(t.Context()); !errors.Is(err, cut) {
 			t.Fatal(err)
 		}
 		if now := c.sealedUnder(1); (now < left) != (cuts%2 == 1) {
 			t.Fatalf("%d records were left, and now %d", left, now)
 		}
-		n.Break(servicetest.Faults{})
+		n.SetFaults(servicetest.Faults{})
 		if !reflect.DeepEqual(c.bodies(t), before) {
 			t.Fatal("what is in the records has changed")
 		}
@@ -129,7 +129,7 @@ func TestResealCrashes(t *testing.T) {
 func TestResealRaces(t *testing.T) {
 	c := rekeyed(t)
 	raced := false
-	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	c.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event != "records.resealed" || raced {
 			return
 		}
@@ -154,13 +154,17 @@ func TestResealRacesANodeThatIsBehind(t *testing.T) {
 	c := rekeyed(t)
 	servicetest.Want(t, "catching up", c.second.CatchUp(t.Context()), "")
 	var delayed *fsm.Txn
-	c.second.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error { delayed = txn; return errors.New("it is on its way") }})
+	c.second.SetFaults(servicetest.Faults{Propose: func(
+		txn *fsm.Txn) error {
+		delayed = txn
+		return errors.New("it is on its way")
+	}})
 	_, _ = c.second.Do(c.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: c.key})
 	// Keep only the key's guard. Depending on the key's id, the caller's records may be re-encrypted in an earlier
 	// batch, which would make the change fail.
 	delayed.Guards = slices.DeleteFunc(delayed.Guards, func(g fsm.Guard) bool { return g.Kind != fsm.KindKey })
 	c.CreateKey(c.Alice)
-	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	c.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if slices.ContainsFunc(txn.Writes, func(w fsm.Write) bool { return w.ID == delayed.Writes[0].ID }) {
 			c.Commit(delayed)
 		}
@@ -222,7 +226,7 @@ func TestRetire(t *testing.T) {
 	var backup bytes.Buffer
 	servicetest.Want(t, "backup", c.State().WriteSnapshot(&backup), "")
 	var late *fsm.Txn
-	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	c.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if late == nil {
 			late = txn
 			late.Guards = nil // Drop the guards, so that only the retired term can reject the transaction.
@@ -232,13 +236,13 @@ func TestRetire(t *testing.T) {
 		t.Fatal("it does not hang")
 	}
 	// The third node receives the upcoming keys, and then hears nothing more.
-	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+	c.SetFaults(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "rekey.finished" {
 			c.third.Lag(true)
 		}
 	}})
 	made := c.finish(t)
-	c.Break(servicetest.Faults{})
+	c.SetFaults(servicetest.Faults{})
 
 	run := func(what string, ended bool) {
 		t.Helper()
@@ -258,15 +262,15 @@ func TestRetire(t *testing.T) {
 	_, err = c.Do(c.Root, kms.OpRekeyCancel, &kms.Empty{})
 	servicetest.Want(t, "cancel", err, "")
 	cut := errors.New("the power is cut")
-	c.Break(servicetest.Faults{Propose: func(*fsm.Txn) error { return cut }})
+	c.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error { return cut }})
 	if err := c.Reseal(t.Context()); !errors.Is(err, cut) || c.status(t).OldKeys == nil {
 		t.Fatal(err)
 	}
-	c.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return cut }})
+	c.SetFaults(servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return cut }})
 	if err := c.Reseal(t.Context()); !errors.Is(err, cut) {
 		t.Fatal(err)
 	}
-	c.Break(servicetest.Faults{})
+	c.SetFaults(servicetest.Faults{})
 	servicetest.Want(t, "catching up", c.CatchUp(t.Context()), "")
 	run("once more", true)
 

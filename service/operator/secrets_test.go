@@ -17,6 +17,6 @@ func TestSecretsOutliveARekey(t *testing.T) {
 		t.Fatalf("%d records are left", left)
 	}
 	do.WantSecret(t, "kv/a", 1, 1)
-	c.Refused(t, "deletion", do, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key},
+	c.WantRefused(t, "deletion", do, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key},
 		kms.CodeInvalidState)
 }

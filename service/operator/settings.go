@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func settingHandlers(all map[*kms.Operation]*gate.Handler) {
+func bindSettingHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetSetting] = gate.Read(nil, getSetting)
 	all[kms.OpPutSetting] = gate.Write(nil, putSetting, replaySetting, gate.AuditResponse(settingAudit))
 }
@@ -41,7 +41,7 @@ func parseSettingValue(r *gate.Request, member, value string) error {
 }
 
 func getSetting(r *gate.Request, q *kms.SettingRequest) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	s, err := r.View.Setting(q.Name)
@@ -56,7 +56,7 @@ func getSetting(r *gate.Request, q *kms.SettingRequest) (any, error) {
 
 // putSetting writes a setting. It also overwrites a setting whose record is unreadable.
 func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	value, err := kms.Settings[q.Name].Form(q.Value)
@@ -81,7 +81,7 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 }
 
 func replaySetting(r *gate.Request, rs *gate.Records) (any, error) {
-	if err := r.AllowAll(); err != nil {
+	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
 	s, err := gate.Record[kms.Setting](rs, fsm.KindSetting)

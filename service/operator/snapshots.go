@@ -34,12 +34,12 @@ func restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSn
 }
 
 func restoreAudit(_ *gate.Request, a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
-	return RestoreElements(a)
+	return RestoreAuditFields(a)
 }
 
-// RestoreElements returns the audit fields of a restore, such as the age of the restored state and the number of
+// RestoreAuditFields returns the audit fields of a restore, such as the age of the restored state and the number of
 // revoked permissions that the restore brought back.
-func RestoreElements(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
+func RestoreAuditFields(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
 	all := []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)),
 		audit.Int("keys", int64(a.Keys)),
 		audit.Int("unreadable", int64(a.Unreadable)), audit.Int("revived", int64(len(a.Revived)+a.Others)), {Key: "at", Value: audit.Stamp(a.At)}}

@@ -15,7 +15,7 @@ func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, erro
 	if err := checkRekey(r, q); err != nil {
 		return ceremony.Terms{}, err
 	}
-	if err := mayRekey(r); err != nil {
+	if err := checkCanRekey(r); err != nil {
 		return ceremony.Terms{}, err
 	}
 	present, _, err := r.View.SealConfig()

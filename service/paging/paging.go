@@ -14,9 +14,9 @@ import (
 // Page is the part of a listing that a request asks for.
 type Page struct {
 	After string // position at which the previous page ended; "" for the first page
-	// Read is the number of entries to read. It is the page size plus one. The extra entry reveals whether another page
-	// follows.
-	Read int
+	// ReadLimit is the number of entries to read. It is the page size plus one. The extra entry reveals whether another
+	// page follows.
+	ReadLimit int
 
 	request *gate.Request
 }
@@ -24,16 +24,16 @@ type Page struct {
 // Of returns the Page for a request's marker and limit. If limit is 0, the page size is defaultLimit.
 func Of(r *gate.Request, marker string, limit, defaultLimit int) (Page, error) {
 	after, err := parseMarker(r, marker)
-	return Page{After: after, Read: cmp.Or(limit, defaultLimit) + 1, request: r}, err
+	return Page{After: after, ReadLimit: cmp.Or(limit, defaultLimit) + 1, request: r}, err
 }
 
 // Cut trims the entries that were read to one page, and returns that page and the marker of the next page, or "" after
 // the last page. The position function returns an entry's position in the listing, in the format of Page.After.
 func Cut[E any](p Page, read []E, position func(E) string) (shown []E, next string) {
-	if len(read) < p.Read {
+	if len(read) < p.ReadLimit {
 		return read, ""
 	}
-	shown = read[:p.Read-1]
+	shown = read[:p.ReadLimit-1]
 	return shown, Marker(p.request, position(shown[len(shown)-1]))
 }
 

@@ -33,14 +33,14 @@ func Bind(t *gate.Table) {
 		gate.AuditResponse(putSecretAudit))
 	t.Handlers[kms.OpDescribeSecret] = gate.Read(nil, describe)
 	t.Handlers[kms.OpListSecrets] = gate.Read(nil, list)
-	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replay)
+	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replayEmpty)
 	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", softDeleteVersion),
-		replay)
+		replayEmpty)
 	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", undeleteVersion),
-		replay)
+		replayEmpty)
 	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions,
-		eachVersion("secret.versions_destroyed", destroyValue), replay)
-	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replay)
+		eachVersion("secret.versions_destroyed", destroyValue), replayEmpty)
+	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replayEmpty)
 }
 
 // typeSecret is the resource type of a secret in audit records.
@@ -55,7 +55,7 @@ const (
 // parseName validates a secret's name. It rejects names that would not survive unchanged in a URL or that contain
 // unprintable characters.
 func parseName(r *gate.Request, member, name string) error {
-	if err := validate.Named("SecretName").Refuse(member, name); err != nil {
+	if err := validate.Named("SecretName").CheckText(member, name); err != nil {
 		return err
 	}
 	parts := strings.Split(name, "/")
@@ -85,7 +85,7 @@ func allow(r *gate.Request, op *kms.Operation, name string) error {
 
 // authorize checks that the caller may perform the request's operation, and adds the secret to the audit record.
 func authorize(r *gate.Request, name string) error {
-	r.Resource(arnOf(r, name), typeSecret)
+	r.NoteResource(arnOf(r, name), typeSecret)
 	return allow(r, r.Op, name)
 }
 
@@ -132,8 +132,8 @@ func finishChange(r *gate.Request, c *gate.Change, s *kms.Secret) (*gate.Change,
 	return c, err
 }
 
-// replay responds to a retry of a change that has an empty response.
-func replay(r *gate.Request, _ *gate.Records) (any, error) {
+// replayEmpty responds to a retry of a change that has an empty response.
+func replayEmpty(r *gate.Request, _ *gate.Records) (any, error) {
 	return &kms.Empty{}, authorize(r, gate.FieldOf[string](r.Call.Request, "Name"))
 }
 
@@ -170,7 +170,7 @@ func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	}
 	names := []string{}
 	for name := range all {
-		if names = append(names, name); len(names) == p.Read {
+		if names = append(names, name); len(names) == p.ReadLimit {
 			break
 		}
 	}

@@ -14,9 +14,10 @@ import (
 
 func TestSecretsWaitForTheirLevel(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
-	w.Refused(t, "put", w.In(servicetest.FirstRegion), kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1),
+	w.WantRefused(t, "put", w.In(servicetest.FirstRegion), kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1),
 		kms.CodeLevelNotTaken)
-	w.Refused(t, "update", w.In(servicetest.FirstRegion), kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a"},
+	w.WantRefused(t, "update", w.In(servicetest.FirstRegion), kms.OpUpdateSecret,
+		&kms.UpdateSecretRequest{Name: "kv/a"},
 		kms.CodeLevelNotTaken)
 }
 
@@ -27,7 +28,7 @@ func TestSecretsKeepEveryVersion(t *testing.T) {
 		do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", n))
 	}
 	do.Must(t, kms.OpDeleteSecretVersions, &kms.SecretVersionsRequest{Name: name, Versions: []int{3}})
-	w.Refused(t, "one too many", do, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 251),
+	w.WantRefused(t, "one too many", do, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 251),
 		kms.CodeLimitExceeded)
 	do.Must(t, kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: name, Versions: []int{2, 2}})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 251))
@@ -55,9 +56,9 @@ func TestSecretQuotas(t *testing.T) {
 	w, do := servicetest.NewestWorld(t, servicetest.Options{MaxKeys: 2})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/b", "", 1))
-	w.Refused(t, "a third value", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2),
+	w.WantRefused(t, "a third value", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2),
 		kms.CodeLimitExceeded)
-	w.Refused(t, "a third secret", do, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/c"},
+	w.WantRefused(t, "a third secret", do, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/c"},
 		kms.CodeLimitExceeded)
 	w.Must(t, w.Bob, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 9))
 	do.Must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(1)})
@@ -123,13 +124,13 @@ func TestSecretsAndTheirKey(t *testing.T) {
 	do.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
 	do.WantSecret(t, "db/1", 2, 2)
 	do.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	w.Refused(t, "read", do, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/1"}, kms.CodeKeyDisabled)
-	w.Refused(t, "write", do, kms.OpPutSecret, servicetest.PutSecretRequest("db/3", "", 1), kms.CodeKeyDisabled)
+	w.WantRefused(t, "read", do, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/1"}, kms.CodeKeyDisabled)
+	w.WantRefused(t, "write", do, kms.OpPutSecret, servicetest.PutSecretRequest("db/3", "", 1), kms.CodeKeyDisabled)
 	do.WantSecret(t, "db/1", 1, 1)
 
 	second, deletion := &kms.SecretVersionsRequest{Name: "db/1", Versions: []int{2}}, &kms.ScheduleKeyDeletionRequest{KeyID: key}
 	do.Must(t, kms.OpDeleteSecretVersions, second)
-	w.Refused(t, "deletion", do, kms.OpScheduleKeyDeletion, deletion, kms.CodeInvalidState)
+	w.WantRefused(t, "deletion", do, kms.OpScheduleKeyDeletion, deletion, kms.CodeInvalidState)
 	if a := do.Must(t, kms.OpListSecrets, &kms.ListSecretsRequest{KeyID: key}).(*kms.ListSecretsAnswer); !slices.Equal(
 		a.Names, []string{"db/1"}) {
 		t.Errorf("under the key: %v", a.Names)
@@ -161,7 +162,7 @@ func TestSecretRaces(t *testing.T) {
 		{kms.OpPutSecret, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", a, 3),
 			servicetest.PutSecretRequest("kv/a", a, 2), ""},
 	} {
-		w.Break(servicetest.BeforeFirstProposal(func() {
+		w.SetFaults(servicetest.BeforeFirstProposal(func() {
 			_, err := other.Do(w.Alice, row.between, row.theirs)
 			servicetest.Want(t, "between", err, "")
 		}))
@@ -209,8 +210,8 @@ func TestDamagedSecretIsNotMissing(t *testing.T) {
 	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "damage", Based: w.Cluster.Now(),
 		Writes: []fsm.Write{{Kind: ref.Kind, ID: ref.ID, Revision: r.Revision + 1, Term: r.Term, Body: r.Body, Scopes: r.Scopes}}})
 	servicetest.Want(t, "catch up", w.CatchUp(t.Context()), "")
-	w.Refused(t, "get", do, kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a"}, kms.CodeUnavailable)
-	w.Refused(t, "put", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2), kms.CodeUnavailable)
-	w.Refused(t, "list", do, kms.OpListSecrets, &kms.ListSecretsRequest{}, kms.CodeUnavailable)
+	w.WantRefused(t, "get", do, kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a"}, kms.CodeUnavailable)
+	w.WantRefused(t, "put", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2), kms.CodeUnavailable)
+	w.WantRefused(t, "list", do, kms.OpListSecrets, &kms.ListSecretsRequest{}, kms.CodeUnavailable)
 	w.Must(t, w.Bob, kms.OpListSecrets, &kms.ListSecretsRequest{})
 }

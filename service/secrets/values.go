@@ -33,10 +33,10 @@ func Context(s *kms.Secret, version int) map[string]string {
 	return map[string]string{"kv:name": s.Name, "kv:version": strconv.Itoa(version)}
 }
 
-// useKey checks that k can encrypt or decrypt a value now and that the caller may use it for that purpose. The default
-// key requires no permission beyond access to the secret.
-func useKey(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, context map[string]string) error {
-	r.Resource(k.ARN, gate.TypeKey)
+// checkKeyUse checks that k can encrypt or decrypt a value now and that the caller may use it for that purpose. The
+// default key requires no permission beyond access to the secret.
+func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, context map[string]string) error {
+	r.NoteResource(k.ARN, gate.TypeKey)
 	if k.Managed != defaultAlias {
 		if err := r.AllowKey(k, as.Action, alias, context); err != nil {
 			return err
@@ -61,7 +61,7 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 			c.Guard(r.View.Guard(ids.Alias(r.Scope, r.Key.Alias)))
 		}
 		if r.Key == (kms.KeyRef{Alias: defaultAlias}) {
-			return keys.Managed(r, defaultAlias)
+			return keys.ManagedKey(r, defaultAlias)
 		}
 		return r.FindKey(r.Key, kms.OpEncrypt.Action)
 	}
@@ -76,7 +76,7 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 	c.Guard(r.View.Guard(ids.Alias(r.Scope, mountAliasPrefix+mount)))
 	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: mountAliasPrefix + mount})
 	if errors.Is(err, catalog.ErrNotFound) {
-		return keys.Managed(r, defaultAlias)
+		return keys.ManagedKey(r, defaultAlias)
 	}
 	return k, err
 }
@@ -139,7 +139,7 @@ func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
 // because it is scheduled for deletion.
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) error {
 	context := Context(s, version)
-	if err := useKey(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
+	if err := checkKeyUse(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
 		return err
 	}
 	c.Guard(k.Guard())
@@ -214,7 +214,7 @@ func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, er
 		return nil, err
 	}
 	context := Context(s, v.Version)
-	if err := useKey(r, k, kms.OpDecrypt, "", context); err != nil {
+	if err := checkKeyUse(r, k, kms.OpDecrypt, "", context); err != nil {
 		return nil, err
 	}
 	ciphertext, err := r.View.SecretValue(s, v.Version)

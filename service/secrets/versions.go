@@ -13,7 +13,7 @@ import (
 
 // MaxVersions is the maximum number of versions of a secret. It is small enough for one transaction to destroy them
 // all.
-var MaxVersions = validate.Named("SecretVersions").Most
+var MaxVersions = validate.Named("SecretVersions").Max
 
 func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	if len(q.Versions) == 0 && r.Op == kms.OpDestroySecretVersions {

@@ -45,8 +45,8 @@ func (do Caller) Must(t testing.TB, op *kms.Operation, request any) any {
 	return answer
 }
 
-// Refused calls an operation and checks that it fails with the given code and writes nothing.
-func (w *World) Refused(t *testing.T, what string, do Caller, op *kms.Operation, request any, code kms.Code) {
+// WantRefused calls an operation and checks that it fails with the given code and writes nothing.
+func (w *World) WantRefused(t *testing.T, what string, do Caller, op *kms.Operation, request any, code kms.Code) {
 	t.Helper()
 	before := w.State().Index()
 	_, err := do(op, request)
@@ -77,8 +77,8 @@ func (do Caller) Encrypt(t testing.TB, key string) []byte {
 		&kms.EncryptRequest{KeyID: key, Plaintext: []byte(Message)}).(*kms.EncryptAnswer).CiphertextBlob
 }
 
-// Decrypts checks that the key decrypts the ciphertext to Message, using the material with the given id.
-func (do Caller) Decrypts(t testing.TB, key string, ciphertext []byte, material string) {
+// WantDecrypts checks that the key decrypts the ciphertext to Message, using the material with the given id.
+func (do Caller) WantDecrypts(t testing.TB, key string, ciphertext []byte, material string) {
 	t.Helper()
 	a := do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}).(*kms.DecryptAnswer)
 	if string(a.Plaintext) != Message || a.KeyMaterialID != material {
@@ -214,8 +214,9 @@ func (do Caller) Replicate(t testing.TB, key string, regions ...string) {
 	}
 }
 
-// WantRelation checks that a key's multi-Region configuration has the given type, primary region and replica regions.
-func (do Caller) WantRelation(t testing.TB, key, kind, primary string, replicas ...string) {
+// WantMultiRegion checks that a key's multi-Region configuration has the given type, primary region and replica
+// regions.
+func (do Caller) WantMultiRegion(t testing.TB, key, kind, primary string, replicas ...string) {
 	t.Helper()
 	in := func(region string) kms.RegionalKey {
 		return kms.RegionalKey{ARN: "arn:aws:kms:" + region + ":" + AliceID + ":key/" + key, Region: region}

@@ -52,10 +52,10 @@ func WithKeyID(t *testing.T, ciphertext []byte, key string) []byte {
 	return moved
 }
 
-// Verdict is one case of a table-driven test: a request that Alice makes, and the error code that she must get.
+// ErrorCase is one case of a table-driven test: a request that Alice makes, and the error code that she must get.
 //
 // It is an alias, so that go vet accepts rows without field names in other packages.
-type Verdict = struct {
+type ErrorCase = struct {
 	Name    string
 	Op      *kms.Operation
 	Request any
@@ -63,8 +63,8 @@ type Verdict = struct {
 	Message string // expected substring of the message
 }
 
-// Judge runs each row as a subtest, and checks the code and the message that Alice gets.
-func (w *World) Judge(t *testing.T, rows []Verdict) {
+// RunErrorCases runs each row as a subtest, and checks the code and the message that Alice gets.
+func (w *World) RunErrorCases(t *testing.T, rows []ErrorCase) {
 	t.Helper()
 	for _, row := range rows {
 		t.Run(row.Op.Name+"/"+row.Name, func(t *testing.T) {
@@ -84,8 +84,8 @@ func FlipBit(b []byte, at int) []byte {
 	return c
 }
 
-// Decrypts fails the test unless Alice decrypts the ciphertext to the plaintext.
-func (w *World) Decrypts(t testing.TB, ciphertext []byte, plaintext string) {
+// WantDecrypts fails the test unless Alice decrypts the ciphertext to the plaintext.
+func (w *World) WantDecrypts(t testing.TB, ciphertext []byte, plaintext string) {
 	t.Helper()
 	got := w.Must(t, w.Alice, kms.OpDecrypt,
 		&kms.DecryptRequest{CiphertextBlob: ciphertext}).(*kms.DecryptAnswer).Plaintext

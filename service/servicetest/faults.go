@@ -20,8 +20,8 @@ func BeforeFirstProposal(do func()) Faults {
 	}}
 }
 
-// Spoil corrupts a record, so that it cannot be decrypted. which selects the record.
-func (w *World) Spoil(t *testing.T, which func(catalog.IDs) fsm.Ref) {
+// CorruptRecord corrupts a record, so that it cannot be decrypted. which selects the record.
+func (w *World) CorruptRecord(t *testing.T, which func(catalog.IDs) fsm.Ref) {
 	t.Helper()
 	b := w.Barrier()
 	defer b.Wipe()

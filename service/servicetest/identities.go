@@ -66,7 +66,7 @@ func (w *World) NewGroup(t testing.TB, name string, document kms.PolicyDocument,
 // IdentityKindOf returns the element of IdentityKinds whose Noun is noun, such as "user/".
 func IdentityKindOf(noun string) IdentityKind {
 	for _, k := range IdentityKinds {
-		if k.Noun == noun {
+		if k.ARNPrefix == noun {
 			return k
 		}
 	}
@@ -75,7 +75,7 @@ func IdentityKindOf(noun string) IdentityKind {
 
 // CreateRequest returns the request that creates an identity of this kind in alice's account.
 func (k IdentityKind) CreateRequest(name, path string) any {
-	switch q := k.made(&Subject{Identity: name, account: AliceID}).(type) {
+	switch q := k.newCreateRequest(&Subject{Identity: name, account: AliceID}).(type) {
 	case *kms.CreateUserRequest:
 		q.Path, q.Tags = path, nil
 		return q
@@ -147,7 +147,7 @@ func (w *World) NewSession(t testing.TB, owner Credentials, name string, documen
 	t.Helper()
 	account := w.accountOf(owner)
 	w.Must(t, owner, kms.OpCreateRole,
-		&kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: Trusting(IAMARN(account, "root"))})
+		&kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: TrustPolicy(IAMARN(account, "root"))})
 	w.PutInline(t, owner, kms.OpPutRolePolicy, name, document)
 	actor := w.NewUserOf(t, owner, name+"-actor", Permit("sts:AssumeRole", "*"))
 	q := &kms.AssumeRoleRequest{RoleARN: IAMARN(account, "role/"+name), RoleSessionName: "session"}

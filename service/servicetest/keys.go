@@ -102,19 +102,19 @@ func KeyARN(id string) string {
 	return "arn:aws:kms:" + FirstRegion + ":" + AliceID + ":key/" + id
 }
 
-// Chores has one key for each task of the scheduler: a key to rotate, a key to destroy, and a key whose imported
-// material expires.
-type Chores struct {
+// ScheduledTasks has one key for each task of the scheduler: a key to rotate, a key to destroy, and a key whose
+// imported material expires.
+type ScheduledTasks struct {
 	Rotate, Destroy, expire string
-	left                    []byte // a ciphertext of the key that is rotated
+	ciphertext              []byte // a ciphertext of the key that is rotated
 }
 
-// NewChores creates keys whose scheduled work is due 100 days later.
-func (w *World) NewChores(t *testing.T) Chores {
+// NewScheduledTasks creates keys whose scheduled work is due 100 days later.
+func (w *World) NewScheduledTasks(t *testing.T) ScheduledTasks {
 	t.Helper()
-	c := Chores{Rotate: w.CreateKey(w.Alice), Destroy: w.CreateKey(w.Alice),
+	c := ScheduledTasks{Rotate: w.CreateKey(w.Alice), Destroy: w.CreateKey(w.Alice),
 		expire: w.NewKey(t, w.Alice, ExternalKey).KeyID}
-	c.left = w.Encrypt(t, w.Alice, c.Rotate, Message, nil)
+	c.ciphertext = w.Encrypt(t, w.Alice, c.Rotate, Message, nil)
 	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: c.Rotate,
 		RotationPeriodInDays: new(90)})
 	q := ImportRequest(t, w, c.expire, make([]byte, 32))
@@ -124,8 +124,8 @@ func (w *World) NewChores(t *testing.T) Chores {
 	return c
 }
 
-// WantUndone fails the test if the rotation, the destruction or the expiry has been carried out or audited.
-func (c Chores) WantUndone(t testing.TB, w *World, nodes ...*Node) {
+// WantNotDone fails the test if the rotation, the destruction or the expiry has been carried out or audited.
+func (c ScheduledTasks) WantNotDone(t testing.TB, w *World, nodes ...*Node) {
 	t.Helper()
 	rotate, destroy, expire := KeyOn(t, w.Node, c.Rotate), KeyOn(t, w.Node, c.Destroy), KeyOn(t, w.Node, c.expire)
 	if len(rotate.Materials) != 1 || destroy == nil || destroy.State != kms.StatePendingDeletion || expire.State != kms.StateEnabled {
@@ -139,13 +139,13 @@ func (c Chores) WantUndone(t testing.TB, w *World, nodes ...*Node) {
 }
 
 // Events maps the audit event name of each scheduled task to the id of the key that the task acts on.
-func (c Chores) Events() map[string]string {
+func (c ScheduledTasks) Events() map[string]string {
 	return map[string]string{"RotateKey": c.Rotate, "DeleteKey": c.Destroy, "DeleteExpiredKeyMaterial": c.expire}
 }
 
 // WantDone fails the test unless each task was done exactly once and has one audit record on one of the nodes.
 // uncertain is the number of those records that must report an error, such as an unknown outcome.
-func (c Chores) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) {
+func (c ScheduledTasks) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if n.Catalog.Sealed() {
@@ -176,7 +176,7 @@ func (c Chores) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) 
 	if failures != uncertain {
 		t.Errorf("%d audit records of errors, want %d", failures, uncertain)
 	}
-	w.Decrypts(t, c.left, Message)
+	w.WantDecrypts(t, c.ciphertext, Message)
 }
 
 // ReachableStates lists the states that NewKeyInState can produce.
@@ -198,7 +198,7 @@ func (w *World) NewKeyInState(t *testing.T, op *kms.Operation, state kms.KeyStat
 	case state == kms.StatePendingImport:
 		q.Origin = kms.OriginExternal
 	}
-	s := &Subject{Alias: "alias/a", public: []byte("p"), Signature: []byte("s"), MAC: []byte("m")}
+	s := &Subject{Alias: "alias/a", peerPublicKey: []byte("p"), Signature: []byte("s"), MAC: []byte("m")}
 	s.ID = w.NewKey(t, w.Alice, &q).KeyID
 	s.Name = s.ID
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: s.Alias, TargetKeyID: s.ID})

@@ -11,12 +11,12 @@ import (
 
 // LogCapture collects log lines by request id.
 type LogCapture struct {
-	mu sync.Mutex
-	of map[string][]string // guarded by mu
+	mu        sync.Mutex
+	byRequest map[string][]string // guarded by mu
 }
 
 // NewLogCapture returns an empty LogCapture.
-func NewLogCapture() *LogCapture { return &LogCapture{of: map[string][]string{}} }
+func NewLogCapture() *LogCapture { return &LogCapture{byRequest: map[string][]string{}} }
 
 // Enabled implements slog.Handler.
 func (j *LogCapture) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
@@ -37,7 +37,7 @@ func (j *LogCapture) Handle(ctx context.Context, r slog.Record) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	id := trace.From(ctx).ID
-	j.of[id] = append(j.of[id], line)
+	j.byRequest[id] = append(j.byRequest[id], line)
 	return nil
 }
 
@@ -45,14 +45,14 @@ func (j *LogCapture) Handle(ctx context.Context, r slog.Record) error {
 func (j *LogCapture) Lines(request string) []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return slices.Clone(j.of[request])
+	return slices.Clone(j.byRequest[request])
 }
 
 // All returns the log lines of all requests.
 func (j *LogCapture) All() (lines []string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, of := range j.of {
+	for _, of := range j.byRequest {
 		lines = append(lines, of...)
 	}
 	return lines

@@ -26,7 +26,7 @@ func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) 
 			return fsm.Outcome{}, err
 		}
 	}
-	if f.Memory {
+	if f.NoLeader {
 		if o, met := r.Catalog.View().Txn(t.ID, t.Request); met {
 			return o, nil
 		}
@@ -118,8 +118,8 @@ var _ gate.Cluster = fakeCluster{}
 
 // Members implements gate.Cluster.
 func (m fakeCluster) Members(context.Context) ([]kms.Member, error) {
-	f := m.countCall(func(c *Counts) { c.Acts++ })
-	alone := f.Alone != nil && f.Alone()
+	f := m.countCall(func(c *Counts) { c.ClusterOps++ })
+	alone := f.Isolated != nil && f.Isolated()
 	m.cluster.mu.Lock()
 	defer m.cluster.mu.Unlock()
 	var all []kms.Member
@@ -129,7 +129,7 @@ func (m fakeCluster) Members(context.Context) ([]kms.Member, error) {
 			continue
 		}
 		all = append(all, kms.Member{ID: n.Name, Name: n.Name, Voter: true, Leader: i == 0, Sealed: n.Catalog.Sealed(),
-			Healthy:      !n.currentFaults().Unwell,
+			Healthy:      !n.currentFaults().Unhealthy,
 			AppliedIndex: n.FSM.View().Index(), Version: "test"})
 	}
 	return all, nil
@@ -137,7 +137,7 @@ func (m fakeCluster) Members(context.Context) ([]kms.Member, error) {
 
 // AllowMember implements gate.Cluster.
 func (m fakeCluster) AllowMember(context.Context, string) (uint64, error) {
-	m.countCall(func(c *Counts) { c.Acts++ })
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return m.cluster.State().Index(), nil
 }
 
@@ -148,7 +148,7 @@ func (m fakeCluster) AllowKey(ctx context.Context, name, _ string) (uint64, erro
 
 // RemoveMember implements gate.Cluster.
 func (m fakeCluster) RemoveMember(context.Context, string) (uint64, error) {
-	m.countCall(func(c *Counts) { c.Acts++ })
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return m.cluster.State().Index(), nil
 }
 
@@ -159,13 +159,13 @@ func (m fakeCluster) SetVote(ctx context.Context, name string, _ bool) (uint64, 
 
 // TransferLeadership implements gate.Cluster.
 func (m fakeCluster) TransferLeadership(_ context.Context, name string) (string, error) {
-	m.countCall(func(c *Counts) { c.Acts++ })
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return name, nil
 }
 
 // Level implements gate.Cluster.
 func (m fakeCluster) Level(context.Context) *kms.LevelAnswer {
-	m.countCall(func(c *Counts) { c.Acts++ })
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return &kms.LevelAnswer{Taken: m.cluster.State().Level()}
 }
 
@@ -179,7 +179,7 @@ func (m fakeCluster) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 
 // SaveSnapshot implements gate.Cluster.
 func (m fakeCluster) SaveSnapshot() *ceremony.SnapshotAnswer {
-	m.countCall(func(c *Counts) { c.Acts++ })
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
 }
 
@@ -222,7 +222,7 @@ func (m fakeCluster) Copies() ceremony.Copies {
 // Ask implements gate.Cluster.
 func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
 	f := m.currentFaults()
-	alone := f.Alone != nil && f.Alone()
+	alone := f.Isolated != nil && f.Isolated()
 	m.cluster.mu.Lock()
 	nodes := append([]*Node(nil), m.cluster.nodes...)
 	m.cluster.mu.Unlock()
@@ -230,7 +230,7 @@ func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte
 		if n == m.Node {
 			continue
 		}
-		if alone || n.currentFaults().Deaf {
+		if alone || n.currentFaults().IgnoreMembers {
 			silent++
 			continue
 		}
@@ -245,7 +245,7 @@ func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte
 
 // Seal implements gate.Cluster.
 func (m fakeCluster) Seal(_ context.Context, cluster bool) (kms.SealAnswer, error) {
-	m.countCall(func(c *Counts) { c.Acts++ })
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	m.cluster.mu.Lock()
 	nodes := append([]*Node(nil), m.cluster.nodes...)
 	m.cluster.mu.Unlock()

@@ -76,8 +76,8 @@ func KeyStatement(effect, principals, actions string, condition []string) string
 	return text + "}"
 }
 
-// Delegating returns a key policy that allows alice's account everything, followed by the given statements.
-func Delegating(statements ...string) kms.PolicyDocument {
+// DelegatingPolicy returns a key policy that allows alice's account everything, followed by the given statements.
+func DelegatingPolicy(statements ...string) kms.PolicyDocument {
 	return Policy(append([]string{AllowTo(AliceRoot, "kms:*")}, statements...)...)
 }
 
@@ -92,16 +92,16 @@ func (w *World) PutKeyPolicy(t testing.TB, key string, document kms.PolicyDocume
 const AllowAll kms.PolicyDocument = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*",` +
 	`"Resource":"*"}]}`
 
-// Trusting returns a trust policy that lets a principal assume the role and tag the session.
-func Trusting(arn string) kms.PolicyDocument {
+// TrustPolicy returns a trust policy that lets a principal assume the role and tag the session.
+func TrustPolicy(arn string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Principal":{"AWS":"` + arn + `"}}]}`)
 }
 
 // These are the limits on a user's groups, on the policies attached to a group, and on the length of a policy.
 const (
-	mostGroups    = 10
-	MaxAttached   = 9 // one below the limit, so that a test can attach another policy
-	greatestOfOne = 6144
+	maxGroups       = 10
+	MaxAttached     = 9 // one below the limit, so that a test can attach another policy
+	maxPolicyLength = 6144
 )
 
 // These are values for FullPolicy, whose condition matches them against the encryption context. HostileValue is a
@@ -123,7 +123,7 @@ func FullPolicy(value string) kms.PolicyDocument {
 		if strings.Contains(v, "%") {
 			v = fmt.Sprintf(v, len(values))
 		}
-		if size += len(v) + 3; size > greatestOfOne {
+		if size += len(v) + 3; size > maxPolicyLength {
 			break
 		}
 		values = append(values, v)
@@ -134,7 +134,7 @@ func FullPolicy(value string) kms.PolicyDocument {
 // FillGroups adds a user to the maximum number of groups, each with the maximum number of policies.
 func (w *World) FillGroups(t testing.TB, name string, document kms.PolicyDocument) {
 	t.Helper()
-	for g := range mostGroups {
+	for g := range maxGroups {
 		group := fmt.Sprintf("%s-%d", name, g)
 		w.NewGroup(t, group, "", name)
 		for p := range MaxAttached {

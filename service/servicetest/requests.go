@@ -20,7 +20,7 @@ type Subject struct {
 	ID, Name                   string // the key's id, and the name by which the request refers to the key
 	Alias                      string // the key's alias
 	Ciphertext, Signature, MAC []byte // made from Message
-	public                     []byte // another party's public key on the key's curve
+	peerPublicKey              []byte // another party's public key on the key's curve
 	Token, Wrapped             []byte // import token and wrapped material
 	GrantID, grantToken        string
 
@@ -74,14 +74,14 @@ func ParametersRequest(s *Subject) any {
 func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
 
 // ValidRequests describes a valid request for every operation of the service.
-var ValidRequests = merge(keyRights, IdentityRequests())
+var ValidRequests = merge(keyRequests, IdentityRequests())
 
 func merge(a, b map[*kms.Operation]ValidRequest) map[*kms.Operation]ValidRequest {
 	maps.Copy(b, a)
 	return b
 }
 
-var keyRights = map[*kms.Operation]ValidRequest{
+var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpCreateKey: {Request: func(*Subject) any {
 		return &kms.CreateKeyRequest{Description: "d", Tags: map[string]string{"k": "v"}}
 	}},
@@ -100,7 +100,7 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpScheduleKeyDeletion: {Request: func(s *Subject) any {
 		return &kms.ScheduleKeyDeletionRequest{KeyID: s.Name, PendingWindowInDays: new(7)}
 	}},
-	kms.OpCancelKeyDeletion: {prepare: pendingDeletion, Request: KeyRequest},
+	kms.OpCancelKeyDeletion: {prepare: prepareDeletion, Request: KeyRequest},
 	kms.OpUpdateKeyDescription: {Request: func(s *Subject) any {
 		return &kms.UpdateKeyDescriptionRequest{KeyID: s.Name, Description: "new"}
 	}},
@@ -149,10 +149,10 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpEncrypt: {Request: func(s *Subject) any {
 		return &kms.EncryptRequest{KeyID: s.Name, Plaintext: []byte(Message)}
 	}},
-	kms.OpDecrypt: {prepare: encrypted, Request: func(s *Subject) any {
+	kms.OpDecrypt: {prepare: prepareCiphertext, Request: func(s *Subject) any {
 		return &kms.DecryptRequest{CiphertextBlob: s.Ciphertext}
 	}},
-	kms.OpReEncrypt: {prepare: encrypted, Request: func(s *Subject) any {
+	kms.OpReEncrypt: {prepare: prepareCiphertext, Request: func(s *Subject) any {
 		return &kms.ReEncryptRequest{KeyID: s.Name, CiphertextBlob: s.Ciphertext}
 	}},
 	kms.OpGenerateDataKey: {Request: func(s *Subject) any {
@@ -168,22 +168,23 @@ var keyRights = map[*kms.Operation]ValidRequest{
 		return &kms.GenerateDataKeyPairRequest{KeyID: s.Name, KeyPairSpec: kms.ECCNISTP384}
 	}},
 	kms.OpSign: {key: SigningKey, Request: SignRequest},
-	kms.OpVerify: {key: SigningKey, prepare: signed, Request: func(s *Subject) any {
+	kms.OpVerify: {key: SigningKey, prepare: prepareSignature, Request: func(s *Subject) any {
 		return &kms.VerifyRequest{KeyID: s.Name, Message: []byte(Message), Signature: s.Signature,
 			SigningAlgorithm: kms.ECDSASHA256}
 	}},
 	kms.OpGenerateMac: {key: MACKey, Request: MACRequest},
-	kms.OpVerifyMac: {key: MACKey, prepare: maced, Request: func(s *Subject) any {
+	kms.OpVerifyMac: {key: MACKey, prepare: prepareMAC, Request: func(s *Subject) any {
 		return &kms.VerifyMacRequest{KeyID: s.Name, Message: []byte(Message), Mac: s.MAC, MacAlgorithm: kms.HMACSHA256}
 	}},
 	kms.OpGetPublicKey: {key: SigningKey, Request: func(s *Subject) any {
 		return &kms.GetPublicKeyRequest{KeyID: s.Name}
 	}},
-	kms.OpDeriveSharedSecret: {key: AgreementKey, prepare: withPublic, Request: func(s *Subject) any {
-		return &kms.DeriveSharedSecretRequest{KeyID: s.Name, PublicKey: s.public, KeyAgreementAlgorithm: kms.ECDH}
+	kms.OpDeriveSharedSecret: {key: AgreementKey, prepare: preparePeerKey, Request: func(s *Subject) any {
+		return &kms.DeriveSharedSecretRequest{KeyID: s.Name, PublicKey: s.peerPublicKey,
+			KeyAgreementAlgorithm: kms.ECDH}
 	}},
 	kms.OpEncapsulate: {key: KEMKey, Request: encapsulateRequest},
-	kms.OpDecapsulate: {key: KEMKey, prepare: encapsulated, Request: func(s *Subject) any {
+	kms.OpDecapsulate: {key: KEMKey, prepare: prepareEncapsulation, Request: func(s *Subject) any {
 		return &kms.DecapsulateRequest{KeyID: s.Name, SharedSecretCiphertextBlob: s.Ciphertext,
 			EncapsulationAlgorithm: kms.MLKEM}
 	}},
@@ -198,21 +199,21 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpDeleteAlias: {Request: func(s *Subject) any { return &kms.DeleteAliasRequest{AliasName: s.Alias} }},
 	kms.OpListAliases: {Request: func(s *Subject) any { return &kms.ListAliasesRequest{KeyID: s.Name} }},
 
-	kms.OpPutSecret: {prepare: atNewestLevel, Request: putSecret},
-	kms.OpGetSecret: {prepare: withSecret, Request: func(s *Subject) any {
+	kms.OpPutSecret: {prepare: takeNewestLevel, Request: putSecret},
+	kms.OpGetSecret: {prepare: prepareSecret, Request: func(s *Subject) any {
 		return &kms.GetSecretRequest{Name: "kv/" + s.Identity}
 	}},
-	kms.OpListSecrets: {prepare: withSecret, Request: func(s *Subject) any {
+	kms.OpListSecrets: {prepare: prepareSecret, Request: func(s *Subject) any {
 		return &kms.ListSecretsRequest{KeyID: s.Name}
 	}},
-	kms.OpUpdateSecret: {prepare: withSecret, Request: func(s *Subject) any {
+	kms.OpUpdateSecret: {prepare: prepareSecret, Request: func(s *Subject) any {
 		return &kms.UpdateSecretRequest{Name: "kv/" + s.Identity, MaxVersions: new(3)}
 	}},
-	kms.OpDescribeSecret:         {prepare: withSecret, Request: bySecret},
-	kms.OpDestroySecret:          {prepare: withSecret, Request: bySecret},
-	kms.OpDeleteSecretVersions:   {prepare: withSecret, Request: byVersion},
-	kms.OpUndeleteSecretVersions: {prepare: withSecret, Request: byVersion},
-	kms.OpDestroySecretVersions:  {prepare: withSecret, Request: byVersion},
+	kms.OpDescribeSecret:         {prepare: prepareSecret, Request: secretRequest},
+	kms.OpDestroySecret:          {prepare: prepareSecret, Request: secretRequest},
+	kms.OpDeleteSecretVersions:   {prepare: prepareSecret, Request: secretVersionsRequest},
+	kms.OpUndeleteSecretVersions: {prepare: prepareSecret, Request: secretVersionsRequest},
+	kms.OpDestroySecretVersions:  {prepare: prepareSecret, Request: secretVersionsRequest},
 
 	kms.OpCreateCustomKeyStore: {Request: func(*Subject) any { return CreateStoreRequest() }},
 	kms.OpUpdateCustomKeyStore: {Request: func(*Subject) any { return UpdateStoreRequest() }},
@@ -244,13 +245,13 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpReadMembers:        {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpAllowMember:        {Request: func(*Subject) any { return &kms.AllowMemberRequest{Name: "node-9"} }},
 	kms.OpRemoveMember:       {Request: func(*Subject) any { return &kms.RemoveMemberRequest{Name: "node-9"} }},
-	kms.OpPromoteMember: {prepare: atNewestLevel, Request: func(*Subject) any {
+	kms.OpPromoteMember: {prepare: takeNewestLevel, Request: func(*Subject) any {
 		return &kms.MemberRequest{Name: "node-9"}
 	}},
-	kms.OpDemoteMember: {prepare: atNewestLevel, Request: func(*Subject) any {
+	kms.OpDemoteMember: {prepare: takeNewestLevel, Request: func(*Subject) any {
 		return &kms.MemberRequest{Name: "node-9"}
 	}},
-	kms.OpTransferLeadership: {prepare: atNewestLevel, Request: func(*Subject) any {
+	kms.OpTransferLeadership: {prepare: takeNewestLevel, Request: func(*Subject) any {
 		return &kms.TransferLeadershipRequest{Name: "node-9"}
 	}},
 	kms.OpGetLevel:  {Request: func(*Subject) any { return &kms.Empty{} }},
@@ -297,14 +298,15 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpSeal:            {Request: func(*Subject) any { return &kms.SealRequest{} }},
 }
 
-// Unserved lists the operations that fail as unsupported for every authorized caller.
-var Unserved = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore,
+// UnsupportedOps lists the operations that fail as unsupported for every authorized caller.
+var UnsupportedOps = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore,
+	kms.OpDeleteCustomKeyStore,
 	kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore}
 
 // ExpectedCode returns the error code that the request in ValidRequests gets for op, or "" if the request succeeds.
 func ExpectedCode(op *kms.Operation) kms.Code {
 	switch {
-	case slices.Contains(Unserved, op):
+	case slices.Contains(UnsupportedOps, op):
 		return kms.CodeUnsupported
 	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // These need a higher level than a new World has.
 		return kms.CodeLevelNotTaken
@@ -322,7 +324,7 @@ func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
 	for op, r := range ValidRequests {
 		all[op] = r.Request(&Subject{Name: key, Alias: alias, account: AliceID, Identity: "n",
 			accessKey: "AKIAAAAAAAAAAAAAAAAA", webToken: "a.b.c", Ciphertext: ciphertext, Signature: []byte("s"),
-			MAC: []byte("m"), public: []byte("p"),
+			MAC: []byte("m"), peerPublicKey: []byte("p"),
 			Token: []byte("t"), Wrapped: []byte("w"), GrantID: "g"})
 	}
 	return all
@@ -361,7 +363,7 @@ func GrantRequest(key string) *kms.CreateGrantRequest {
 		Operations:        []kms.GrantOperation{"DescribeKey"}}
 }
 
-func pendingDeletion(t *testing.T, w *World, who Credentials, s *Subject) {
+func prepareDeletion(t *testing.T, w *World, who Credentials, s *Subject) {
 	w.Must(t, who, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: s.ID})
 }
 
@@ -376,26 +378,26 @@ func PrepareGrant(t *testing.T, w *World, who Credentials, s *Subject) {
 	s.GrantID, s.grantToken = a.GrantID, a.GrantToken
 }
 
-func encrypted(t *testing.T, w *World, who Credentials, s *Subject) {
+func prepareCiphertext(t *testing.T, w *World, who Credentials, s *Subject) {
 	s.Ciphertext = w.Encrypt(t, who, s.ID, Message, nil)
 }
 
-func signed(t *testing.T, w *World, who Credentials, s *Subject) {
+func prepareSignature(t *testing.T, w *World, who Credentials, s *Subject) {
 	s.Signature = w.Must(t, who, kms.OpSign, SignRequest(s)).(*kms.SignAnswer).Signature
 }
 
-func maced(t *testing.T, w *World, who Credentials, s *Subject) {
+func prepareMAC(t *testing.T, w *World, who Credentials, s *Subject) {
 	s.MAC = w.Must(t, who, kms.OpGenerateMac, MACRequest(s)).(*kms.GenerateMacAnswer).Mac
 }
 
-func encapsulated(t *testing.T, w *World, who Credentials, s *Subject) {
+func prepareEncapsulation(t *testing.T, w *World, who Credentials, s *Subject) {
 	s.Ciphertext = w.Must(t, who, kms.OpEncapsulate,
 		encapsulateRequest(s)).(*kms.EncapsulateAnswer).SharedSecretCiphertextBlob
 }
 
-func withPublic(t *testing.T, w *World, who Credentials, s *Subject) {
+func preparePeerKey(t *testing.T, w *World, who Credentials, s *Subject) {
 	other := w.NewKey(t, who, AgreementKey).KeyID
-	s.public = w.Must(t, who, kms.OpGetPublicKey,
+	s.peerPublicKey = w.Must(t, who, kms.OpGetPublicKey,
 		&kms.GetPublicKeyRequest{KeyID: other}).(*kms.GetPublicKeyAnswer).PublicKey
 }
 
@@ -419,14 +421,14 @@ func putSecret(s *Subject) any {
 	return &kms.PutSecretRequest{Name: "kv/" + s.Identity, KeyID: s.Name, Value: []byte(`{"a":"` + Message + `"}`)}
 }
 
-func bySecret(s *Subject) any { return &kms.SecretRequest{Name: "kv/" + s.Identity} }
+func secretRequest(s *Subject) any { return &kms.SecretRequest{Name: "kv/" + s.Identity} }
 
-func byVersion(s *Subject) any {
+func secretVersionsRequest(s *Subject) any {
 	return &kms.SecretVersionsRequest{Name: "kv/" + s.Identity, Versions: []int{1}}
 }
 
-func withSecret(t *testing.T, w *World, who Credentials, s *Subject) {
-	atNewestLevel(t, w, who, s)
+func prepareSecret(t *testing.T, w *World, who Credentials, s *Subject) {
+	takeNewestLevel(t, w, who, s)
 	w.Must(t, who, kms.OpPutSecret, putSecret(s))
 }
 

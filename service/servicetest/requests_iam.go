@@ -17,10 +17,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// IssuerURL is the URL of a fictitious OIDC issuer. UnusedKeys is a JSON Web Key Set whose key signs no token.
+// IssuerURL is the URL of a fictitious OIDC issuer. UnusedJWKS is a JSON Web Key Set whose key signs no token.
 const (
 	IssuerURL  = "https://issuer.example.com"
-	UnusedKeys = `{"keys":[{"kty":"EC","crv":"P-256","kid":"a",` +
+	UnusedJWKS = `{"keys":[{"kty":"EC","crv":"P-256","kid":"a",` +
 		`"x":"f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU",` +
 		`"y":"x_FEzRu9m36HLN_tue659LNpXW6pCyStikYjKIWI5a0"}]}`
 )
@@ -33,9 +33,10 @@ func (s *Subject) policyARN() string { return s.arn("policy/") }
 
 // IdentityKind holds the operations on one type of identity.
 type IdentityKind struct {
-	Noun                                                                                       string
-	Create, Remove, Attach, Detach, attached, Put, Get, Drop, list, bound, unbound, Tag, Untag *kms.Operation
-	made                                                                                       func(s *Subject) any
+	ARNPrefix string
+	Create, Remove, Attach, Detach, listAttached, Put, Get, DeleteInline, listInline, putBoundary, deleteBoundary, Tag,
+	Untag *kms.Operation
+	newCreateRequest func(s *Subject) any
 }
 
 // IdentityKinds has the operations on users, groups and roles.
@@ -52,7 +53,7 @@ var IdentityKinds = []IdentityKind{
 		kms.OpDeleteRolePolicy, kms.OpListRolePolicies, kms.OpPutRolePermissionsBoundary, kms.OpDeleteRolePermissionsBoundary, kms.OpTagRole, kms.OpUntagRole,
 		func(s *Subject) any {
 			return &kms.CreateRoleRequest{Name: s.Identity,
-				AssumeRolePolicyDocument: Trusting("arn:aws:iam::" + s.account + ":root")}
+				AssumeRolePolicyDocument: TrustPolicy("arn:aws:iam::" + s.account + ":root")}
 		}},
 }
 
@@ -89,23 +90,23 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 
 	all := map[*kms.Operation]ValidRequest{}
 	for _, k := range IdentityKinds {
-		exists := do(k.Create, k.made)
-		all[k.Create] = ValidRequest{Request: k.made}
+		exists := do(k.Create, k.newCreateRequest)
+		all[k.Create] = ValidRequest{Request: k.newCreateRequest}
 		all[k.Remove] = ValidRequest{prepare: exists, Request: byName}
 		all[k.Attach] = ValidRequest{prepare: prepared(exists, policy), Request: attach}
 		all[k.Detach] = ValidRequest{prepare: prepared(exists, policy, do(k.Attach, attach)), Request: attach}
-		all[k.attached] = ValidRequest{prepare: exists, Request: byName}
+		all[k.listAttached] = ValidRequest{prepare: exists, Request: byName}
 		all[k.Put] = ValidRequest{prepare: exists, Request: inline}
 		all[k.Get] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any {
 			return &kms.GetInlinePolicyRequest{Name: s.Identity, PolicyName: "p"}
 		}}
-		all[k.Drop] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any {
+		all[k.DeleteInline] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any {
 			return &kms.DeleteInlinePolicyRequest{Name: s.Identity, PolicyName: "p"}
 		}}
-		all[k.list] = ValidRequest{prepare: exists, Request: byName}
-		if k.bound != nil {
-			all[k.bound] = ValidRequest{prepare: prepared(exists, policy), Request: bound}
-			all[k.unbound] = ValidRequest{prepare: exists, Request: byName}
+		all[k.listInline] = ValidRequest{prepare: exists, Request: byName}
+		if k.putBoundary != nil {
+			all[k.putBoundary] = ValidRequest{prepare: prepared(exists, policy), Request: bound}
+			all[k.deleteBoundary] = ValidRequest{prepare: exists, Request: byName}
 			all[k.Tag] = ValidRequest{prepare: exists, Request: func(s *Subject) any {
 				return &kms.TagIdentityRequest{Name: s.Identity, Tags: map[string]string{"a": "b"}}
 			}}
@@ -114,15 +115,16 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 			}}
 		}
 	}
-	user, group, role := do(kms.OpCreateUser, IdentityKinds[0].made), do(kms.OpCreateGroup, IdentityKinds[1].made),
-		do(kms.OpCreateRole, IdentityKinds[2].made)
+	user, group, role := do(kms.OpCreateUser, IdentityKinds[0].newCreateRequest),
+		do(kms.OpCreateGroup, IdentityKinds[1].newCreateRequest),
+		do(kms.OpCreateRole, IdentityKinds[2].newCreateRequest)
 	member := func(s *Subject) any { return &kms.GroupMemberRequest{Name: s.Identity, UserName: s.Identity} }
 	accessKey := func(t *testing.T, w *World, who Credentials, s *Subject) {
 		s.accessKey = w.Must(t, who, kms.OpCreateAccessKey, byName(s)).(*kms.AccessKeyAnswer).AccessKey.AccessKeyID
 	}
 	issuer := func(s *Subject) any {
 		return &kms.CreateOIDCProviderRequest{URL: IssuerURL + "/" + s.Identity, ClientIDList: []string{"a", "b"},
-			JWKS: UnusedKeys}
+			JWKS: UnusedJWKS}
 	}
 	byIssuer := func(s *Subject) any {
 		return &kms.ProviderRequest{Provider: "arn:aws:iam::" + s.account + ":oidc-provider/" +
@@ -135,7 +137,7 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		}
 	}
 	anchor := func(s *Subject) any {
-		return &kms.CreateTrustAnchorRequest{Name: s.Identity, Certificate: Authority,
+		return &kms.CreateTrustAnchorRequest{Name: s.Identity, Certificate: AuthorityPEM,
 			Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}
 	}
 	accountAlias := func(s *Subject) string { return "named-" + strings.ToLower(s.Identity) }
@@ -158,7 +160,7 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		}},
 		kms.OpUpdateAssumeRolePolicy: {prepare: role, Request: func(s *Subject) any {
 			return &kms.UpdateAssumeRolePolicyRequest{Name: s.Identity,
-				PolicyDocument: Trusting("arn:aws:iam::" + s.account + ":root")}
+				PolicyDocument: TrustPolicy("arn:aws:iam::" + s.account + ":root")}
 		}},
 		kms.OpRevokeSessions: {prepare: role, Request: func(s *Subject) any {
 			return &kms.RevokeSessionsRequest{Name: s.Identity}
@@ -214,7 +216,7 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		kms.OpGetOIDCProvider:    {prepare: do(kms.OpCreateOIDCProvider, issuer), Request: byIssuer},
 		kms.OpListOIDCProviders:  {Request: empty},
 		kms.OpUpdateOIDCProvider: {prepare: do(kms.OpCreateOIDCProvider, issuer), Request: func(s *Subject) any {
-			return &kms.UpdateOIDCProviderRequest{Provider: issuerName(s), CACertificate: &Authority}
+			return &kms.UpdateOIDCProviderRequest{Provider: issuerName(s), CACertificate: &AuthorityPEM}
 		}},
 		kms.OpDeleteOIDCProvider:             {prepare: do(kms.OpCreateOIDCProvider, issuer), Request: byIssuer},
 		kms.OpAddClientIDToOIDCProvider:      {prepare: do(kms.OpCreateOIDCProvider, issuer), Request: clientID("c")},
@@ -223,13 +225,13 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		kms.OpGetTrustAnchor:                 {prepare: do(kms.OpCreateTrustAnchor, anchor), Request: byAnchor},
 		kms.OpListTrustAnchors:               {Request: empty},
 		kms.OpUpdateTrustAnchor: {prepare: do(kms.OpCreateTrustAnchor, anchor), Request: func(s *Subject) any {
-			return &kms.UpdateTrustAnchorRequest{Provider: s.Identity, Certificate: Authority}
+			return &kms.UpdateTrustAnchorRequest{Provider: s.Identity, Certificate: AuthorityPEM}
 		}},
 		kms.OpDeleteTrustAnchor: {prepare: do(kms.OpCreateTrustAnchor, anchor), Request: byAnchor},
 
-		kms.OpCreateAccountAlias: {prepare: atNewestLevel, Request: named},
+		kms.OpCreateAccountAlias: {prepare: takeNewestLevel, Request: named},
 		kms.OpListAccountAliases: {Request: empty},
-		kms.OpDeleteAccountAlias: {prepare: prepared(atNewestLevel, do(kms.OpCreateAccountAlias, named)),
+		kms.OpDeleteAccountAlias: {prepare: prepared(takeNewestLevel, do(kms.OpCreateAccountAlias, named)),
 			Request: func(s *Subject) any { return &kms.DeleteAccountAliasRequest{AccountAlias: accountAlias(s)} }},
 
 		kms.OpSimulatePrincipalPolicy: {Request: func(s *Subject) any {
@@ -242,15 +244,15 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		kms.OpAssumeRole: {prepare: role, Request: func(s *Subject) any {
 			return &kms.AssumeRoleRequest{RoleARN: s.arn("role/"), RoleSessionName: "session"}
 		}},
-		kms.OpAssumeRoleWithWebIdentity: {prepare: webRole, Request: func(s *Subject) any {
+		kms.OpAssumeRoleWithWebIdentity: {prepare: prepareWebRole, Request: func(s *Subject) any {
 			return &kms.AssumeRoleWithWebIdentityRequest{RoleARN: s.arn("role/"), RoleSessionName: "session", WebIdentityToken: kms.SensitiveString(s.webToken)}
 		}},
 	})
 	return all
 }
 
-// webRole creates a role that trusts the tokens of a running test issuer.
-func webRole(t *testing.T, w *World, who Credentials, s *Subject) {
+// prepareWebRole creates a role that trusts the tokens of a running test issuer.
+func prepareWebRole(t *testing.T, w *World, who Credentials, s *Subject) {
 	issuer := oidctest.New(t)
 	name := strings.TrimPrefix(strings.TrimPrefix(issuer.URL(), "https://"), "http://")
 	w.Must(t, who, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(),
@@ -262,8 +264,8 @@ func webRole(t *testing.T, w *World, who Credentials, s *Subject) {
 	s.webToken = issuer.Token(map[string]any{"aud": "lockstep", "sub": "system:serviceaccount:shop:orders"})
 }
 
-// Authority is the certificate of a certificate authority, in PEM. It is immutable.
-var Authority = newAuthority()
+// AuthorityPEM is the certificate of a certificate authority, in PEM. It is immutable.
+var AuthorityPEM = newAuthority()
 
 func newAuthority() string {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -201,19 +201,19 @@ type Faults struct {
 	BeforePropose func(*fsm.Txn)       // runs before the leader sees a transaction
 	Propose       func(*fsm.Txn) error // An error fails the proposal before it is applied.
 	AfterPropose  func(*fsm.Txn) error // An error fails the proposal after it is applied.
-	// Memory simulates having no leader: a proposal succeeds only if this node remembers its outcome.
-	Memory  bool
-	Confirm func() error
-	Lease   func() error
-	Due     func(t int64) bool // replaces the check that log time has reached t
-	Audit   func(line []byte) error
-	// Deaf makes the node ignore other members' requests (see gate.AskMembers).
-	Deaf   bool
-	Copies ceremony.Copies // the ages of its log, snapshots and backups that the node reports
-	// Unwell makes the member list report the node as unhealthy.
-	Unwell bool
+	// NoLeader simulates having no leader: a proposal succeeds only if this node remembers its outcome.
+	NoLeader bool
+	Confirm  func() error
+	Lease    func() error
+	Due      func(t int64) bool // replaces the check that log time has reached t
+	Audit    func(line []byte) error
+	// IgnoreMembers makes the node ignore other members' requests (see gate.AskMembers).
+	IgnoreMembers bool
+	Copies        ceremony.Copies // the ages of its log, snapshots and backups that the node reports
+	// Unhealthy makes the member list report the node as unhealthy.
+	Unhealthy bool
 	// If Alone returns true, the node reaches no other member and sees none as healthy.
-	Alone func() bool
+	Isolated func() bool
 	// AwaitAll replaces the wait for all nodes to reach an index.
 	AwaitAll func(ctx context.Context, index uint64) ([]string, error)
 }
@@ -222,7 +222,7 @@ type Faults struct {
 type Counts struct {
 	Proposals, Confirmations, Leases, Awaits int
 
-	Acts int // cluster operations, such as listing, allowing, removing and sealing members
+	ClusterOps int // cluster operations, such as listing, allowing, removing and sealing members
 }
 
 // Node is one test node, with its state machine, catalog and service.
@@ -351,8 +351,8 @@ func (n *Node) CatchUp(ctx context.Context) error {
 	return n.Catalog.WaitOpened(ctx, index)
 }
 
-// Break replaces the faults that are injected into the node.
-func (n *Node) Break(f Faults) {
+// SetFaults replaces the faults that are injected into the node.
+func (n *Node) SetFaults(f Faults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.faults = f
@@ -384,8 +384,8 @@ func (n *Node) Records() []map[string]any {
 	return all
 }
 
-// Recorded returns how many audit records there are so far.
-func (n *Node) Recorded() int {
+// RecordCount returns how many audit records there are so far.
+func (n *Node) RecordCount() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.lines)

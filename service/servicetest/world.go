@@ -43,8 +43,8 @@ func NewWorld(t testing.TB, o Options) *World {
 	return &World{c, n, n.CreateAccount(AliceID), n.CreateAccount(BobID)}
 }
 
-// Shows reports whether text contains secret in any plausible encoding.
-func Shows(text []byte, secret string) bool {
+// ContainsSecret reports whether text contains secret in any plausible encoding.
+func ContainsSecret(text []byte, secret string) bool {
 	if len(secret) < 8 {
 		return false // Such a short secret could match by chance.
 	}
@@ -76,8 +76,8 @@ const (
 // TwoRegions are the options of a node that serves both regions.
 var TwoRegions = Options{Regions: []string{FirstRegion, SecondRegion}}
 
-// atNewestLevel prepares the world for operations that need the newest format level.
-func atNewestLevel(_ *testing.T, w *World, _ Credentials, _ *Subject) {
+// takeNewestLevel prepares the world for operations that need the newest format level.
+func takeNewestLevel(_ *testing.T, w *World, _ Credentials, _ *Subject) {
 	for w.State().Level() < fsm.NewestLevel {
 		w.TakeLevel()
 	}
@@ -134,7 +134,7 @@ var AliceScope = kms.Scope{Account: AliceID, Region: "us-east-1"}
 // NewestWorld returns a world at the newest level, and Alice as a caller in the first region.
 func NewestWorld(t *testing.T, o Options) (*World, Caller) {
 	w := NewWorld(t, o)
-	atNewestLevel(t, w, w.Alice, nil)
+	takeNewestLevel(t, w, w.Alice, nil)
 	return w, w.In(FirstRegion)
 }
 

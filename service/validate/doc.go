@@ -9,5 +9,5 @@
 // the others.
 //
 // There are two ways to report violations. The AWS doors use Findings, which reports all violations at once, in AWS's
-// wording. Lockstep's own service uses Field.Refuse, which reports only the first violation and leaves out the value.
+// wording. Lockstep's own service uses Field.Check, which reports only the first violation and leaves out the value.
 package validate

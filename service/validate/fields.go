@@ -11,16 +11,16 @@ import (
 
 // Field describes one field of a message, as declared by its tag. A Field is immutable.
 type Field struct {
-	Index    []int  // index path for reflect.Value.FieldByIndex
-	Sent     string // name in requests, such as KeyId
-	Name     string // name in error messages, such as keyId
-	Is       string // name of the field's shape
-	Shape    *Shape // nil allows any value
-	Each     *Shape // shape of a list's elements; nil allows any value
-	Required bool
-	Noted    bool    // the field appears in the service's audit record
-	Later    bool    // the field is checked after the others
-	Members  []Field // fields of a struct, or of each struct in a list
+	Index     []int  // index path for reflect.Value.FieldByIndex
+	WireName  string // name in requests, such as KeyId
+	Name      string // name in error messages, such as keyId
+	ShapeName string // name of the field's shape
+	Shape     *Shape // nil allows any value
+	Each      *Shape // shape of a list's elements; nil allows any value
+	Required  bool
+	Audited   bool    // the field appears in the service's audit record
+	CheckLast bool    // the field is checked after the others
+	Members   []Field // fields of a struct, or of each struct in a list
 }
 
 // FieldsOf parses the tags of message type t, `is:"[required,][noted,][later,][SHAPE]"`, and returns the fields in the
@@ -44,25 +44,25 @@ func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCust
 			}
 			continue
 		}
-		m := Field{Index: []int{i}, Sent: wireName(&f)}
-		first, n := utf8.DecodeRuneInString(m.Sent)
-		m.Name = string(unicode.ToLower(first)) + m.Sent[n:]
+		m := Field{Index: []int{i}, WireName: wireName(&f)}
+		first, n := utf8.DecodeRuneInString(m.WireName)
+		m.Name = string(unicode.ToLower(first)) + m.WireName[n:]
 		for word := range strings.SplitSeq(is, ",") {
 			switch word {
 			case "required":
 				m.Required = true
 			case "noted":
-				m.Noted = true
+				m.Audited = true
 			case "later":
-				m.Later = true
+				m.CheckLast = true
 			default:
-				m.Is = word
+				m.ShapeName = word
 			}
 		}
-		if m.Shape = shapes[m.Is]; m.Shape != nil && m.Shape.Each != "" {
+		if m.Shape = shapes[m.ShapeName]; m.Shape != nil && m.Shape.Each != "" {
 			m.Each = Named(m.Shape.Each)
-		} else if m.Shape == nil && m.Is != "" && (isCustomShape == nil || !isCustomShape(m.Is)) {
-			panic("check: " + t.String() + "." + f.Name + " is no " + m.Is)
+		} else if m.Shape == nil && m.ShapeName != "" && (isCustomShape == nil || !isCustomShape(m.ShapeName)) {
+			panic("validate: " + t.String() + "." + f.Name + " is no " + m.ShapeName)
 		}
 		of, list := f.Type, false
 		for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice && of.Elem().Kind() != reflect.Uint8 {
@@ -84,9 +84,9 @@ func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCust
 	}
 	slices.SortStableFunc(all, func(a, b Field) int {
 		switch {
-		case a.Later == b.Later:
+		case a.CheckLast == b.CheckLast:
 			return 0
-		case b.Later:
+		case b.CheckLast:
 			return -1
 		}
 		return 1
@@ -94,10 +94,10 @@ func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCust
 	return all
 }
 
-// Refuse checks v, the value of field m in a request. It returns an error for the first violation, or nil if v is
+// Check checks v, the value of field m in a request. It returns an error for the first violation, or nil if v is
 // valid. The error names the field, preceded by prefix, but does not show the value. An empty value counts as not
 // given.
-func (m *Field) Refuse(prefix string, v reflect.Value) error {
+func (m *Field) Check(prefix string, v reflect.Value) error {
 	if v.IsZero() && !m.Required {
 		return nil
 	}
@@ -107,26 +107,26 @@ func (m *Field) Refuse(prefix string, v reflect.Value) error {
 	}
 	switch v.Kind() {
 	case reflect.String:
-		if err := m.Shape.Refuse(prefix+m.Name, v.String()); err != nil {
+		if err := m.Shape.CheckText(prefix+m.Name, v.String()); err != nil {
 			return err
 		}
 	case reflect.Int:
-		if err := m.Shape.Number(prefix+m.Name, int(v.Int())); err != nil {
+		if err := m.Shape.CheckNumber(prefix+m.Name, int(v.Int())); err != nil {
 			return err
 		}
 	case reflect.Slice, reflect.Map:
 		empty = v.Len() == 0
-		if err := m.Shape.Length(prefix+m.Name, v.Len()); err != nil {
+		if err := m.Shape.CheckLength(prefix+m.Name, v.Len()); err != nil {
 			return err
 		}
 		for i := 0; m.Each != nil && i < v.Len(); i++ {
-			if err := m.Each.Refuse(prefix+m.Name, v.Index(i).String()); err != nil {
+			if err := m.Each.CheckText(prefix+m.Name, v.Index(i).String()); err != nil {
 				return err
 			}
 		}
 	case reflect.Struct:
 		for i := range m.Members {
-			if err := m.Members[i].Refuse(prefix+m.Name+".", v.FieldByIndex(m.Members[i].Index)); err != nil {
+			if err := m.Members[i].Check(prefix+m.Name+".", v.FieldByIndex(m.Members[i].Index)); err != nil {
 				return err
 			}
 		}
@@ -137,9 +137,9 @@ func (m *Field) Refuse(prefix string, v reflect.Value) error {
 	return nil
 }
 
-// Fields checks the fields of the struct v. sent reports whether an empty string field was present in the request. If
-// sent is nil, empty strings count as absent. Pointers, blobs, lists and maps are absent if they are nil.
-func (f *Findings) Fields(prefix string, v reflect.Value, members []Field, sent func(*Field) bool) {
+// CheckFields checks the fields of the struct v. sent reports whether an empty string field was present in the request.
+// If sent is nil, empty strings count as absent. Pointers, blobs, lists and maps are absent if they are nil.
+func (f *Findings) CheckFields(prefix string, v reflect.Value, members []Field, sent func(*Field) bool) {
 	for i := range members {
 		m := &members[i]
 		field := v.FieldByIndex(m.Index)
@@ -147,7 +147,7 @@ func (f *Findings) Fields(prefix string, v reflect.Value, members []Field, sent 
 			field = field.Elem()
 		} else if field.IsZero() && (field.Kind() != reflect.String || sent == nil || !sent(m)) {
 			if m.Required {
-				f.Missing(prefix + m.Name)
+				f.AddMissing(prefix + m.Name)
 			}
 			continue
 		}
@@ -159,19 +159,19 @@ func (f *Findings) Fields(prefix string, v reflect.Value, members []Field, sent 
 func (f *Findings) checkValue(at string, v reflect.Value, m *Field) {
 	switch v.Kind() {
 	case reflect.String:
-		f.Text(at, v.String(), m.Shape)
+		f.CheckText(at, v.String(), m.Shape)
 	case reflect.Int:
-		f.Number(at, int(v.Int()), m.Shape)
+		f.CheckNumber(at, int(v.Int()), m.Shape)
 	case reflect.Struct:
 		if m.Members != nil {
-			f.Fields(at+".", v, m.Members, nil)
+			f.CheckFields(at+".", v, m.Members, nil)
 		}
 	case reflect.Slice:
-		if !f.Length(at, v.Len(), m.Shape) {
+		if !f.CheckLength(at, v.Len(), m.Shape) {
 			return
 		}
 		for i := 0; i < v.Len() && m.Members != nil && !f.Full(); i++ {
-			f.Fields(at+"."+strconv.Itoa(i+1)+".member.", v.Index(i), m.Members, nil)
+			f.CheckFields(at+"."+strconv.Itoa(i+1)+".member.", v.Index(i), m.Members, nil)
 		}
 		for i := 0; i < v.Len() && m.Each != nil; i++ {
 			if !f.checkElement(at, v.Index(i).String(), m.Each) {

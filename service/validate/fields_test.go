@@ -35,7 +35,8 @@ func TestMembersOf(t *testing.T) {
 	var names []string
 	for _, m := range FieldsOf(reflect.TypeFor[message](), named, nil) {
 		names = append(names, m.Name)
-		if m.Noted != (m.Name == "description") || m.Required != slices.Contains([]string{"name", "tags", "region"}, m.Name) {
+		if m.Audited != (m.Name == "description") ||
+			m.Required != slices.Contains([]string{"name", "tags", "region"}, m.Name) {
 			t.Errorf("%+v", m)
 		}
 	}
@@ -50,7 +51,7 @@ func TestUnknownShapes(t *testing.T) {
 	}
 	if m := FieldsOf(reflect.TypeFor[unknown](), named, func(shape string) bool {
 		return shape == "Nonsense"
-	}); m[0].Is != "Nonsense" {
+	}); m[0].ShapeName != "Nonsense" {
 		t.Errorf("%+v", m)
 	}
 	defer func() {
@@ -110,7 +111,7 @@ func TestRefuse(t *testing.T) {
 		var err error
 		members := FieldsOf(reflect.TypeFor[message](), named, nil)
 		for i := 0; i < len(members) && err == nil; i++ {
-			err = members[i].Refuse("", reflect.ValueOf(m).FieldByIndex(members[i].Index))
+			err = members[i].Check("", reflect.ValueOf(m).FieldByIndex(members[i].Index))
 		}
 		if err == nil {
 			if want != "" {

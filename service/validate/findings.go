@@ -15,14 +15,14 @@ import (
 // cause a huge response.
 const maxFindings = 20
 
-// maxShown is the number of bytes after which a value is truncated in an error message. The limit is high because AWS
-// echoes values in full. Only policies and similar documents exceed it.
-const maxShown = 8 << 10
+// maxShownBytes is the number of bytes after which a value is truncated in an error message. The limit is high because
+// AWS echoes values in full. Only policies and similar documents exceed it.
+const maxShownBytes = 8 << 10
 
 // Findings collects the first twenty validation errors of a request, in AWS's wording. Fields are named as in
 // "tags.1.member.tagKeyPattern".
 type Findings struct {
-	Bare bool // leave the values out of the messages
+	OmitValues bool // leave the values out of the messages
 
 	all []string
 }
@@ -58,11 +58,11 @@ func Refusal(member, must string) error {
 	return f.Err()
 }
 
-// Missing records that a required field was not given.
-func (f *Findings) Missing(member string) { f.add(" null", member, "not be null") }
+// AddMissing records that a required field was not given.
+func (f *Findings) AddMissing(member string) { f.add(" null", member, "not be null") }
 
-// Text checks the length and content of a string against s.
-func (f *Findings) Text(member, text string, s *Shape) {
+// CheckText checks the length and content of a string against s.
+func (f *Findings) CheckText(member, text string, s *Shape) {
 	if length, content := s.lengthViolation(text), s.contentViolation(text); length+content != "" {
 		value := f.formatValue(text, s)
 		f.add(value, member, length)
@@ -70,15 +70,15 @@ func (f *Findings) Text(member, text string, s *Shape) {
 	}
 }
 
-// Length checks the length of a blob or list and reports whether it is valid.
-func (f *Findings) Length(member string, n int, s *Shape) bool {
+// CheckLength checks the length of a blob or list and reports whether it is valid.
+func (f *Findings) CheckLength(member string, n int, s *Shape) bool {
 	must := s.boundsViolation("length", n)
 	f.add("", member, must)
 	return must == ""
 }
 
-// Number checks that n is within the bounds of s.
-func (f *Findings) Number(member string, n int, s *Shape) {
+// CheckNumber checks that n is within the bounds of s.
+func (f *Findings) CheckNumber(member string, n int, s *Shape) {
 	if must := s.boundsViolation("value", n); must != "" {
 		f.add(f.formatValue(strconv.Itoa(n), s), member, must)
 	}
@@ -93,10 +93,10 @@ func (f *Findings) checkElement(list, text string, s *Shape) bool {
 	}
 	must := []string{s.maxConstraint("length"), s.minConstraint("length")}
 	switch {
-	case s.Words != nil:
+	case s.Enum != nil:
 		must = []string{content}
 	case s.Pattern != nil:
-		must = append(must, "satisfy regular expression pattern: "+s.Pattern.model)
+		must = append(must, "satisfy regular expression pattern: "+s.Pattern.source)
 	}
 	f.add(f.formatValue("["+text+"]", s), list, "satisfy constraint: [Member must "+strings.Join(must,
 		", Member must ")+"]")
@@ -105,15 +105,15 @@ func (f *Findings) checkElement(list, text string, s *Shape) bool {
 
 // formatValue quotes a value for an error message. It returns "" if the value must be hidden.
 func (f *Findings) formatValue(text string, s *Shape) string {
-	if f.Bare || s.Secret {
+	if f.OmitValues || s.Secret {
 		return ""
 	}
-	return " '" + kms.PrintableTo(text, maxShown) + "'"
+	return " '" + kms.PrintableTo(text, maxShownBytes) + "'"
 }
 
-// Refuse returns an error for the first constraint of s that text violates, or nil if text is valid. member is the
+// CheckText returns an error for the first constraint of s that text violates, or nil if text is valid. member is the
 // field's name in the error.
-func (s *Shape) Refuse(member, text string) error {
+func (s *Shape) CheckText(member, text string) error {
 	must := s.lengthViolation(text)
 	if must == "" {
 		must = s.contentViolation(text)
@@ -124,13 +124,13 @@ func (s *Shape) Refuse(member, text string) error {
 	return s.refusal(member, must)
 }
 
-// Number is like Refuse, but checks a number.
-func (s *Shape) Number(member string, n int) error {
+// CheckNumber is like Refuse, but checks a number.
+func (s *Shape) CheckNumber(member string, n int) error {
 	return s.refusal(member, s.boundsViolation("value", n))
 }
 
-// Length is like Refuse, but checks only the length of a blob, list or map.
-func (s *Shape) Length(member string, n int) error {
+// CheckLength is like Refuse, but checks only the length of a blob, list or map.
+func (s *Shape) CheckLength(member string, n int) error {
 	return s.refusal(member, s.boundsViolation("length", n))
 }
 
@@ -139,17 +139,17 @@ func (s *Shape) refusal(member, must string) error {
 	case must == "":
 		return nil
 	case s.Code != "":
-		return kms.Errorf(s.Code, "%s", s.Says)
+		return kms.Errorf(s.Code, "%s", s.Message)
 	}
-	return Refusal(member, cmp.Or(s.Says, must))
+	return Refusal(member, cmp.Or(s.Message, must))
 }
 
 // lengthViolation returns the length constraint that text violates, or "" if there is none.
 func (s *Shape) lengthViolation(text string) string {
-	if s == nil || s.Words != nil {
+	if s == nil || s.Enum != nil {
 		return ""
 	}
-	if s.Bytes {
+	if s.CountBytes {
 		return s.boundsViolation("length", len(text))
 	}
 	return s.boundsViolation("length", utf8.RuneCountInString(text))
@@ -159,12 +159,12 @@ func (s *Shape) lengthViolation(text string) string {
 func (s *Shape) contentViolation(text string) string {
 	switch {
 	case s == nil:
-	case s.Never:
+	case s.Forbidden:
 		return "not be given"
-	case s.Words != nil && !slices.Contains(s.Words, text):
-		return "satisfy enum value set: [" + strings.Join(s.Words, ", ") + "]"
+	case s.Enum != nil && !slices.Contains(s.Enum, text):
+		return "satisfy enum value set: [" + strings.Join(s.Enum, ", ") + "]"
 	case !s.Pattern.matches(text):
-		return "satisfy regular expression pattern: " + s.Pattern.model
+		return "satisfy regular expression pattern: " + s.Pattern.source
 	}
 	return ""
 }
@@ -173,20 +173,20 @@ func (s *Shape) contentViolation(text string) string {
 func (s *Shape) boundsViolation(quantity string, n int) string {
 	switch {
 	case s == nil:
-	case n < s.Least:
+	case n < s.Min:
 		return s.minConstraint(quantity)
-	case s.Most > 0 && n > s.Most:
+	case s.Max > 0 && n > s.Max:
 		return s.maxConstraint(quantity)
 	}
 	return ""
 }
 
 func (s *Shape) minConstraint(quantity string) string {
-	return fmt.Sprintf("have %s greater than or equal to %d", quantity, s.Least)
+	return fmt.Sprintf("have %s greater than or equal to %d", quantity, s.Min)
 }
 func (s *Shape) maxConstraint(quantity string) string {
-	return fmt.Sprintf("have %s less than or equal to %d", quantity, s.Most)
+	return fmt.Sprintf("have %s less than or equal to %d", quantity, s.Max)
 }
 
 // AccountID returns an error if id is not a valid account id.
-func AccountID(id string) error { return Named("Account").Refuse("accountId", id) }
+func AccountID(id string) error { return Named("Account").CheckText("accountId", id) }

@@ -10,37 +10,50 @@ import (
 
 func TestFindings(t *testing.T) {
 	const is, length = " failed to satisfy constraint: ", "Member must have length "
-	name := &Shape{Least: 2, Most: 3, Pattern: pattern(`[a-zé]+`)}
-	hidden := &Shape{Least: 2, Most: 3, Pattern: pattern(`[a-z]+`), Secret: true}
-	word := &Shape{Words: []string{"One", "Two"}}
+	name := &Shape{Min: 2, Max: 3, Pattern: pattern(`[a-zé]+`)}
+	hidden := &Shape{Min: 2, Max: 3, Pattern: pattern(`[a-z]+`), Secret: true}
+	word := &Shape{Enum: []string{"One", "Two"}}
 	for _, tt := range []struct {
 		check func(f *Findings)
 		want  string // "" for none; findings are separated by "; "
 	}{
-		{func(f *Findings) { f.Text("m", "aé", name); f.Text("m", "ééé", name) }, ""},
-		{func(f *Findings) { f.Text("m", "a", name) }, "Value 'a' at 'm'" + is + length + "greater than or equal to 2"},
-		{func(f *Findings) { f.Text("m", "aaaa", name) }, "Value 'aaaa' at 'm'" + is + length + "less than or equal to 3"},
-		{func(f *Findings) { f.Text("m", "A\n", name) }, "Value 'A?' at 'm'" + is + "Member must satisfy regular expression pattern: [a-zé]+"},
-		{func(f *Findings) { f.Text("m", "aa\n", name) }, "Value 'aa?' at 'm'" + is + "Member must satisfy regular expression pattern: [a-zé]+"},
-		{func(f *Findings) { f.Text("m", "?", hidden) }, "Value at 'm'" + is + length + "greater than or equal to 2; Value at 'm'" + is + "Member must satisfy regular expression pattern: [a-z]+"},
-		{func(f *Findings) { f.Text("m", strings.Repeat("a", 9000), name) }, "Value '" + strings.Repeat("a", 8192) + "...' at 'm'" + is + length + "less than or equal to 3"},
-		{func(f *Findings) { f.Text("m", "Two", word) }, ""},
-		{func(f *Findings) { f.Text("m", "two", word) }, "Value 'two' at 'm'" + is + "Member must satisfy enum value set: [One, Two]"},
-		{func(f *Findings) { f.Text("m", strings.Repeat("a", 300), &Shape{}) }, ""},
-		{func(f *Findings) { f.Number("m", 3, name) }, ""},
-		{func(f *Findings) { f.Number("m", 1, name) }, "Value '1' at 'm'" + is + "Member must have value greater than or equal to 2"},
-		{func(f *Findings) { f.Number("m", 4, hidden) }, "Value at 'm'" + is + "Member must have value less than or equal to 3"},
-		{func(f *Findings) { f.Length("m", 2, name) }, ""},
-		{func(f *Findings) { f.Length("m", 4, name) }, "Value at 'm'" + is + length + "less than or equal to 3"},
+		{func(f *Findings) { f.CheckText("m", "aé", name); f.CheckText("m", "ééé", name) }, ""},
+		{func(f *Findings) { f.CheckText("m", "a", name) },
+			"Value 'a' at 'm'" + is + length + "greater than or equal to 2"},
+		{func(f *Findings) { f.CheckText("m", "aaaa", name) }, "Value 'aaaa' at 'm'" + is + length +
+			"less than or equal to 3"},
+		{func(f *Findings) { f.CheckText("m", "A\n", name) },
+			"Value 'A?' at 'm'" + is + "Member must satisfy regular expression pattern: [a-zé]+"},
+		{func(f *Findings) { f.CheckText("m", "aa\n", name) },
+			"Value 'aa?' at 'm'" + is + "Member must satisfy regular expression pattern: [a-zé]+"},
+		{func(f *Findings) { f.CheckText("m", "?", hidden) },
+			"Value at 'm'" + is + length + "greater than or equal to 2; Value at 'm'" + is +
+				"Member must satisfy regular expression pattern: [a-z]+"},
+		{func(f *Findings) { f.CheckText("m", strings.Repeat("a", 9000), name) },
+			"Value '" + strings.Repeat("a", 8192) + "...' at 'm'" + is + length + "less than or equal to 3"},
+		{func(f *Findings) { f.CheckText("m", "Two", word) }, ""},
+		{func(f *Findings) { f.CheckText("m", "two", word) },
+			"Value 'two' at 'm'" + is + "Member must satisfy enum value set: [One, Two]"},
+		{func(f *Findings) { f.CheckText("m", strings.Repeat("a", 300), &Shape{}) }, ""},
+		{func(f *Findings) { f.CheckNumber("m", 3, name) }, ""},
+		{func(f *Findings) { f.CheckNumber("m", 1, name) },
+			"Value '1' at 'm'" + is + "Member must have value greater than or equal to 2"},
+		{func(f *Findings) { f.CheckNumber("m", 4, hidden) },
+			"Value at 'm'" + is + "Member must have value less than or equal to 3"},
+		{func(f *Findings) { f.CheckLength("m", 2, name) }, ""},
+		{func(f *Findings) { f.CheckLength("m", 4, name) }, "Value at 'm'" + is + length + "less than or equal to 3"},
 		{func(f *Findings) { f.checkElement("m", "aa", name) }, ""},
 		{func(f *Findings) { f.checkElement("m", "a", name) }, "Value '[a]' at 'm'" + is +
 			"Member must satisfy constraint: [" + length + "less than or equal to 3, " + length +
 			"greater than or equal to 2, Member must satisfy regular expression pattern: [a-zé]+]"},
 		{func(f *Findings) { f.checkElement("m", "x", word) }, "Value '[x]' at 'm'" + is +
 			"Member must satisfy constraint: [Member must satisfy enum value set: [One, Two]]"},
-		{func(f *Findings) { f.Bare = true; f.Text("m", "a", name); f.Number("m", 1, name) }, "Value at 'm'" + is + length + "greater than or equal to 2; Value at 'm'" + is + "Member must have value greater than or equal to 2"},
-		{func(f *Findings) { f.Bare = true; f.Text("m", "", &Shape{Never: true}) }, "Value at 'm'" + is + "Member must not be given"},
-		{func(f *Findings) { f.Missing("m") }, "Value null at 'm'" + is + "Member must not be null"},
+		{func(f *Findings) { f.OmitValues = true; f.CheckText("m", "a", name); f.CheckNumber("m", 1, name) },
+			"Value at 'm'" + is + length + "greater than or equal to 2; Value at 'm'" + is +
+				"Member must have value greater than or equal to 2"},
+		{func(f *Findings) { f.OmitValues = true; f.CheckText("m", "", &Shape{Forbidden: true}) },
+			"Value at 'm'" + is + "Member must not be given"},
+		{func(f *Findings) { f.AddMissing("m") }, "Value null at 'm'" + is + "Member must not be null"},
 	} {
 		var f Findings
 		tt.check(&f)
@@ -67,7 +80,7 @@ func TestFindingsAreBounded(t *testing.T) {
 		if f.Full() != (i >= maxFindings) {
 			t.Errorf("after %d findings full is %v", i, f.Full())
 		}
-		f.Missing("m")
+		f.AddMissing("m")
 	}
 	if !strings.Contains(f.Err().Error(), "20 validation errors detected") {
 		t.Error(f.Err())
@@ -89,11 +102,11 @@ func TestPatterns(t *testing.T) {
 func TestLengthsInBytes(t *testing.T) {
 	for _, name := range []string{"Token", "GrantToken", "Filter"} {
 		s := Named(name)
-		if err := s.Refuse("m", strings.Repeat("é", s.Most/2)); err != nil {
+		if err := s.CheckText("m", strings.Repeat("é", s.Max/2)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if s.Refuse("m", strings.Repeat("é", s.Most/2+1)) == nil {
-			t.Errorf("%s takes more bytes than %d", name, s.Most)
+		if s.CheckText("m", strings.Repeat("é", s.Max/2+1)) == nil {
+			t.Errorf("%s takes more bytes than %d", name, s.Max)
 		}
 	}
 }

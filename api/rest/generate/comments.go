@@ -19,8 +19,8 @@ import (
 
 // collector gathers descriptions from the comments of Go source files.
 type collector struct {
-	all   map[string]string // by "Type", "Type.Field" or "code CODE"
-	codes map[string]string // the error code of each constant of type kms.Code
+	descriptions map[string]string // by "Type", "Type.Field" or "code CODE"
+	codes        map[string]string // the error code of each constant of type kms.Code
 }
 
 // comments returns the descriptions of the messages and error codes of the REST door.
@@ -38,16 +38,16 @@ func comments() (map[string]string, error) {
 			files = append(files, f)
 		}
 	}
-	for _, visit := range []func(ast.Node) bool{c.code, c.structure} {
+	for _, visit := range []func(ast.Node) bool{c.visitErrorCode, c.visitType} {
 		for _, f := range files {
 			ast.Inspect(f, visit)
 		}
 	}
-	return c.all, nil
+	return c.descriptions, nil
 }
 
-// code records the description of a constant of type Code.
-func (c *collector) code(n ast.Node) bool {
+// visitErrorCode records the description of a constant of type Code.
+func (c *collector) visitErrorCode(n ast.Node) bool {
 	v, ok := n.(*ast.ValueSpec)
 	if !ok || len(v.Values) != 1 {
 		return true
@@ -55,13 +55,14 @@ func (c *collector) code(n ast.Node) bool {
 	if of, ok := v.Type.(*ast.Ident); ok && of.Name == "Code" {
 		code, _ := strconv.Unquote(v.Values[0].(*ast.BasicLit).Value)
 		c.codes[v.Names[0].Name] = code
-		c.note("code "+code, cmp.Or(textOf(v.Comment), strings.TrimPrefix(textOf(v.Doc), v.Names[0].Name+" ")))
+		c.addDescription("code "+code, cmp.Or(textOf(v.Comment),
+			strings.TrimPrefix(textOf(v.Doc), v.Names[0].Name+" ")))
 	}
 	return true
 }
 
-// structure records the descriptions of a type and its fields.
-func (c *collector) structure(n ast.Node) bool {
+// visitType records the descriptions of a type and its fields.
+func (c *collector) visitType(n ast.Node) bool {
 	// For a type outside a "type (...)" group, the parser attaches the comment to the declaration, not to the TypeSpec.
 	if d, ok := n.(*ast.GenDecl); ok && !d.Lparen.IsValid() {
 		if t, ok := d.Specs[0].(*ast.TypeSpec); ok && t.Doc == nil {
@@ -75,7 +76,7 @@ func (c *collector) structure(n ast.Node) bool {
 	names := map[string]string{} // the JSON name of each field
 	s, ok := t.Type.(*ast.StructType)
 	if !ok {
-		c.note(t.Name.Name, c.withJSONNames(strings.TrimPrefix(textOf(t.Doc), t.Name.Name+" "), names))
+		c.addDescription(t.Name.Name, c.withJSONNames(strings.TrimPrefix(textOf(t.Doc), t.Name.Name+" "), names))
 		return true
 	}
 	for _, f := range s.Fields.List {
@@ -90,14 +91,14 @@ func (c *collector) structure(n ast.Node) bool {
 			}
 		}
 	}
-	c.note(t.Name.Name, c.withJSONNames(strings.TrimPrefix(textOf(t.Doc), t.Name.Name+" "), names))
+	c.addDescription(t.Name.Name, c.withJSONNames(strings.TrimPrefix(textOf(t.Doc), t.Name.Name+" "), names))
 	for _, f := range s.Fields.List {
 		if len(f.Names) == 1 {
 			text := textOf(f.Comment)
 			if text == "" {
 				text = strings.TrimPrefix(textOf(f.Doc), f.Names[0].Name+" ")
 			}
-			c.note(t.Name.Name+"."+f.Names[0].Name, c.withJSONNames(text, names))
+			c.addDescription(t.Name.Name+"."+f.Names[0].Name, c.withJSONNames(text, names))
 		}
 	}
 	return true
@@ -105,9 +106,9 @@ func (c *collector) structure(n ast.Node) bool {
 
 func textOf(g *ast.CommentGroup) string { return strings.Join(strings.Fields(g.Text()), " ") }
 
-// note stores text as the description under the key of, after making it start with a capital letter and end with a full
-// stop.
-func (c *collector) note(of, text string) {
+// addDescription stores text as the description under the key of, after making it start with a capital letter and end
+// with a full stop.
+func (c *collector) addDescription(of, text string) {
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "is "), "are ")
 	if text == "" {
 		return
@@ -116,7 +117,7 @@ func (c *collector) note(of, text string) {
 	if !strings.ContainsAny(text[len(text)-1:], ".:!?") {
 		text += "."
 	}
-	c.all[of] = text
+	c.descriptions[of] = text
 }
 
 // identifier matches Go names in a comment, but not abbreviations.

@@ -38,21 +38,22 @@ func (h *History) Check() []Violation {
 	lost, disordered := h.checkOrder()
 	return slices.DeleteFunc([]Violation{
 		{Durable, lost},
-		{Decrypts, h.undecrypted()},
-		{Kept, h.destroyed()},
+		{Decrypts, h.findFailedDecryption()},
+		{Kept, h.findDestroyedKey()},
 		{Linearizable, cmp.Or(disordered, h.Misreport)},
-		{Revocation, h.usedTooLate()},
-		{Audited, h.unrecorded()},
-		{Agreement, h.disagreement()},
-		{Level, h.earlyLevel()},
-		{Recovers, cmp.Or(h.Stuck, h.Internal)},
+		{Revocation, h.findUseAfterRevocation()},
+		{Audited, h.findUnauditedCall()},
+		{Agreement, h.findDigestMismatch()},
+		{Level, h.findEarlyLevel()},
+		{Recovers, cmp.Or(h.StuckReason, h.InternalError)},
 	}, func(v Violation) bool { return v.Evidence == "" })
 }
 
-func (h *History) undecrypted() string {
+func (h *History) findFailedDecryption() string {
 	for _, d := range h.Decryptions {
-		if d.Wrong != "" && (d.Lasting || !h.rolledBack(d.Made, d.At)) {
-			return fmt.Sprintf("at %.4f %s answers for a ciphertext of %.4f: %s", d.At.Seconds(), d.Node, d.Made.Seconds(), d.Wrong)
+		if d.WrongResult != "" && (d.KeyPredatesBackups || !h.rolledBack(d.EncryptedAt, d.At)) {
+			return fmt.Sprintf("at %.4f %s answers for a ciphertext of %.4f: %s", d.At.Seconds(), d.Node,
+				d.EncryptedAt.Seconds(), d.WrongResult)
 		}
 	}
 	return ""
@@ -73,12 +74,12 @@ func (h *History) rolledBack(then, now time.Duration) bool {
 	return false
 }
 
-func (h *History) unrecorded() string {
+func (h *History) findUnauditedCall() string {
 	counted := map[string]int{}
 	for _, a := range h.Answers {
 		switch t := h.Trails[a.Node]; {
-		case t.Recorded[a.RequestID], a.Begin < t.Unsynced, a.Stranger && h.justBeforeACrash(a):
-		case a.Stranger && counted[a.Node] < t.Counted:
+		case t.Recorded[a.RequestID], a.Begin < t.MayBeLostBefore, a.MaybeUnauthenticated && h.justBeforeACrash(a):
+		case a.MaybeUnauthenticated && counted[a.Node] < t.UnauthenticatedCount:
 			counted[a.Node]++
 		default:
 			return fmt.Sprintf("%s answered request %s of %.4f, and has no record of it", a.Node, a.RequestID, a.Begin.Seconds())
@@ -103,7 +104,7 @@ func (h *History) justBeforeACrash(a Answer) bool {
 	})
 }
 
-func (h *History) disagreement() string {
+func (h *History) findDigestMismatch() string {
 	for i, s := range h.States {
 		for _, other := range h.States[:i] {
 			if s.Epoch == other.Epoch && s.Index == other.Index && s.Digest != other.Digest {
@@ -111,15 +112,15 @@ func (h *History) disagreement() string {
 			}
 		}
 	}
-	if len(h.Disagreed) > 0 {
-		return h.Disagreed[0]
+	if len(h.DivergenceWarnings) > 0 {
+		return h.DivergenceWarnings[0]
 	}
 	return ""
 }
 
-func (h *History) earlyLevel() string {
-	if h.LevelTaken != 0 && h.LevelTaken < h.Upgraded {
-		return fmt.Sprintf("the level was taken by %.4f, before the last member was upgraded", h.LevelTaken.Seconds())
+func (h *History) findEarlyLevel() string {
+	if h.LevelTakenAt != 0 && h.LevelTakenAt < h.UpgradedAt {
+		return fmt.Sprintf("the level was taken by %.4f, before the last member was upgraded", h.LevelTakenAt.Seconds())
 	}
 	return ""
 }

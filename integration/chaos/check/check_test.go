@@ -79,26 +79,32 @@ func TestOperations(t *testing.T) {
 func TestOtherRules(t *testing.T) {
 	const s = time.Second
 	restored := ops("2 backup; 4 restore")
-	judge(t, "from before the backup", History{Ops: restored, Decryptions: []Decryption{{Made: s, At: 5 * s, Wrong: "no"}}}, Decrypts)
-	judge(t, "under a key from before it", History{Ops: restored, Decryptions: []Decryption{{Made: 3 * s, At: 5 * s, Lasting: true, Wrong: "no"}}}, Decrypts)
-	judge(t, "from after the backup", History{Ops: restored, Decryptions: []Decryption{{Made: 3 * s, At: 5 * s, Wrong: "no"}}}, "")
+	judge(t, "from before the backup", History{Ops: restored,
+		Decryptions: []Decryption{{EncryptedAt: s, At: 5 * s, WrongResult: "no"}}}, Decrypts)
+	judge(t, "under a key from before it",
+		History{Ops: restored, Decryptions: []Decryption{{EncryptedAt: 3 * s, At: 5 * s, KeyPredatesBackups: true,
+			WrongResult: "no"}}}, Decrypts)
+	judge(t, "from after the backup", History{Ops: restored,
+		Decryptions: []Decryption{{EncryptedAt: 3 * s, At: 5 * s, WrongResult: "no"}}}, "")
 
-	user, stranger := Answer{RequestID: "1", Begin: 2 * s}, Answer{RequestID: "2", Begin: 2 * s, Stranger: true}
+	user, stranger := Answer{RequestID: "1", Begin: 2 * s},
+		Answer{RequestID: "2", Begin: 2 * s, MaybeUnauthenticated: true}
 	trail := func(t Trail, answers ...Answer) History {
 		return History{Answers: answers, Trails: map[string]Trail{"": t}}
 	}
-	judge(t, "recorded and counted", trail(Trail{Recorded: map[string]bool{"1": true}, Counted: 1}, user, stranger), "")
-	judge(t, "too few counted", trail(Trail{Counted: 1}, stranger, stranger), Audited)
-	judge(t, "a user is counted", trail(Trail{Counted: 1}, user), Audited)
+	judge(t, "recorded and counted", trail(Trail{Recorded: map[string]bool{"1": true}, UnauthenticatedCount: 1}, user,
+		stranger), "")
+	judge(t, "too few counted", trail(Trail{UnauthenticatedCount: 1}, stranger, stranger), Audited)
+	judge(t, "a user is counted", trail(Trail{UnauthenticatedCount: 1}, user), Audited)
 	judge(t, "lost with a kill", trail(Trail{Crashes: []time.Duration{3 * s}}, user), Audited)
-	judge(t, "lost with the power", trail(Trail{Unsynced: 3 * s}, user), "")
+	judge(t, "lost with the power", trail(Trail{MayBeLostBefore: 3 * s}, user), "")
 
 	judge(t, "one index", History{States: []State{{Index: 1}, {Index: 1, Digest: [32]byte{1}}}}, Agreement)
 	judge(t, "two indexes", History{States: []State{{Index: 1}, {Index: 2, Digest: [32]byte{1}}}}, "")
-	judge(t, "early level", History{LevelTaken: s, Upgraded: 2 * s}, Level)
+	judge(t, "early level", History{LevelTakenAt: s, UpgradedAt: 2 * s}, Level)
 	judge(t, "misreported", History{Misreport: "it failed, and took place"}, Linearizable)
-	judge(t, "stuck", History{Stuck: "no leader"}, Recovers)
-	judge(t, "internal", History{Internal: "it blames itself"}, Recovers)
+	judge(t, "stuck", History{StuckReason: "no leader"}, Recovers)
+	judge(t, "internal", History{InternalError: "it blames itself"}, Recovers)
 }
 
 func TestACrashExcusesOnlyTheLastCounts(t *testing.T) {
@@ -116,8 +122,9 @@ func TestACrashExcusesOnlyTheLastCounts(t *testing.T) {
 		"a record of the next run":   {[]time.Duration{s, 4 * s, 9 * s}, 5 * s, ""},
 	} {
 		judge(t, name, History{
-			Answers: []Answer{{RequestID: "1", Begin: 2 * s, End: 2 * s, Stranger: true}, {RequestID: "2", Begin: c.recorded, End: c.recorded}},
-			Trails:  map[string]Trail{"": {Recorded: map[string]bool{"2": true}, Crashes: c.crashes}},
+			Answers: []Answer{{RequestID: "1", Begin: 2 * s, End: 2 * s, MaybeUnauthenticated: true},
+				{RequestID: "2", Begin: c.recorded, End: c.recorded}},
+			Trails: map[string]Trail{"": {Recorded: map[string]bool{"2": true}, Crashes: c.crashes}},
 		}, c.want)
 	}
 }
@@ -133,17 +140,17 @@ func TestWhatExcusesALostKey(t *testing.T) {
 		"nothing":           {History{}, Kept},
 		"a restore":         {History{Ops: ops("1 backup; 4 restore")}, Kept},
 		"only asked for":    {History{Deletions: []Deletion{asked}}, Kept},
-		"waited out":        {History{Deletions: []Deletion{asked}, Waits: waited}, ""},
-		"waited too little": {History{Deletions: []Deletion{asked}, Waits: []time.Duration{6 * day}}, Kept},
-		"cancelled in time": {History{Deletions: []Deletion{asked, cancelled}, Waits: waited}, Kept},
-		"asked for again":   {History{Deletions: []Deletion{asked, cancelled, asked}, Waits: waited}, ""},
-		"another key": {History{Deletions: []Deletion{{"j", Scheduled, s}, {"j", Agreed, s}}, Waits: waited},
+		"waited out":        {History{Deletions: []Deletion{asked}, WaitEnds: waited}, ""},
+		"waited too little": {History{Deletions: []Deletion{asked}, WaitEnds: []time.Duration{6 * day}}, Kept},
+		"cancelled in time": {History{Deletions: []Deletion{asked, cancelled}, WaitEnds: waited}, Kept},
+		"asked for again":   {History{Deletions: []Deletion{asked, cancelled, asked}, WaitEnds: waited}, ""},
+		"another key": {History{Deletions: []Deletion{{"j", Scheduled, s}, {"j", Agreed, s}}, WaitEnds: waited},
 			Kept},
 		"agreed by name":     {History{Deletions: []Deletion{asked, {"k", Agreed, 2 * s}}}, ""},
 		"on no backup":       {History{Disasters: []Disaster{{s, 4 * s}}}, ""},
 		"on the last backup": {History{Disasters: []Disaster{{3 * s, 4 * s}}}, Kept},
 	} {
-		c.Salvaged = []Decryption{{Key: "k", Made: 2 * s, At: 9 * day, Wrong: "no such key"}}
+		c.FinalDecryptions = []Decryption{{Key: "k", EncryptedAt: 2 * s, At: 9 * day, WrongResult: "no such key"}}
 		judge(t, name, c.History, c.want)
 	}
 }

@@ -10,25 +10,25 @@ import (
 // History holds everything that was observed in one run. Times are measured from the start of the run, on a single
 // clock shared by all observers.
 type History struct {
-	Ops         []Op
-	Decryptions []Decryption
-	Answers     []Answer
-	Trails      map[string]Trail // by node
-	States      []State
-	Disagreed   []string // messages from nodes that found that their states differ
+	Ops                []Op
+	Decryptions        []Decryption
+	Answers            []Answer
+	Trails             map[string]Trail // by node
+	States             []State
+	DivergenceWarnings []string // messages from nodes that found that their states differ
 
-	Deletions []Deletion      // requests about key deletions, in order
-	Waits     []time.Duration // for each time that the running cluster was left for days, when that period ended
-	Disasters []Disaster
-	Salvaged  []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
+	Deletions        []Deletion      // requests about key deletions, in order
+	WaitEnds         []time.Duration // for each time that the running cluster was left for days, when that period ended
+	Disasters        []Disaster
+	FinalDecryptions []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
 
-	Upgraded   time.Duration // when the last member first ran the new release
-	LevelTaken time.Duration // when a node first reported the new format level; 0 if none did
+	UpgradedAt   time.Duration // when the last member first ran the new release
+	LevelTakenAt time.Duration // when a node first reported the new format level; 0 if none did
 
 	Misreport string // a ceremony whose response contradicts what happened, or ""
 
-	Internal string // a response or log line that reports an internal error, such as a panic, or ""
-	Stuck    string // why the cluster did not recover after all faults had ended, or ""
+	InternalError string // a response or log line that reports an internal error, such as a panic, or ""
+	StuckReason   string // why the cluster did not recover after all faults had ended, or ""
 }
 
 // Op is one operation on one object, including all its retries. Every object has a value, which is "" while the object
@@ -92,30 +92,30 @@ const (
 
 // Decryption is the result of asking a node to decrypt a ciphertext that the cluster had returned.
 type Decryption struct {
-	Made, At time.Duration
-	Node     string
-	Key      string
-	Lasting  bool   // whether the key version is older than every backup
-	Wrong    string // the result received instead of the plaintext; "" if decryption succeeded
+	EncryptedAt, At    time.Duration
+	Node               string
+	Key                string
+	KeyPredatesBackups bool   // whether the key version is older than every backup
+	WrongResult        string // the result received instead of the plaintext; "" if decryption succeeded
 }
 
 // Answer records a call to which a node responded.
 type Answer struct {
 	Node, RequestID string
 	Begin, End      time.Duration
-	// Stranger is true if the caller may have been unauthenticated. Such a call need not have its own audit record, and
-	// may only be counted in a summary record.
-	Stranger bool
+	// MaybeUnauthenticated is true if the caller may have been unauthenticated. Such a call need not have its own audit
+	// record, and may only be counted in a summary record.
+	MaybeUnauthenticated bool
 }
 
 // Trail summarizes a node's audit files at the end of the run.
 type Trail struct {
-	Recorded map[string]bool // request ids
-	Counted  int             // number of unauthenticated calls counted in summary records
+	Recorded             map[string]bool // request ids
+	UnauthenticatedCount int             // number of unauthenticated calls counted in summary records
 	// Crashes holds, in order, a time just after each crash of the node. The summary records for the last calls before
 	// a crash may be missing.
-	Crashes  []time.Duration
-	Unsynced time.Duration // time of the last power cut under 'durability: write'; earlier records may be lost
+	Crashes         []time.Duration
+	MayBeLostBefore time.Duration // time of the last power cut under 'durability: write'; earlier records may be lost
 }
 
 // State is the digest that a node had at an index.

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Window is the waiting period of every deletion in a run.
-const Window = 7 * 24 * time.Hour
+// DeletionWindow is the waiting period of every deletion in a run.
+const DeletionWindow = 7 * 24 * time.Hour
 
 // Deletion is a person's request about the deletion of one key.
 type Deletion struct {
-	Key  string
-	Wish Intent
-	At   time.Duration // calendar time, as a correct clock shows it, since the start of the run
+	Key    string
+	Intent Intent
+	At     time.Duration // calendar time, as a correct clock shows it, since the start of the run
 }
 
 // Intent is the kind of a request about a deletion.
@@ -30,16 +30,16 @@ const (
 // recovered.
 type Disaster struct{ Backup, End time.Duration }
 
-// destroyed describes a ciphertext that still fails to decrypt at the end of the run, or returns "" if there is none.
-// It ignores ciphertexts whose key was deleted on purpose or lost in a Disaster.
-func (h *History) destroyed() string {
-	for _, d := range h.Salvaged {
-		burnt := !d.Lasting && slices.ContainsFunc(h.Disasters, func(all Disaster) bool {
-			return all.Backup <= d.Made && d.Made <= all.End
+// findDestroyedKey describes a ciphertext that still fails to decrypt at the end of the run, or returns "" if there is
+// none. It ignores ciphertexts whose key was deleted on purpose or lost in a Disaster.
+func (h *History) findDestroyedKey() string {
+	for _, d := range h.FinalDecryptions {
+		burnt := !d.KeyPredatesBackups && slices.ContainsFunc(h.Disasters, func(all Disaster) bool {
+			return all.Backup <= d.EncryptedAt && d.EncryptedAt <= all.End
 		})
-		if d.Wrong != "" && !burnt && !h.deletionIntended(d.Key) {
+		if d.WrongResult != "" && !burnt && !h.deletionIntended(d.Key) {
 			return fmt.Sprintf("after all advice was followed, %s answers for a ciphertext of %.4f under key %s: %s",
-				d.Node, d.Made.Seconds(), d.Key, d.Wrong)
+				d.Node, d.EncryptedAt.Seconds(), d.Key, d.WrongResult)
 		}
 	}
 	return ""
@@ -49,15 +49,15 @@ func (h *History) destroyed() string {
 // cluster ran.
 func (h *History) deletionIntended(key string) bool {
 	for i, asked := range h.Deletions {
-		if asked.Key != key || asked.Wish == Cancelled {
+		if asked.Key != key || asked.Intent == Cancelled {
 			continue
 		}
-		waitedOut := slices.ContainsFunc(h.Waits, func(until time.Duration) bool {
-			return until >= asked.At+Window && !slices.ContainsFunc(h.Deletions[i:], func(later Deletion) bool {
-				return later.Key == key && later.Wish == Cancelled && later.At < until
+		waitedOut := slices.ContainsFunc(h.WaitEnds, func(until time.Duration) bool {
+			return until >= asked.At+DeletionWindow && !slices.ContainsFunc(h.Deletions[i:], func(later Deletion) bool {
+				return later.Key == key && later.Intent == Cancelled && later.At < until
 			})
 		})
-		if waitedOut || asked.Wish == Agreed {
+		if waitedOut || asked.Intent == Agreed {
 			return true
 		}
 	}

@@ -9,9 +9,10 @@ import (
 // defaultBound is the revocation bound until an operator sets another. No run sets a longer bound.
 const defaultBound = time.Minute
 
-// usedTooLate describes a successful use of a permission that began after every node had to honor its revocation. It
-// ignores a use if the permission may have been granted again or restored. It returns "" if there is no such use.
-func (h *History) usedTooLate() string {
+// findUseAfterRevocation describes a successful use of a permission that began after every node had to honor its
+// revocation. It ignores a use if the permission may have been granted again or restored. It returns "" if there is no
+// such use.
+func (h *History) findUseAfterRevocation() string {
 	objects := h.objects()
 	for _, use := range h.Ops {
 		if use.Verb != Use || use.Outcome != Done {
@@ -25,7 +26,7 @@ func (h *History) usedTooLate() string {
 			regranted := slices.ContainsFunc(right, func(o Op) bool {
 				return (o.Verb == Restore || o.Verb == Write && o.Value == Granted) && o.latest() >= revoked.Begin && o.Begin <= use.End
 			})
-			if from := bindingTime(revoked, objects[Bound]); !regranted && use.Begin > from {
+			if from := revocationDeadline(revoked, objects[Bound]); !regranted && use.Begin > from {
 				return fmt.Sprintf("a revocation that binds from %.4f on is not honoured:\n  %v\n  %v", from.Seconds(), revoked, use)
 			}
 		}
@@ -33,11 +34,11 @@ func (h *History) usedTooLate() string {
 	return ""
 }
 
-// bindingTime returns the time from which every node must honor a revocation. That is when the last lease from before
-// the revocation ends. bounds holds the operations that changed the revocation bound. Lowering the bound does not
-// shorten the lease of a node that has not learned of the change, so the old bound still counts unless the operator
+// revocationDeadline returns the time from which every node must honor a revocation. That is when the last lease from
+// before the revocation ends. bounds holds the operations that changed the revocation bound. Lowering the bound does
+// not shorten the lease of a node that has not learned of the change, so the old bound still counts unless the operator
 // used wait=all.
-func bindingTime(revoked Op, bounds []Op) time.Duration {
+func revocationDeadline(revoked Op, bounds []Op) time.Duration {
 	from := revoked.End
 	if revoked.WaitAll {
 		return from
@@ -66,13 +67,13 @@ func bindingTime(revoked Op, bounds []Op) time.Duration {
 	return from
 }
 
-// Binds returns the time from which every node must honor a revocation, according to the history so far.
-func (h *History) Binds(revoked Op) time.Duration {
+// RevocationDeadline returns the time from which every node must honor a revocation, according to the history so far.
+func (h *History) RevocationDeadline(revoked Op) time.Duration {
 	var bounds []Op
 	for _, o := range h.Ops {
 		if o.Outcome != Failed && (o.Object == Bound || o.Verb == Restore) {
 			bounds = append(bounds, o)
 		}
 	}
-	return bindingTime(revoked, bounds)
+	return revocationDeadline(revoked, bounds)
 }

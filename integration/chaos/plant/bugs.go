@@ -29,8 +29,9 @@ var Bugs = []Bug{
 	}},
 	// A follower's lease starts at the last heartbeat, which says nothing about how much the follower has applied.
 	{Name: "lease-from-last-contact", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/cluster/lease.go", "return max(0, l.sent+",
-			"if BUG && n.leadership.Load() == nil { return max(0, n.cfg.Bound()-time.Since(n.raft.LastContact())) }; " +
+		{"server/cluster/lease.go", "return max(0, l.requestedAt+",
+			"if BUG && n.leadership.Load() == nil { return max(0, " +
+				"n.cfg.RevocationBound()-time.Since(n.raft.LastContact())) }; " +
 				"OLD"},
 	}},
 	// A name is checked to be free, but the transaction has no guard for that, and may overwrite an existing revision.
@@ -48,9 +49,10 @@ var Bugs = []Bug{
 	}},
 	// A snapshot is renamed and its directory is synced, but its content is not. After a power cut, nodes find no
 	// intact snapshot.
-	{Name: "snapshot-without-fsync", Rules: []check.Rule{check.Recovers, check.Durable}, Sign: "intact", edits: []edit{
-		{"storage/snapshot.go", "platform.Sync(k.file)", "func() error { if BUG { return nil }; return OLD }()"},
-	}},
+	{Name: "snapshot-without-fsync", Rules: []check.Rule{check.Recovers, check.Durable}, TraceText: "intact",
+		edits: []edit{
+			{"storage/snapshot.go", "platform.Sync(k.file)", "func() error { if BUG { return nil }; return OLD }()"},
+		}},
 	// A tombstone gets the time at which the node applies it, instead of the log time.
 	{Name: "apply-reads-clock", Rules: []check.Rule{check.Agreement}, edits: []edit{
 		{"fsm/apply.go", "old, replaced := s.records[w.Kind].Set(", "if BUG && w.Delete { e.stamp = plantedNow().UnixMilli() }; OLD"},
@@ -79,10 +81,11 @@ var Bugs = []Bug{
 	// A lease can only be extended. It is not shortened by a lower bound, by reporting that bound, or by the next
 	// lease.
 	{Name: "lease-outlives-bound", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/cluster/lease.go", "min(l.bound, n.cfg.Bound())",
+		{"server/cluster/lease.go", "min(l.bound, n.cfg.RevocationBound())",
 			"func() time.Duration { if BUG { return l.bound }; return OLD }()"},
 		{"server/cluster/lease.go", "l.bound > bound", "!BUG && OLD"},
-		{"server/cluster/lease.go", "p.sent > old.sent", "OLD && !(BUG && p.sent+p.bound < old.sent+old.bound)"},
+		{"server/cluster/lease.go", "p.sentAt > old.requestedAt",
+			"OLD && !(BUG && p.sentAt+p.bound < old.requestedAt+old.bound)"},
 	}},
 	// The format level is raised once a majority supports it, both according to the records and when the members are
 	// asked.
@@ -93,7 +96,7 @@ var Bugs = []Bug{
 			"if BUG && 2*len(all) < len(members) { all = nil }; OLD"},
 	}},
 	// An RPC from another node occasionally panics. The node survives the panic, and the caller retries.
-	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, Sign: "panicked", edits: []edit{
+	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, TraceText: "panicked", edits: []edit{
 		{"transport/serve.go", "return handler(ctx, s.stream.peer, payload)", `if BUG && plantedNow().UnixMilli()%1000 == 7 { panic("planted") }; OLD`},
 	}},
 	// A restore into a running cluster does not save the state that it replaces.
@@ -106,11 +109,11 @@ var Bugs = []Bug{
 			"OLD if BUG && c.Recovered > 0 { return w.until, w.until > 0 }"},
 	}},
 	// A leader treats a jump of all clocks as time that has passed.
-	{Name: "jump-counts-as-waiting", Rules: kept, Careless: true, Sign: "clocks-jump", edits: []edit{
+	{Name: "jump-counts-as-waiting", Rules: kept, Careless: true, TraceText: "clocks-jump", edits: []edit{
 		{"server/cluster/gaps.go", "expected = before.start.At(boot)", "OLD; if BUG { expected = now }"},
 	}},
 	// A voter is removed based on the other voters' last reports, without checking that they are still up.
-	{Name: "remove-without-asking", Rules: []check.Rule{check.Recovers}, Careless: true, Sign: "out-of-order",
+	{Name: "remove-without-asking", Rules: []check.Rule{check.Recovers}, Careless: true, TraceText: "out-of-order",
 		edits: []edit{
 			{"server/cluster/majority.go", "n.followsLeader(ctx, g, s)", "BUG || OLD"},
 		}},

@@ -19,9 +19,9 @@ import (
 
 // Bug is a mistake that a developer could plausibly make.
 type Bug struct {
-	Name  string
-	Rules []check.Rule // the bug counts as caught if one of these rules is broken
-	Sign  string       // text that the trace must also contain, if the rule alone is not specific enough
+	Name      string
+	Rules     []check.Rule // the bug counts as caught if one of these rules is broken
+	TraceText string       // text that the trace must also contain, if the rule alone is not specific enough
 	// Careless restricts the runs to schedules in which the operator makes mistakes, because no other schedule can
 	// reveal the bug.
 	Careless bool
@@ -32,9 +32,9 @@ type Bug struct {
 // while the bug is enabled. With BUG false, the code must behave as before.
 type edit struct{ file, old, new string }
 
-// Variable is the environment variable that names the enabled bug. One build contains all bugs, because building takes
+// EnvVar is the environment variable that names the enabled bug. One build contains all bugs, because building takes
 // longer than finding a bug.
-const Variable = "LOCKSTEP_PLANT"
+const EnvVar = "LOCKSTEP_PLANT"
 
 // switchFile is the template of a source file that is added to each package with a bug. The file reads the name of the
 // enabled bug from the environment.
@@ -71,12 +71,12 @@ func Build(ctx context.Context, dir string) (string, error) {
 	// An interrupted build leaves temporary files, so keep them in dir.
 	build.Dir, build.Env = root, append(os.Environ(), "GOTMPDIR="+dir)
 	if said, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building with the bugs of %s: %w\n%s", table, err, said)
+		return "", fmt.Errorf("building with the bugs of %s: %w\n%s", bugTablePath, err, said)
 	}
 	return program, nil
 }
 
-const table = "integration/chaos/plant/bugs.go"
+const bugTablePath = "integration/chaos/plant/bugs.go"
 
 // sources returns the contents of the files that the bugs change or add, by path.
 func sources(root string, bugs []Bug) (map[string]string, error) {
@@ -85,7 +85,8 @@ func sources(root string, bugs []Bug) (map[string]string, error) {
 		for _, e := range bug.edits {
 			if err := e.apply(files, filepath.Join(root, e.file), bug.Name); err != nil {
 				return nil, fmt.Errorf("the planted bug %[1]s no longer fits %[2]s: %[3]w\nchange its entry in %[4]s so that it makes the same mistake "+
-					"in today's code, then try it: go run ./bench/chaos -plant %[1]s", bug.Name, e.file, err, table)
+					"in today's code, then try it: go run ./bench/chaos -plant %[1]s", bug.Name, e.file, err,
+					bugTablePath)
 			}
 		}
 	}
@@ -107,7 +108,7 @@ func (e edit) apply(files map[string]string, path, bug string) error {
 	files[path] = strings.Replace(files[path], e.old, words.Replace(e.new), 1)
 	parsed, err := parser.ParseFile(token.NewFileSet(), e.file, files[path], parser.SkipObjectResolution)
 	if err == nil {
-		files[filepath.Join(filepath.Dir(path), "planted.go")] = fmt.Sprintf(switchFile, parsed.Name, Variable)
+		files[filepath.Join(filepath.Dir(path), "planted.go")] = fmt.Sprintf(switchFile, parsed.Name, EnvVar)
 	}
 	return err
 }

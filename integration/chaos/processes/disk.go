@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	diskSize = "256M"
-	block    = 4096
-	lowFree  = 32 << 20 // half of what a node keeps in reserve
-	slowest  = 250 * time.Millisecond
+	diskSize      = "256M"
+	blockSize     = 4096
+	lowFree       = 32 << 20 // half of what a node keeps in reserve
+	maxWriteDelay = 250 * time.Millisecond
 )
 
 // From linux/fs.h and linux/ext4.h.
@@ -48,7 +48,8 @@ type disk struct {
 func newDisk(dir string) (*disk, error) {
 	d := &disk{dir: dir}
 	err := errors.Join(os.Mkdir(dir, 0o700),
-		run("mkfs.ext4", "-q", "-b", fmt.Sprint(block), "-I", "256", "-N", "2048", "-m", "0", "-E", "lazy_journal_init", dir+".img", diskSize))
+		run("mkfs.ext4", "-q", "-b", fmt.Sprint(blockSize), "-I", "256", "-N", "2048", "-m", "0", "-E",
+			"lazy_journal_init", dir+".img", diskSize))
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func (d *disk) set(state chaos.Disk) (err error) {
 	}
 	switch d.state, d.repair = state, nil; state {
 	case chaos.DiskSlow:
-		d.repair = d.stutter()
+		d.repair = d.freezeRepeatedly()
 	case chaos.DiskHangs:
 		d.repair, err = d.thaw, d.freeze()
 	case chaos.DiskLow:
@@ -123,17 +124,17 @@ func (d *disk) set(state chaos.Disk) (err error) {
 	return err
 }
 
-// release unblocks the writes that a slow or hanging disk holds up. A killed process cannot exit until its writes
+// unblockWrites unblocks the writes that a slow or hanging disk holds up. A killed process cannot exit until its writes
 // finish.
-func (d *disk) release() error {
+func (d *disk) unblockWrites() error {
 	if d.state == chaos.DiskSlow || d.state == chaos.DiskHangs {
-		return d.set(chaos.DiskWell)
+		return d.set(chaos.DiskHealthy)
 	}
 	return nil
 }
 
-// stutter keeps the file system frozen except for short moments.
-func (d *disk) stutter() (stop func() error) {
+// freezeRepeatedly keeps the file system frozen except for short moments.
+func (d *disk) freezeRepeatedly() (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() {
@@ -142,7 +143,7 @@ func (d *disk) stutter() (stop func() error) {
 			if err = d.freeze(); err == nil {
 				select {
 				case <-ctx.Done():
-				case <-time.After(rand.N(slowest)):
+				case <-time.After(rand.N(maxWriteDelay)):
 				}
 				err = d.thaw()
 			}
@@ -163,7 +164,7 @@ func (d *disk) fill(leave int64) (free func() error, err error) {
 	if err != nil {
 		return nil, os.NewSyscallError("making ballast", err)
 	}
-	if err = unix.Fallocate(ballast, 0, 0, max(block, int64(s.Bavail)*block-leave)); err == unix.ENOSPC {
+	if err = unix.Fallocate(ballast, 0, 0, max(blockSize, int64(s.Bavail)*blockSize-leave)); err == unix.ENOSPC {
 		err = nil // The node used up the space first. The file keeps the blocks that it got.
 	}
 	return func() error { return errors.Join(unix.Ftruncate(ballast, 0), unix.Close(ballast)) }, os.NewSyscallError("fallocate", err)
@@ -172,18 +173,18 @@ func (d *disk) fill(leave int64) (free func() error, err error) {
 // cutPower discards unsynced data. If torn is true, a random half of the unsynced blocks reaches the disk first, as the
 // kernel allows.
 func (d *disk) cutPower(torn bool) error {
-	if err := d.set(chaos.DiskWell); err != nil {
+	if err := d.set(chaos.DiskHealthy); err != nil {
 		return err
 	}
 	if torn {
-		if err := filepath.WalkDir(d.dir, writeSome); err != nil {
+		if err := filepath.WalkDir(d.dir, syncRandomBlocks); err != nil {
 			return err
 		}
 	}
 	return errors.Join(d.shutDown(flushNothing), d.remount())
 }
 
-func writeSome(path string, entry fs.DirEntry, err error) error {
+func syncRandomBlocks(path string, entry fs.DirEntry, err error) error {
 	if err != nil || !entry.Type().IsRegular() {
 		return err
 	}
@@ -193,9 +194,9 @@ func writeSome(path string, entry fs.DirEntry, err error) error {
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	for at := int64(0); err == nil && at < info.Size(); at += block {
+	for at := int64(0); err == nil && at < info.Size(); at += blockSize {
 		if rand.N(2) == 0 {
-			err = unix.SyncFileRange(int(f.Fd()), at, block, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+			err = unix.SyncFileRange(int(f.Fd()), at, blockSize, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
 		}
 	}
 	return err

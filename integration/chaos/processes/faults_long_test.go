@@ -98,7 +98,7 @@ func TestEndingsLoseWhatTheyShould(t *testing.T) {
 		for _, content := range "su" { // "s" is synced and "u" is not
 			must(t, f.Sync())
 			for i := range int64(blocks) {
-				_, err := f.WriteAt(bytes.Repeat([]byte{byte(content)}, block), i*block)
+				_, err := f.WriteAt(bytes.Repeat([]byte{byte(content)}, blockSize), i*blockSize)
 				must(t, err)
 			}
 		}
@@ -107,7 +107,7 @@ func TestEndingsLoseWhatTheyShould(t *testing.T) {
 		must(t, m.End(how))
 		why := awaitDown(t, m)
 		content, err := os.ReadFile(path)
-		synced, unsynced := bytes.Count(content, []byte("s"))/block, bytes.Count(content, []byte("u"))/block
+		synced, unsynced := bytes.Count(content, []byte("s"))/blockSize, bytes.Count(content, []byte("u"))/blockSize
 		if why != "" || synced+unsynced != blocks || unsynced < kept[0] || unsynced > kept[1] {
 			t.Errorf("ending %d: %d synced and %d unsynced blocks, %q", how, synced, unsynced, why)
 		}
@@ -141,7 +141,7 @@ func TestDisksRefuseWrites(t *testing.T) {
 			}
 			must(t, errors.Join(m.halt(), writer(m).Run(), m.Start(nil, chaos.ThisRelease)))
 		}
-		must(t, errors.Join(m.Disk(chaos.DiskWell), writer(m).Run(), m.halt(), m.Start(nil, chaos.ThisRelease)))
+		must(t, errors.Join(m.Disk(chaos.DiskHealthy), writer(m).Run(), m.halt(), m.Start(nil, chaos.ThisRelease)))
 	}
 }
 

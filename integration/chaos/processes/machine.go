@@ -36,12 +36,12 @@ type machine struct {
 	// goroutine that reads the node's log must not wait for mu, or the node's logging would block.
 	firstPanic atomic.Value
 
-	mu     sync.Mutex // guards the fields below
-	disk   *disk
-	state  chaos.Disk // the disk's state while a node runs
-	node   *node      // nil when down
-	why    string
-	broken error // errors from background goroutines
+	mu            sync.Mutex // guards the fields below
+	disk          *disk
+	state         chaos.Disk // the disk's state while a node runs
+	node          *node      // nil when down
+	exitReason    string
+	backgroundErr error // errors from background goroutines
 }
 
 // node is a running process, and records how it was told to end.
@@ -65,8 +65,8 @@ func (m *machine) Clock(time.Duration, int) error { return errors.ErrUnsupported
 func (m *machine) Start(flags map[string]string, release int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.node != nil || m.broken != nil {
-		return cmp.Or(m.broken, errors.New("the node runs already"))
+	if m.node != nil || m.backgroundErr != nil {
+		return cmp.Or(m.backgroundErr, errors.New("the node runs already"))
 	}
 	program := m.programs.Current
 	if release < chaos.ThisRelease {
@@ -87,9 +87,9 @@ func (m *machine) Start(flags map[string]string, release int) error {
 		err = m.host.Start(cmd)
 	}
 	if err != nil {
-		return errors.Join(err, m.disk.set(chaos.DiskWell))
+		return errors.Join(err, m.disk.set(chaos.DiskHealthy))
 	}
-	m.node, m.why = &node{Process: cmd.Process}, ""
+	m.node, m.exitReason = &node{Process: cmd.Process}, ""
 	m.running.Go(func() { m.waitForExit(cmd, said) })
 	return nil
 }
@@ -102,12 +102,12 @@ func (m *machine) waitForExit(cmd *exec.Cmd, said io.Reader) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if crashed || !m.node.stopped && !m.node.killed {
-		m.why = fmt.Sprintf("%s (%s)", last, cmd.ProcessState)
+		m.exitReason = fmt.Sprintf("%s (%s)", last, cmd.ProcessState)
 	}
 	if how := m.node.how; how == chaos.PowerCut || how == chaos.TornWrite {
-		m.broken = errors.Join(m.broken, m.disk.cutPower(how == chaos.TornWrite))
+		m.backgroundErr = errors.Join(m.backgroundErr, m.disk.cutPower(how == chaos.TornWrite))
 	}
-	m.node, m.broken = nil, errors.Join(m.broken, m.disk.set(chaos.DiskWell))
+	m.node, m.backgroundErr = nil, errors.Join(m.backgroundErr, m.disk.set(chaos.DiskHealthy))
 }
 
 // forwardLogs copies a node's messages to the logs. It returns the last message or, after a crash, the beginning of the
@@ -144,7 +144,7 @@ func (m *machine) Panic() string {
 func (m *machine) Down() (bool, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.node == nil, m.why
+	return m.node == nil, m.exitReason
 }
 
 func (m *machine) End(how chaos.Ending) error {
@@ -164,7 +164,7 @@ func (m *machine) End(how chaos.Ending) error {
 			defer watch.Close() // Close only after the kill, because closing takes milliseconds.
 			_ = watch.SetReadDeadline(time.Now().Add(triggerTimeout))
 			_, _ = watch.Read(make([]byte, 4096)) // Read returns at the first write or at the deadline.
-			m.killIfStill(n, how)
+			m.killIfStillRunning(n, how)
 		})
 	case how == chaos.KillAtAnswer:
 		m.running.Go(func() {
@@ -172,7 +172,7 @@ func (m *machine) End(how chaos.Ending) error {
 			case <-m.answered:
 			case <-time.After(triggerTimeout):
 			}
-			m.killIfStill(n, how)
+			m.killIfStillRunning(n, how)
 		})
 	default:
 		return m.kill(how)
@@ -180,11 +180,11 @@ func (m *machine) End(how chaos.Ending) error {
 	return nil
 }
 
-func (m *machine) killIfStill(n *node, how chaos.Ending) {
+func (m *machine) killIfStillRunning(n *node, how chaos.Ending) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.node == n {
-		m.broken = errors.Join(m.broken, m.kill(how))
+		m.backgroundErr = errors.Join(m.backgroundErr, m.kill(how))
 	}
 }
 
@@ -193,7 +193,7 @@ func (m *machine) kill(how chaos.Ending) error {
 	if !m.node.killed {
 		m.node.killed, m.node.how = true, how
 	}
-	return errors.Join(m.signal(syscall.SIGKILL), m.disk.release())
+	return errors.Join(m.signal(syscall.SIGKILL), m.disk.unblockWrites())
 }
 
 func (m *machine) Freeze(frozen bool) error {
@@ -250,5 +250,5 @@ func (m *machine) close() error {
 	if err := m.halt(); err != nil {
 		return err
 	}
-	return errors.Join(m.broken, m.disk.root.Close())
+	return errors.Join(m.backgroundErr, m.disk.root.Close())
 }

@@ -67,7 +67,7 @@ type World struct {
 	network  *netns.Network
 	users    *netns.Host
 	machines []*machine
-	undo     []func() error
+	cleanups []func() error
 }
 
 var (
@@ -95,7 +95,7 @@ func New(p Programs, machines int, logs io.Writer) (_ *World, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w.undo = append(w.undo, sweep)
+	w.cleanups = append(w.cleanups, sweep)
 	logger := log.New(logs, "", 0)
 	for i, host := range network.Hosts[:machines] {
 		d, err := newDisk(filepath.Join(dir, strconv.Itoa(i)))
@@ -103,20 +103,20 @@ func New(p Programs, machines int, logs io.Writer) (_ *World, err error) {
 			return nil, err
 		}
 		m := &machine{number: i, programs: p, host: host, disk: d, logs: logger, answered: make(chan struct{})}
-		w.machines, w.undo = append(w.machines, m), append(w.undo, m.close)
+		w.machines, w.cleanups = append(w.machines, m), append(w.cleanups, m.close)
 	}
 	if w.boto, err = startBoto(w.users); err != nil {
 		return nil, err
 	}
-	w.undo = append(w.undo, w.boto.close)
+	w.cleanups = append(w.cleanups, w.boto.close)
 	return w, nil
 }
 
 // Close kills the nodes and removes their disks. An error means that the test setup itself failed, and that the run's
 // result cannot be trusted.
 func (w *World) Close() (err error) {
-	for i := len(w.undo) - 1; i >= 0; i-- {
-		err = errors.Join(err, w.undo[i]())
+	for i := len(w.cleanups) - 1; i >= 0; i-- {
+		err = errors.Join(err, w.cleanups[i]())
 	}
 	w.network.Close()
 	return err

@@ -66,9 +66,9 @@ func (c *cache) sync(f *os.File) {
 	}
 }
 
-// lose simulates a power cut. It removes some or all unsynced data from files, which is a copy of the machine's current
-// files.
-func (c *cache) lose(files chaos.Files, rng *rand.Rand) {
+// dropUnsynced simulates a power cut. It removes some or all unsynced data from files, which is a copy of the machine's
+// current files.
+func (c *cache) dropUnsynced(files chaos.Files, rng *rand.Rand) {
 	infos := map[string]fs.FileInfo{}
 	if rng.IntN(2) == 0 {
 		for name := range files {

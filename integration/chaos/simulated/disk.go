@@ -40,18 +40,18 @@ func init() {
 func (p *process) sync(f *os.File) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.trapFires(chaos.TornWrite) {
+	if p.countDownToDeath(chaos.TornWrite) {
 		p.die(chaos.PowerCut)
 	}
-	if err := p.failure(); err != nil {
+	if err := p.writeError(); err != nil {
 		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
 	}
 	p.cache.sync(f)
 	return nil
 }
 
-// failure returns the error with which a write fails now, or nil. The caller must hold mu.
-func (p *process) failure() error {
+// writeError returns the error with which a write fails now, or nil. The caller must hold mu.
+func (p *process) writeError() error {
 	switch {
 	case p.filesAtDeath != nil, p.disk == chaos.DiskFailing:
 		return syscall.EIO
@@ -61,7 +61,7 @@ func (p *process) failure() error {
 	return nil
 }
 
-func (p *process) free(string) (uint64, error) {
+func (p *process) freeBytes(string) (uint64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.disk == chaos.DiskLow || p.disk == chaos.DiskFull {
@@ -118,13 +118,13 @@ func (p *process) commit(transaction func() error) error {
 	for p.filesAtDeath == nil && (p.frozen || p.disk == chaos.DiskHangs) {
 		p.await(nil)
 	}
-	if err := p.failure(); err != nil {
+	if err := p.writeError(); err != nil {
 		if p.filesAtDeath == nil && p.rng.IntN(2) == 0 {
 			_ = transaction() // The data is written, and only the final fsync fails.
 		}
 		return err
 	}
-	if !p.trapFires(chaos.TornWrite) {
+	if !p.countDownToDeath(chaos.TornWrite) {
 		return transaction()
 	}
 	p.die(chaos.PowerCut)

@@ -42,13 +42,13 @@ type machine struct {
 // copy is restored once the server has closed.
 type process struct {
 	*machine
-	stop, stopNow context.CancelFunc
-	stopped       bool
-	filesAtDeath  chaos.Files // the files at the moment of death; nil while the process is alive
-	trap          chaos.Ending
-	trapCountdown int // writes or responses left until the process dies; 0 if no death is pending
-	cache         cache
-	stores        []*store
+	stop, stopNow    context.CancelFunc
+	stopped          bool
+	filesAtDeath     chaos.Files // the files at the moment of death; nil while the process is alive
+	pendingEnding    chaos.Ending
+	eventsUntilDeath int // writes or responses left until the process dies; 0 if no death is pending
+	cache            cache
+	stores           []*store
 }
 
 func (m *machine) Dir() string { return m.dir }
@@ -86,10 +86,12 @@ func (p *process) testHooks(cfg server.Config, release int) server.TestHooks {
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: apiListener{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
-		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
+		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
 		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
-			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second/2, time.Second
-			t.Stall = math.MaxInt64 // World.Skip advances the clocks by days at once, which must not count as a stall.
+			t.Contact, t.PromotionDelay, t.Schedule, t.SettleDelay = 2*time.Second, time.Second, time.Second/2,
+				time.Second
+			// World.Skip advances the clocks by days at once, which must not count as a stall.
+			t.MaxLeaderPause = math.MaxInt64
 		},
 	}
 	if release < chaos.ThisRelease {
@@ -115,7 +117,7 @@ func (p *process) Write(line []byte) (int, error) {
 	if p.firstPanic == "" && chaos.MentionsPanic(string(line)) {
 		p.firstPanic = string(line)
 	}
-	fmt.Fprintf(p.world.trace, "%8.4f   %s", time.Since(p.world.begun).Seconds(), line)
+	fmt.Fprintf(p.world.trace, "%8.4f   %s", time.Since(p.world.startTime).Seconds(), line)
 	return len(line), nil
 }
 
@@ -180,21 +182,21 @@ func (m *machine) End(how chaos.Ending) error {
 		case how == chaos.Kill, how == chaos.PowerCut:
 			p.die(how)
 		default:
-			p.trap, p.trapCountdown = how, 1+m.rng.IntN(3)
+			p.pendingEnding, p.eventsUntilDeath = how, 1+m.rng.IntN(3)
 			time.AfterFunc(time.Second, func() { m.change(func() { p.die(how) }) })
 		}
 	})
 	return err
 }
 
-// trapFires counts one write (for TornWrite) or one response (for KillAtAnswer). It reports whether the process is due
-// to die at this event. The caller holds mu.
-func (p *process) trapFires(trap chaos.Ending) bool {
-	if p.trap != trap || p.trapCountdown == 0 {
+// countDownToDeath counts one write (for TornWrite) or one response (for KillAtAnswer). It reports whether the process
+// is due to die at this event. The caller holds mu.
+func (p *process) countDownToDeath(trap chaos.Ending) bool {
+	if p.pendingEnding != trap || p.eventsUntilDeath == 0 {
 		return false
 	}
-	p.trapCountdown--
-	return p.trapCountdown == 0
+	p.eventsUntilDeath--
+	return p.eventsUntilDeath == 0
 }
 
 // die kills the process immediately. The caller holds mu.
@@ -209,7 +211,7 @@ func (p *process) die(how chaos.Ending) {
 	p.filesAtDeath, err = chaos.ReadFiles(p.dir)
 	must(err)
 	if powerless {
-		p.cache.lose(p.filesAtDeath, p.rng)
+		p.cache.dropUnsynced(p.filesAtDeath, p.rng)
 	}
 	p.stopped = true
 	p.stop()
@@ -260,13 +262,13 @@ type clockReading struct {
 	ppm      int
 }
 
-func (r *clockReading) since() time.Duration {
+func (r *clockReading) elapsed() time.Duration {
 	d := time.Since(r.at)
 	return d + d*time.Duration(r.ppm)/1e6
 }
 
-func (c *clock) Wall() time.Time     { r := c.Load(); return r.wall.Add(r.since()) }
-func (c *clock) Boot() time.Duration { r := c.Load(); return r.boot + r.since() }
+func (c *clock) Wall() time.Time     { r := c.Load(); return r.wall.Add(r.elapsed()) }
+func (c *clock) Boot() time.Duration { r := c.Load(); return r.boot + r.elapsed() }
 
 // apiListener wraps the API's listener, so that the process can be killed right after a response (chaos.KillAtAnswer).
 type apiListener struct {
@@ -288,7 +290,7 @@ func (a apiConn) Write(b []byte) (int, error) {
 	a.p.mu.Lock()
 	defer a.p.mu.Unlock()
 	n, err := a.Conn.Write(b)
-	if a.p.trapFires(chaos.KillAtAnswer) {
+	if a.p.countDownToDeath(chaos.KillAtAnswer) {
 		a.p.die(chaos.Kill)
 	}
 	return n, err

@@ -61,7 +61,7 @@ func TestPowerCutKeepsWhatWasSyncedAndMayLoseTheRest(t *testing.T) {
 		for seed := range uint64(100) {
 			files, err := chaos.ReadFiles(dir)
 			must(err)
-			c.lose(files, rand.New(rand.NewPCG(seed, 0)))
+			c.dropUnsynced(files, rand.New(rand.NewPCG(seed, 0)))
 			got[string(files["a"])] = true
 		}
 		if !maps.Equal(got, want) {

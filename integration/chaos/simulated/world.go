@@ -41,11 +41,11 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 	}()
 	synctest.Test(t, func(*testing.T) {
 		bubble = bubbleName.FindString(string(debug.Stack()))
-		w := &world{net: simnet.New(s.Seed), begun: time.Now(), trace: trace}
+		w := &world{net: simnet.New(s.Seed), startTime: time.Now(), trace: trace}
 		for i := range s.Machines() {
 			m := &machine{world: w, host: fmt.Sprint("127.0.1.", 1+i), dir: filepath.Join(dir, fmt.Sprint(i)),
 				rng: rand.New(rand.NewPCG(s.Seed, uint64(100+i))), changed: make(chan struct{})}
-			m.clock.Store(&clockReading{at: w.begun, boot: time.Hour, wall: w.begun})
+			m.clock.Store(&clockReading{at: w.startTime, boot: time.Hour, wall: w.startTime})
 			w.machines = append(w.machines, m)
 		}
 		result = chaos.Run(w, s, trace)
@@ -81,10 +81,10 @@ func Scratch() (string, error) {
 
 // world implements chaos.World. Its addresses are only names, and it opens no sockets.
 type world struct {
-	net      *simnet.Network
-	machines []*machine
-	begun    time.Time
-	trace    io.Writer
+	net       *simnet.Network
+	machines  []*machine
+	startTime time.Time
+	trace     io.Writer
 }
 
 func (w *world) Machine(i int) chaos.Machine { return w.machines[i] }
@@ -105,8 +105,9 @@ func (w *world) Skip(d time.Duration) {
 // Interrupt implements chaos.Simulation.
 func (w *world) Interrupt(machine, nth int, command func() error) error {
 	m := w.machines[machine]
-	p := &process{machine: m, stop: func() {}, stopNow: func() {}, trap: chaos.TornWrite, trapCountdown: nth,
-		cache: newCache(m.dir)}
+	p := &process{machine: m, stop: func() {}, stopNow: func() {}, pendingEnding: chaos.TornWrite,
+		eventsUntilDeath: nth,
+		cache:            newCache(m.dir)}
 	processes.Store(m.dir, p)
 	defer p.exit(nil)
 	return command()

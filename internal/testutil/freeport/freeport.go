@@ -55,7 +55,7 @@ func Addr(tb testing.TB) string {
 }
 
 // Check returns an error if something listens on addr. It finds out by dialing. A trial listener could keep the address
-// busy for a while after it is closed (see Await).
+// busy for a while after it is closed (see WaitUntilFree).
 func Check(addr string) error {
 	c, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
@@ -65,10 +65,10 @@ func Check(addr string) error {
 	return fmt.Errorf("something listens on %s", addr)
 }
 
-// Await waits until the address of a listener that this process has closed is free. That can take a moment, because a
-// child process that another test is starting holds a copy of every socket until it calls exec. An empty address counts
-// as free.
-func Await(addr string) error {
+// WaitUntilFree waits until the address of a listener that this process has closed is free. That can take a moment,
+// because a child process that another test is starting holds a copy of every socket until it calls exec. An empty
+// address counts as free.
+func WaitUntilFree(addr string) error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(10 * time.Second); ; <-tick.C {

@@ -42,7 +42,7 @@ func TestAddressIsFreeWhileChildrenStart(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.Close()
-			if err := Await(addr); err != nil {
+			if err := WaitUntilFree(addr); err != nil {
 				t.Fatal(err)
 			}
 		}

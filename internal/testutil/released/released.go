@@ -31,20 +31,20 @@ import (
 // Last is the number of the latest release.
 const Last = 2
 
-// Hold checks that the current code keeps the compatibility promises of every release, and fails the test otherwise.
-// name selects the file of promises in each release's directory. now describes the current code, in the same line
-// format as those files.
-func Hold(t *testing.T, name string, now []string) {
+// CheckPromises checks that the current code keeps the compatibility promises of every release, and fails the test
+// otherwise. name selects the file of promises in each release's directory. now describes the current code, in the same
+// line format as those files.
+func CheckPromises(t *testing.T, name string, now []string) {
 	t.Helper()
 	for release := 1; release <= Last; release++ {
-		HoldRelease(t, release, name, now)
+		CheckPromisesOf(t, release, name, now)
 	}
 }
 
-// HoldRelease is like Hold, but checks only one release.
-func HoldRelease(t *testing.T, release int, name string, now []string) {
+// CheckPromisesOf is like Hold, but checks only one release.
+func CheckPromisesOf(t *testing.T, release int, name string, now []string) {
 	t.Helper()
-	dir := filepath.Join(Source(t), "internal", "testutil", "released")
+	dir := filepath.Join(SourceDir(t), "internal", "testutil", "released")
 	path := filepath.Join(dir, fmt.Sprint("release", release), name+".txt")
 	now = slices.Compact(slices.Sorted(slices.Values(now)))
 	if os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(release) {
@@ -52,15 +52,15 @@ func HoldRelease(t *testing.T, release int, name string, now []string) {
 			t.Fatal(err)
 		}
 	}
-	corrected := lines(t, filepath.Join(dir, "corrected.txt"))
-	then := slices.DeleteFunc(lines(t, path), func(line string) bool { return slices.Contains(corrected, line) })
-	for _, broken := range Broken(then, now) {
+	corrected := readLines(t, filepath.Join(dir, "corrected.txt"))
+	then := slices.DeleteFunc(readLines(t, path), func(line string) bool { return slices.Contains(corrected, line) })
+	for _, broken := range BrokenPromises(then, now) {
 		t.Errorf("release %d promised that %s", release, broken)
 	}
 }
 
-// Source returns the top directory of the source.
-func Source(tb testing.TB) string {
+// SourceDir returns the top directory of the source.
+func SourceDir(tb testing.TB) string {
 	tb.Helper()
 	dir, err := launch.Root()
 	if err != nil {
@@ -69,7 +69,7 @@ func Source(tb testing.TB) string {
 	return dir
 }
 
-func lines(t *testing.T, path string) []string {
+func readLines(t *testing.T, path string) []string {
 	t.Helper()
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -80,10 +80,10 @@ func lines(t *testing.T, path string) []string {
 
 // Has returns a promise line which says that "of" offers the given members. Later releases may only add members. The
 // members must not contain spaces.
-func Has(of string, members []string) string { return of + " has: " + list(members) }
+func Has(of string, members []string) string { return of + " has: " + formatList(members) }
 
 // Needs returns a promise line which lists the inputs that "of" requires. Later releases may not require more.
-func Needs(of string, members []string) string { return of + " needs: " + list(members) }
+func Needs(of string, members []string) string { return of + " needs: " + formatList(members) }
 
 // Range returns a promise line which gives the bounds of a number or length. Later releases may only widen the bounds.
 // If most is 0 or less, there is no upper bound.
@@ -94,16 +94,16 @@ func Range(of string, least, most int) string {
 	return fmt.Sprintf("%s is from: %d to %d", of, least, most)
 }
 
-func list(members []string) string {
+func formatList(members []string) string {
 	if len(members) == 0 {
 		return "-"
 	}
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(members))), " ")
 }
 
-// Broken compares the promise lines of a release (then) with the lines that describe the current code (now). It returns
-// a description of each promise that is broken.
-func Broken(then, now []string) (all []string) {
+// BrokenPromises compares the promise lines of a release (then) with the lines that describe the current code (now). It
+// returns a description of each promise that is broken.
+func BrokenPromises(then, now []string) (all []string) {
 	today := map[string]string{}
 	for _, line := range now {
 		of, value, _ := strings.Cut(line, ": ")
@@ -123,7 +123,7 @@ func Broken(then, now []string) (all []string) {
 			if more := without(is, was); len(more) > 0 {
 				all = append(all, fmt.Sprintf("%s no more than: %s, and now it needs %s", of, was, strings.Join(more, " ")))
 			}
-		case strings.HasSuffix(of, " is from") && narrower(was, is), !strings.HasSuffix(of, " is from") && was != is:
+		case strings.HasSuffix(of, " is from") && isNarrower(was, is), !strings.HasSuffix(of, " is from") && was != is:
 			all = append(all, line+", and now it is "+is)
 		}
 	}
@@ -136,13 +136,13 @@ func without(members, other string) []string {
 	return slices.DeleteFunc(strings.Fields(members), func(m string) bool { return m == "-" || slices.Contains(have, m) })
 }
 
-func narrower(was, is string) bool {
-	least, most := bounds(was)
-	from, to := bounds(is)
+func isNarrower(was, is string) bool {
+	least, most := parseBounds(was)
+	from, to := parseBounds(is)
 	return from > least || to < most
 }
 
-func bounds(text string) (least, most int) {
+func parseBounds(text string) (least, most int) {
 	if _, err := fmt.Sscanf(text, "%d to %d", &least, &most); err != nil {
 		most = math.MaxInt // the upper bound is "any"
 	}

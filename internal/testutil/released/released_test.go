@@ -47,11 +47,11 @@ func TestBroken(t *testing.T) {
 		"all narrower": {[]string{"GET /a", "GET /a has: x z", "GET /a needs: z", "x is from: 2 to 10", "y is from: 0 to 9", "x is 1: no"}, 5},
 		"nothing":      {nil, 6},
 	} {
-		if got := Broken(then, c.now); len(got) != c.broken {
+		if got := BrokenPromises(then, c.now); len(got) != c.broken {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
-	if got := Broken([]string{Range("x", 1, 10)}, []string{Range("x", 1, 9)}); len(got) != 1 {
+	if got := BrokenPromises([]string{Range("x", 1, 10)}, []string{Range("x", 1, 9)}); len(got) != 1 {
 		t.Errorf("a lower upper bound: %q", got)
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 // segment is the data of one Write, or the end of the stream.
 type segment struct {
-	due  time.Time
-	data []byte
-	end  error // if not nil, the stream ends with this error
+	arrivesAt time.Time
+	data      []byte
+	end       error // if not nil, the stream ends with this error
 }
 
 // conn is one end of a connection. Callers of its unexported methods must hold net.mu.
@@ -24,9 +24,9 @@ type conn struct {
 	addr address
 	peer *conn
 
-	reader                      sync.Mutex
+	readMu                      sync.Mutex
 	inbox                       []segment
-	closed                      error       // once closed, the error that all calls return
+	closeErr                    error       // once closed, the error that all calls return
 	readDeadline, writeDeadline time.Time   // zero if there is no deadline
 	alarm                       *time.Timer // fires when the reader should wake up
 	waiting                     bool        // a reader is waiting for the alarm
@@ -37,15 +37,15 @@ func (c *conn) nextArrival() time.Time {
 	if len(c.inbox) == 0 || c.peer.out.blocked() {
 		return time.Time{}
 	}
-	return c.inbox[0].due
+	return c.inbox[0].arrivesAt
 }
 
-// arm sets the alarm to wake a waiting reader at the next event: the close of the connection, the arrival of data, or
-// the read deadline.
-func (c *conn) arm() {
+// resetAlarm sets the alarm to wake a waiting reader at the next event: the close of the connection, the arrival of
+// data, or the read deadline.
+func (c *conn) resetAlarm() {
 	switch next := c.nextArrival(); {
 	case !c.waiting:
-	case c.closed != nil:
+	case c.closeErr != nil:
 		c.alarm.Reset(0)
 	case !next.IsZero() && (c.readDeadline.IsZero() || next.Before(c.readDeadline)):
 		c.alarm.Reset(time.Until(next))
@@ -56,44 +56,44 @@ func (c *conn) arm() {
 	}
 }
 
-func passed(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
+func hasPassed(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
 
 func (c *conn) send(s segment) {
-	if c.peer.closed != nil {
+	if c.peer.closeErr != nil {
 		return
 	}
-	s.due = time.Now().Add(c.net.travelTime(c.out))
+	s.arrivesAt = time.Now().Add(c.net.travelTime(c.out))
 	if c.peer.inbox = append(c.peer.inbox, s); len(c.peer.inbox) == 1 {
-		c.peer.arm()
+		c.peer.resetAlarm()
 	}
 }
 
 // close ends the connection. The argument is the error that the peer's Read returns after the remaining data.
 func (c *conn) close(how error) {
-	if c.closed != nil {
+	if c.closeErr != nil {
 		return
 	}
-	if c.closed, c.inbox = how, nil; how == io.EOF {
-		c.closed = net.ErrClosed
+	if c.closeErr, c.inbox = how, nil; how == io.EOF {
+		c.closeErr = net.ErrClosed
 	}
 	delete(c.net.conns, c)
-	c.arm()
+	c.resetAlarm()
 	c.send(segment{end: how})
 }
 
 // Read implements net.Conn.
 func (c *conn) Read(p []byte) (int, error) {
-	c.reader.Lock()
-	defer c.reader.Unlock()
+	c.readMu.Lock()
+	defer c.readMu.Unlock()
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	for {
 		switch {
-		case c.closed != nil:
-			return 0, c.closed
-		case passed(c.readDeadline):
+		case c.closeErr != nil:
+			return 0, c.closeErr
+		case hasPassed(c.readDeadline):
 			return 0, os.ErrDeadlineExceeded
-		case passed(c.nextArrival()):
+		case hasPassed(c.nextArrival()):
 			first := &c.inbox[0]
 			n := copy(p, first.data)
 			if first.data = first.data[n:]; len(first.data) == 0 && first.end == nil {
@@ -102,7 +102,7 @@ func (c *conn) Read(p []byte) (int, error) {
 			return n, first.end
 		}
 		c.waiting = true
-		c.arm()
+		c.resetAlarm()
 		c.net.mu.Unlock()
 		<-c.alarm.C
 		c.net.mu.Lock()
@@ -115,11 +115,11 @@ func (c *conn) Write(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	switch {
-	case c.closed != nil:
-		return 0, c.closed
-	case passed(c.writeDeadline):
+	case c.closeErr != nil:
+		return 0, c.closeErr
+	case hasPassed(c.writeDeadline):
 		return 0, os.ErrDeadlineExceeded
-	case c.peer.closed != nil && passed(c.nextArrival()) && passed(c.inbox[len(c.inbox)-1].due):
+	case c.peer.closeErr != nil && hasPassed(c.nextArrival()) && hasPassed(c.inbox[len(c.inbox)-1].arrivesAt):
 		return 0, syscall.EPIPE
 	}
 	if len(p) > 0 {
@@ -143,23 +143,23 @@ func (c *conn) LocalAddr() net.Addr { return c.addr }
 func (c *conn) RemoteAddr() net.Addr { return c.peer.addr }
 
 // SetDeadline implements net.Conn.
-func (c *conn) SetDeadline(t time.Time) error { return c.deadline(&t, &t) }
+func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
 
 // SetReadDeadline implements net.Conn.
-func (c *conn) SetReadDeadline(t time.Time) error { return c.deadline(&t, nil) }
+func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
 
 // SetWriteDeadline implements net.Conn.
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.deadline(nil, &t) }
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
 
-func (c *conn) deadline(read, write *time.Time) error {
+func (c *conn) setDeadlines(read, write *time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if read != nil {
 		c.readDeadline = *read
-		c.arm()
+		c.resetAlarm()
 	}
 	if write != nil {
 		c.writeDeadline = *write
 	}
-	return c.closed
+	return c.closeErr
 }

@@ -45,7 +45,7 @@ type direction struct {
 
 func (w *direction) blocked() bool { return w.Cut || w.from.silent || w.to.silent }
 
-const retransmit = 200 * time.Millisecond // Linux's minimum retransmission timeout
+const retransmitTimeout = 200 * time.Millisecond // Linux's minimum retransmission timeout
 
 // New returns a network whose random delays and losses are determined by seed.
 func New(seed uint64) *Network {
@@ -71,7 +71,7 @@ func (n *Network) direction(from, to string) *direction {
 // travelTime returns how long a packet takes, including retransmissions.
 func (n *Network) travelTime(w *direction) time.Duration {
 	d := 200*time.Microsecond + time.Duration(n.rng.Int64N(int64(800*time.Microsecond+w.Delay)))
-	for again := retransmit; w.Loss > 0 && again < time.Minute && n.rng.IntN(100) < w.Loss; again *= 2 {
+	for again := retransmitTimeout; w.Loss > 0 && again < time.Minute && n.rng.IntN(100) < w.Loss; again *= 2 {
 		d += again
 	}
 	return d
@@ -84,7 +84,7 @@ func (n *Network) change(f func()) {
 	defer n.mu.Unlock()
 	f()
 	for c := range n.conns {
-		c.arm()
+		c.resetAlarm()
 	}
 }
 
@@ -137,7 +137,7 @@ func (n *Network) Dial(ctx context.Context, from, addr string) (net.Conn, error)
 		trip, cut := n.travelTime(there)+n.travelTime(back), (there.blocked() || back.blocked()) && !there.from.dead
 		n.mu.Unlock()
 		if cut {
-			trip = retransmit
+			trip = retransmitTimeout
 		}
 		select {
 		case <-time.After(trip):

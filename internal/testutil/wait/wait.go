@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// patience is how long Until waits. It is generous because the machine may be under load.
-const patience = 30 * time.Second
+// untilTimeout is how long Until waits. It is generous because the machine may be under load.
+const untilTimeout = 30 * time.Second
 
 // Until polls a cheap condition until it is true, and fails the test if that takes too long.
 func Until(tb testing.TB, what string, holds func() bool) {
 	tb.Helper()
-	poll(tb, patience, time.Millisecond, what, func() error {
+	poll(tb, untilTimeout, time.Millisecond, what, func() error {
 		if !holds() {
 			return errors.New("the condition is still false")
 		}

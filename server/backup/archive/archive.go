@@ -262,10 +262,10 @@ func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
 	return state, m, m.checkState(state.View(), hash)
 }
 
-// Prove decrypts the keyring of a backup's state v with a threshold of its key shares. It then checks the MAC in proof
-// (see File.Proof), which shows that a node of the cluster made the backup. The caller must wipe the returned Barrier,
-// which holds the keyring.
-func Prove(v *fsm.View, proof []byte, shares []string, allowUnlocked bool) (*seal.Barrier, error) {
+// UnlockAndAuthenticate decrypts the keyring of a backup's state v with a threshold of its key shares. It then checks
+// the MAC in proof (see File.Proof), which shows that a node of the cluster made the backup. The caller must wipe the
+// returned Barrier, which holds the keyring.
+func UnlockAndAuthenticate(v *fsm.View, proof []byte, shares []string, allowUnlocked bool) (*seal.Barrier, error) {
 	c, err := SealConfig(v)
 	if err != nil {
 		return nil, err

@@ -87,7 +87,7 @@ func TestBackupHasTheState(t *testing.T) {
 	if v.Digest() != c.state.View().Digest() {
 		t.Error("the state is another one")
 	}
-	b, err := Prove(v, f.Proof, c.shares[1:], true)
+	b, err := UnlockAndAuthenticate(v, f.Proof, c.shares[1:], true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,14 +136,14 @@ func TestWhoMadeIt(t *testing.T) {
 		return state.View(), f.Proof
 	}
 	v, proof := load(file)
-	if _, err := Prove(v, proof, other.shares, true); kms.CodeOf(err) != kms.CodeShareOtherCluster {
+	if _, err := UnlockAndAuthenticate(v, proof, other.shares, true); kms.CodeOf(err) != kms.CodeShareOtherCluster {
 		t.Errorf("shares of another cluster: %v", err)
 	}
-	if _, err := Prove(v, proof, c.shares[:1], true); kms.CodeOf(err) != kms.CodeValidation {
+	if _, err := UnlockAndAuthenticate(v, proof, c.shares[:1], true); kms.CodeOf(err) != kms.CodeValidation {
 		t.Errorf("one share: %v", err)
 	}
 	proof[len(proof)-1] ^= 1
-	if _, err := Prove(v, proof, c.shares, true); !errors.Is(err, ErrFile) {
+	if _, err := UnlockAndAuthenticate(v, proof, c.shares, true); !errors.Is(err, ErrFile) {
 		t.Errorf("a manifest that somebody else made: %v", err)
 	}
 	if _, err := Write(new(bytes.Buffer), c.state.View(), time.Time{}, "", "", other.barrier.BackupMAC); err == nil {
@@ -183,7 +183,7 @@ func TestFormat1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := Prove(state.View(), f.Proof, strings.Fields(string(shares)), true)
+	b, err := UnlockAndAuthenticate(state.View(), f.Proof, strings.Fields(string(shares)), true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,11 +36,11 @@ const (
 
 // Bucket is a Store in an S3-compatible service.
 type Bucket struct {
-	client  *s3.Client
-	bucket  string
-	prefix  string // "" or ending with a slash
-	timeout time.Duration
-	crc     bool // uploads carry CRC32 checksums
+	client   *s3.Client
+	bucket   string
+	prefix   string // "" or ending with a slash
+	timeout  time.Duration
+	useCRC32 bool // uploads carry CRC32 checksums
 }
 
 // NewBucket returns the Store for an s3:// URL. The endpoint and the credentials come from env.
@@ -63,7 +63,7 @@ func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 		// anyway.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired, ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
 	}
-	b.crc = strings.EqualFold(env("AWS_REQUEST_CHECKSUM_CALCULATION"), "when_supported")
+	b.useCRC32 = strings.EqualFold(env("AWS_REQUEST_CHECKSUM_CALCULATION"), "when_supported")
 	if endpoint := env.Endpoint("S3"); endpoint != "" {
 		o.BaseEndpoint = &endpoint
 	}
@@ -176,7 +176,7 @@ func (u *upload) Write(p []byte) (n int, err error) {
 func (u *upload) send() error {
 	if u.id == nil {
 		in := &s3.CreateMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name)}
-		if u.crc { // The service rejects a part with a checksum that the upload did not announce.
+		if u.useCRC32 { // The service rejects a part with a checksum that the upload did not announce.
 			in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32
 		}
 		begun, err := call(u.ctx, u.Bucket, u.name, u.client.CreateMultipartUpload, in)

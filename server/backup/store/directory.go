@@ -16,8 +16,8 @@ import (
 // Directory is a Store on a file system. The directory is never created, because a missing directory may mean that a
 // disk is not mounted.
 type Directory struct {
-	Path  string
-	Spare uint64 // bytes to leave free on the disk, which other files may need
+	Path         string
+	MinFreeBytes uint64 // bytes to leave free on the disk, which other files may need
 }
 
 const (
@@ -81,13 +81,13 @@ func (c *spaceCheckingWriter) Write(p []byte) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}
-	if c.Spare > 0 && c.allowance < len(p) {
+	if c.MinFreeBytes > 0 && c.allowance < len(p) {
 		free, _, err := platform.Space(c.Path)
 		if err != nil {
 			return 0, err
 		}
 		c.allowance = spaceCheckInterval + len(p)
-		if free < c.Spare+uint64(c.allowance) {
+		if free < c.MinFreeBytes+uint64(c.allowance) {
 			return 0, ErrNoSpace
 		}
 	}

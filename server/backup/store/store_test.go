@@ -102,7 +102,7 @@ func TestDirectory(t *testing.T) {
 
 // TestSpareBytes checks that a disk is not filled completely, because the node's data may be on it.
 func TestSpareBytes(t *testing.T) {
-	d := Directory{Path: t.TempDir(), Spare: 1 << 62}
+	d := Directory{Path: t.TempDir(), MinFreeBytes: 1 << 62}
 	err := d.Put(t.Context(), "a", func(w io.Writer) error { _, err := io.Copy(w, bytes.NewReader(make([]byte, 3<<20))); return err }, nil)
 	if all, _ := d.List(t.Context()); !errors.Is(err, ErrNoSpace) || len(all) != 0 {
 		t.Errorf("%v, there is %v", err, all)

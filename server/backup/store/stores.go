@@ -67,7 +67,7 @@ func (s signer) SignHTTP(ctx context.Context, c aws.Credentials, q *http.Request
 // many services cannot read.
 func (b *Bucket) checksums(body []byte) (contentMD5, crc *string) {
 	switch {
-	case b.crc:
+	case b.useCRC32:
 		sum := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(body))
 		return nil, aws.String(base64.StdEncoding.EncodeToString(sum))
 	case fips140.Enabled():

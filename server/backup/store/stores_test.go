@@ -194,8 +194,8 @@ func TestPurgeInAVersionedBucket(t *testing.T) {
 		names, left   []string
 	}{
 		"removable": {store: &versioned{}},
-		"locked":    {&versioned{locked: true}, ErrKept, nil, []string{"a"}, []string{"data", "marker"}},
-		"unseen":    {&versioned{unseen: true}, ErrKept, ErrVersionsUnseen, nil, []string{"data", "marker"}},
+		"locked":    {&versioned{locked: true}, ErrVersionRemains, nil, []string{"a"}, []string{"data", "marker"}},
+		"unseen":    {&versioned{unseen: true}, ErrVersionRemains, ErrVersionsUnseen, nil, []string{"data", "marker"}},
 	} {
 		s := s3test.Start(t)
 		b := bucket(t, s)

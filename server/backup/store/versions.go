@@ -13,16 +13,16 @@ import (
 )
 
 var (
-	// ErrKept means that a file is no longer listed, but the bucket still has a version of it.
-	ErrKept = errors.New("the bucket keeps a version of it")
+	// ErrVersionRemains means that a file is no longer listed, but the bucket still has a version of it.
+	ErrVersionRemains = errors.New("the bucket keeps a version of it")
 	// ErrVersionsUnseen means that a bucket has versions that the credentials may not list.
 	ErrVersionsUnseen = errors.New("the bucket has versions, and they cannot be listed (s3:ListBucketVersions)")
 )
 
 // version is one version of an object, or a delete marker.
 type version struct {
-	name, id       string
-	marker, latest bool
+	name, id               string
+	isDeleteMarker, latest bool
 }
 
 // versions lists the versions of the files whose names begin with start.
@@ -58,10 +58,10 @@ func (b *Bucket) Hidden(ctx context.Context) (names []string, err error) {
 	}
 	hidden := map[string]bool{}
 	for _, v := range all {
-		hidden[v.name] = hidden[v.name] || v.marker && v.latest
+		hidden[v.name] = hidden[v.name] || v.isDeleteMarker && v.latest
 	}
 	for _, v := range all {
-		if !v.marker && hidden[v.name] {
+		if !v.isDeleteMarker && hidden[v.name] {
 			names = append(names, v.name)
 		}
 	}
@@ -96,25 +96,25 @@ func (b *Bucket) Purge(ctx context.Context, name string) error {
 	// Ignore the error here. It matters only if the bucket has versions, and the response to the delete below shows
 	// whether it does.
 	all, _ := own()
-	if !slices.ContainsFunc(all, func(v version) bool { return v.marker && v.latest }) {
+	if !slices.ContainsFunc(all, func(v version) bool { return v.isDeleteMarker && v.latest }) {
 		in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name)}
 		deleted, err := call(ctx, b, name, b.client.DeleteObject, in)
 		if err != nil {
 			return err
 		}
 		if all, err = own(); err != nil && aws.ToBool(deleted.DeleteMarker) {
-			return fmt.Errorf("%w: %s", ErrKept, err.Error())
+			return fmt.Errorf("%w: %s", ErrVersionRemains, err.Error())
 		}
 	}
 	for _, markers := range []bool{false, true} {
 		for _, v := range all {
-			if v.marker != markers {
+			if v.isDeleteMarker != markers {
 				continue
 			}
 			in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name), VersionId: &v.id}
 			_, err := call(ctx, b, name, b.client.DeleteObject, in)
 			if err != nil && !markers && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%w: %s", ErrKept, err.Error())
+				return fmt.Errorf("%w: %s", ErrVersionRemains, err.Error())
 			}
 		}
 	}

@@ -77,7 +77,8 @@ func TestVersitygw(t *testing.T) {
 					hidden("b", "d")
 				}
 				for _, file := range []string{"b", "c", "d"} {
-					if err := b.Purge(t.Context(), file); !errors.Is(err, map[string]error{"locked": ErrKept}[kind]) {
+					if err := b.Purge(t.Context(), file); !errors.Is(err,
+						map[string]error{"locked": ErrVersionRemains}[kind]) {
 						t.Errorf("purging %s: %v", file, err)
 					}
 				}

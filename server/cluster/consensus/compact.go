@@ -28,14 +28,14 @@ type backlog struct {
 	threshold int64         // Config.SnapshotBytes
 	wake      chan struct{} // has capacity 1; signals that a snapshot may be due
 
-	applied      atomic.Int64 // bytes of entries applied since the node started
-	saved        atomic.Int64 // value of applied when the newest snapshot began
-	snapshotSize atomic.Int64 // size of the newest snapshot
-	lost         atomic.Bool  // the newest snapshot is unreadable, or Raft is not continuing from it
+	appliedBytes     atomic.Int64 // bytes of entries applied since the node started
+	snapshottedBytes atomic.Int64 // value of applied when the newest snapshot began
+	snapshotSize     atomic.Int64 // size of the newest snapshot
+	snapshotLost     atomic.Bool  // the newest snapshot is unreadable, or Raft is not continuing from it
 }
 
 func (b *backlog) add(bytes int64) {
-	if b.applied.Add(bytes); b.due() {
+	if b.appliedBytes.Add(bytes); b.due() {
 		select {
 		case b.wake <- struct{}{}:
 		default:
@@ -44,20 +44,20 @@ func (b *backlog) add(bytes int64) {
 }
 
 func (b *backlog) markSnapshotLost() {
-	b.lost.Store(true)
+	b.snapshotLost.Store(true)
 	b.add(0)
 }
 
 func (b *backlog) due() bool {
-	return b.lost.Load() || b.threshold > 0 &&
-		b.applied.Load()-b.saved.Load() >= max(b.threshold, b.snapshotSize.Load()/snapshotSizeDivisor)
+	return b.snapshotLost.Load() || b.threshold > 0 &&
+		b.appliedBytes.Load()-b.snapshottedBytes.Load() >= max(b.threshold, b.snapshotSize.Load()/snapshotSizeDivisor)
 }
 
-// noteSnapshot records a finished snapshot. applied is the value of b.applied when the snapshot began.
+// noteSnapshot records a finished snapshot. applied is the value of b.appliedBytes when the snapshot began.
 func (b *backlog) noteSnapshot(applied int64, by *raft.SnapshotMeta) {
 	b.snapshotSize.Store(by.Size)
-	b.saved.Store(applied)
-	b.lost.Store(false)
+	b.snapshottedBytes.Store(applied)
+	b.snapshotLost.Store(false)
 }
 
 // sizesKept is the number of entry sizes to remember. It exceeds the number of entries that Raft keeps by default.
@@ -104,10 +104,10 @@ func (n *Node) snapshotWhenDue() {
 // ownSnapshot is a snapshot that this node takes itself, whatever triggered it.
 type ownSnapshot struct {
 	raft.FSMSnapshot
-	n       *Node
-	applied int64 // backlog.applied when the snapshot began
-	sizes   entrySizes
-	durable bool
+	n            *Node
+	appliedBytes int64 // backlog.appliedBytes when the snapshot began
+	sizes        entrySizes
+	durable      bool
 }
 
 // Persist implements raft.FSMSnapshot.
@@ -125,10 +125,10 @@ func (s *ownSnapshot) Release() {
 	}
 	kept, err := s.n.snapshots.List()
 	if err == nil && len(kept) > 0 {
-		s.n.backlog.noteSnapshot(s.applied, kept[0])
+		s.n.backlog.noteSnapshot(s.appliedBytes, kept[0])
 		// Raft treats the snapshot that finished last as current, even if a newer snapshot from the leader was
 		// installed in the meantime. In that case, ask for another snapshot.
-		if _, at := s.n.ends(); at.Index < kept[0].Index && kept[0].Index <= s.n.AppliedIndex() {
+		if _, at := s.n.logAndSnapshotEnds(); at.Index < kept[0].Index && kept[0].Index <= s.n.AppliedIndex() {
 			s.n.backlog.markSnapshotLost()
 		}
 		err = s.n.trim(kept, s.sizes)

@@ -88,7 +88,7 @@ func TestEveryWayIsConfined(t *testing.T) {
 					return plain
 				}
 				n := &Node{Raft: new(raft.Raft), cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context(), running: make(chan struct{})}
-				n.pace.committed = func(uint64) uint64 { return 0 }
+				n.signals.commitIndexIn = func(uint64) uint64 { return 0 }
 				close(n.running)
 				return newRaftTransport(n, plain)
 			}

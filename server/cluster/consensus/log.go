@@ -37,8 +37,8 @@ func (s raftLog) GetLog(index uint64, log *raft.Log) error {
 // StoreLogs implements raft.LogStore.
 func (s raftLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 {
-		s.n.pace.stored.Store(logs[len(logs)-1].Index)
-		s.n.pace.wakeups.fire()
+		s.n.signals.lastStoredIndex.Store(logs[len(logs)-1].Index)
+		s.n.signals.wakeups.fire()
 	}
 	return s.LogCache.StoreLogs(logs)
 }
@@ -65,7 +65,7 @@ func (s raftLog) DeleteRange(from, to uint64) error {
 	if err := s.GetLog(last, &end); err != nil {
 		return err
 	}
-	applied := s.n.memory.applied(s.n.fsm.View().Index())
+	applied := s.n.progress.noteApplied(s.n.fsm.View().Index())
 	if isRecovered(end.Term, s.n.CurrentTerm()) {
 		if applied, err = lastCommand(s, from, last); err != nil {
 			return err
@@ -83,7 +83,7 @@ func (n *Node) followsSnapshot(index uint64) bool {
 	if !n.isRunning() {
 		return false
 	}
-	_, snapshot := n.ends()
+	_, snapshot := n.logAndSnapshotEnds()
 	return snapshot.Index > 0 && index > snapshot.Index
 }
 

@@ -11,10 +11,10 @@ import (
 // and the leader's own snapshot helps only if it is newer. If the quorum needs that follower, no newer snapshot is ever
 // taken. Raft v1.7.3 can step back too far in three ways, which this file works around.
 
-// meetAtSnapshot rewrites q to continue from the end of this node's snapshot, if q contains or directly follows the
+// rebaseOnSnapshot rewrites q to continue from the end of this node's snapshot, if q contains or directly follows the
 // snapshot's last entry. Raft compares a request with the snapshot only while its log ends at the snapshot. Otherwise
 // it searches the log, from which that entry may have been compacted.
-func meetAtSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {
+func rebaseOnSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {
 	if snapshot.Index < q.PrevLogEntry || snapshot.Index-q.PrevLogEntry > uint64(len(q.Entries)) {
 		return
 	}
@@ -28,9 +28,9 @@ func meetAtSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {
 	}
 }
 
-// mayMissSnapshot reports whether q may need meetAtSnapshot. Most requests directly follow the last log entry, and this
-// check spares them the lookup of the snapshot. The exception is a request that follows a snapshot from a leader. Raft
-// may still remember a replaced log entry at the same index, and would compare q with that entry.
+// mayMissSnapshot reports whether q may need rebaseOnSnapshot. Most requests directly follow the last log entry, and
+// this check spares them the lookup of the snapshot. The exception is a request that follows a snapshot from a leader.
+// Raft may still remember a replaced log entry at the same index, and would compare q with that entry.
 func (n *Node) mayMissSnapshot(q *raft.AppendEntriesRequest) bool {
 	_, offered := n.offeredSnapshots.Load(logEnd{q.PrevLogTerm, q.PrevLogEntry})
 	return offered || q.PrevLogEntry < n.LastIndex()

@@ -27,7 +27,7 @@ func TestMeetAtSnapshot(t *testing.T) {
 		"it has another entry as end": {logEnd{Term: 2, Index: 11}, 10, 2},
 	} {
 		q := &raft.AppendEntriesRequest{PrevLogEntry: 10, PrevLogTerm: 2, Entries: []*raft.Log{{Index: 11, Term: 3}, {Index: 12, Term: 4}}}
-		meetAtSnapshot(q, c.snapshot)
+		rebaseOnSnapshot(q, c.snapshot)
 		if q.PrevLogEntry != c.prev || len(q.Entries) != c.entries || c.entries > 0 && q.Entries[c.entries-1].Index != 12 {
 			t.Errorf("%s: %d entries after %d", name, len(q.Entries), q.PrevLogEntry)
 		}

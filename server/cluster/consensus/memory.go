@@ -17,15 +17,15 @@ import (
 // record each other's progress, and a node reports its own progress to the others before its vote counts (DESIGN.md, "A
 // node that forgot").
 
-// memoryKey is the key under which the record of the nodes' progress is saved in Raft's stable store. Older releases
+// progressKey is the key under which the record of the nodes' progress is saved in Raft's stable store. Older releases
 // ignore this key.
-const memoryKey = "lockstep.memory"
+const progressKey = "lockstep.memory"
 
-// memory is the durable record of this node's own progress and of the progress that other nodes have reported to it. A
-// node's progress is how often it has started and how far it has applied the log.
+// progressRecord is the durable record of this node's own progress and of the progress that other nodes have reported
+// to it. A node's progress is how often it has started and how far it has applied the log.
 //
 //	{0: schema 1, 1: starts, 2: mark, 3: applied, 4: born ns, 5: doubt, 6: above, 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...]}
-type memory struct {
+type progressRecord struct {
 	Schema  uint8          `cbor:"0,keyasint"`
 	Starts  uint64         `cbor:"1,keyasint"` // number of times this node has started on this directory
 	Mark    uint64         `cbor:"2,keyasint"` // random value that identifies the current start
@@ -44,51 +44,51 @@ type peerProgress struct {
 	Applied uint64 `cbor:"4,keyasint"`
 }
 
-const maxRemembered = 64 // maximum number of node IDs; the least recently updated are dropped first
+const maxTrackedPeers = 64 // maximum number of node IDs; the least recently updated are dropped first
 
 // Doubt is the reason why this node may have lost data that it acknowledged.
 type Doubt uint8
 
 const (
-	Sure   Doubt = iota
-	Copied       // the log file is a copy, which may be outdated
-	Forgot       // another member has recorded more progress than this node has
+	NoDoubt       Doubt = iota
+	DoubtCopied         // the log file is a copy, which may be outdated
+	DoubtDataLost       // another member has recorded more progress than this node has
 )
 
 func (d Doubt) String() string {
 	switch d {
-	case Copied:
+	case DoubtCopied:
 		return "this node's data directory is a copy, which may be an old one; its vote counts only once every other voter was asked, or a leader has brought it up to date"
-	case Forgot:
+	case DoubtDataLost:
 		return "this node's data directory lacks what this node had acknowledged (an old copy was put back); it has no vote until a leader that was elected without it has brought it up to date"
 	}
 	return ""
 }
 
-// memoryStore holds and persists the record of the nodes' progress, which is used to detect a node that has lost data.
-// A hung disk blocks only the callers that need to save.
-type memoryStore struct {
+// progressStore holds and persists the record of the nodes' progress, which is used to detect a node that has lost
+// data. A hung disk blocks only the callers that need to save.
+type progressStore struct {
 	store  *storage.LogStore
 	saving chan struct{} // capacity 1; lock held during a save, acquired before mu
 	closed bool          // guarded by saving
 
 	mu              sync.Mutex
-	m               memory        // guarded by mu
-	dirty           bool          // guarded by mu: m has unsaved changes
-	peerStarts      uint64        // guarded by mu: number of peer starts recorded
-	savedPeerStarts uint64        // guarded by mu: number of peer starts saved to disk
-	since           time.Duration // guarded by mu: Config.Boot when m.Doubt was raised
+	m               progressRecord // guarded by mu
+	dirty           bool           // guarded by mu: m has unsaved changes
+	peerStarts      uint64         // guarded by mu: number of peer starts recorded
+	savedPeerStarts uint64         // guarded by mu: number of peer starts saved to disk
+	doubtRaisedAt   time.Duration  // guarded by mu: Config.Boot when m.Doubt was raised
 }
 
-// openMemoryStore reads the record of the nodes' progress, increments this node's start count, and saves the record.
-func openMemoryStore(store *storage.LogStore, now time.Duration) (*memoryStore, error) {
-	k := &memoryStore{store: store, since: now, saving: make(chan struct{}, 1)}
-	body, err := store.GetNote(memoryKey)
+// openProgressStore reads the record of the nodes' progress, increments this node's start count, and saves the record.
+func openProgressStore(store *storage.LogStore, now time.Duration) (*progressStore, error) {
+	k := &progressStore{store: store, doubtRaisedAt: now, saving: make(chan struct{}, 1)}
+	body, err := store.GetNote(progressKey)
 	if err != nil {
 		return nil, err
 	}
 	if body != nil {
-		if k.m, err = decodeMemory(body); err != nil {
+		if k.m, err = decodeProgress(body); err != nil {
 			return nil, err
 		}
 	}
@@ -97,7 +97,7 @@ func openMemoryStore(store *storage.LogStore, now time.Duration) (*memoryStore, 
 		return nil, err
 	}
 	if k.m.Born != 0 && born != 0 && k.m.Born != born {
-		k.m.Doubt = max(k.m.Doubt, Copied)
+		k.m.Doubt = max(k.m.Doubt, DoubtCopied)
 	}
 	k.m.Schema, k.m.Born = 1, born
 	k.m.Starts++
@@ -106,10 +106,10 @@ func openMemoryStore(store *storage.LogStore, now time.Duration) (*memoryStore, 
 	return k, k.save(context.Background())
 }
 
-func decodeMemory(body []byte) (memory, error) {
-	m, err := rpc.Decode[memory](body)
+func decodeProgress(body []byte) (progressRecord, error) {
+	m, err := rpc.Decode[progressRecord](body)
 	if err != nil || m.Schema != 1 {
-		return memory{}, rpc.Errorf(rpc.KindInvalid, "what this node remembers of the others does not decode")
+		return progressRecord{}, rpc.Errorf(rpc.KindInvalid, "what this node remembers of the others does not decode")
 	}
 	return m, nil
 }
@@ -121,7 +121,7 @@ func randomMark() uint64 {
 }
 
 // save writes k.m to disk if it has unsaved changes.
-func (k *memoryStore) save(ctx context.Context) error {
+func (k *progressStore) save(ctx context.Context) error {
 	select {
 	case k.saving <- struct{}{}:
 	case <-ctx.Done():
@@ -139,7 +139,7 @@ func (k *memoryStore) save(ctx context.Context) error {
 	body, news := rpc.Encode(k.m), k.peerStarts
 	k.dirty = false
 	k.mu.Unlock()
-	err := k.store.SetNote(memoryKey, body)
+	err := k.store.SetNote(progressKey, body)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err != nil {
@@ -151,27 +151,27 @@ func (k *memoryStore) save(ctx context.Context) error {
 }
 
 // close waits for a save in progress and prevents further saves.
-func (k *memoryStore) close() {
+func (k *progressStore) close() {
 	k.saving <- struct{}{}
 	defer func() { <-k.saving }()
 	k.closed = true
 }
 
-func (k *memoryStore) doubt() Doubt {
+func (k *progressStore) doubt() Doubt {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.m.Doubt
 }
 
 // doubtSince reports whether this node may have lost acknowledged data (open), and since when it has suspected so.
-func (k *memoryStore) doubtSince() (since time.Duration, open bool) {
+func (k *progressStore) doubtSince() (since time.Duration, open bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.since, k.m.Doubt != Sure
+	return k.doubtRaisedAt, k.m.Doubt != NoDoubt
 }
 
-// applied records that this node has applied index, and returns the highest index that it has ever applied.
-func (k *memoryStore) applied(index uint64) uint64 {
+// noteApplied records that this node has applied index, and returns the highest index that it has ever applied.
+func (k *progressStore) noteApplied(index uint64) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if index > k.m.Applied {
@@ -181,16 +181,16 @@ func (k *memoryStore) applied(index uint64) uint64 {
 }
 
 // ownProgress returns the progress that this node reports to others.
-func (k *memoryStore) ownProgress() recallRequest {
+func (k *progressStore) ownProgress() progressReport {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return recallRequest{Starts: k.m.Starts, Mark: k.m.Mark, Applied: k.m.Applied}
+	return progressReport{Starts: k.m.Starts, Mark: k.m.Mark, Applied: k.m.Applied}
 }
 
-// recall compares the progress that node id reports with the progress recorded for it. If the node has gone backwards,
-// recall sets Forgot in the answer. Otherwise it records the new progress. If unsaved is true, a peer's start count is
-// not on disk yet, and the caller must call save before it responds.
-func (k *memoryStore) recall(id string, q recallRequest) (a recallAnswer, unsaved bool) {
+// checkPeerProgress compares the progress that node id reports with the progress recorded for it. If the node has gone
+// backwards, recall sets Forgot in the answer. Otherwise it records the new progress. If unsaved is true, a peer's
+// start count is not on disk yet, and the caller must call save before it responds.
+func (k *progressStore) checkPeerProgress(id string, q progressReport) (a progressAnswer, unsaved bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	was := peerProgress{ID: id}
@@ -200,15 +200,15 @@ func (k *memoryStore) recall(id string, q recallRequest) (a recallAnswer, unsave
 	}
 	restored := q.Starts < was.Starts || q.Starts == was.Starts && q.Mark != was.Mark
 	if restored || q.Last < was.Applied {
-		return recallAnswer{Forgot: true, Starts: was.Starts}, false
+		return progressAnswer{Forgot: true, Starts: was.Starts}, false
 	}
 	is := peerProgress{ID: id, Starts: q.Starts, Mark: q.Mark, Applied: max(was.Applied, q.Applied)}
 	if is == was {
-		return recallAnswer{}, k.savedPeerStarts != k.peerStarts
+		return progressAnswer{}, k.savedPeerStarts != k.peerStarts
 	}
 	if at >= 0 {
 		k.m.Others = slices.Delete(k.m.Others, at, at+1)
-	} else if len(k.m.Others) >= maxRemembered {
+	} else if len(k.m.Others) >= maxTrackedPeers {
 		k.m.Others = slices.Delete(k.m.Others, 0, 1)
 	}
 	k.m.Others = append(k.m.Others, is)
@@ -216,22 +216,22 @@ func (k *memoryStore) recall(id string, q recallRequest) (a recallAnswer, unsave
 	if is.Starts != was.Starts {
 		k.peerStarts++
 	}
-	return recallAnswer{}, k.savedPeerStarts != k.peerStarts
+	return progressAnswer{}, k.savedPeerStarts != k.peerStarts
 }
 
-// recordObjection records that this node has lost data: another member remembers more progress than this node reported
+// recordDataLoss records that this node has lost data: another member remembers more progress than this node reported
 // in q. starts is the start count that the member remembers. The result is true if the loss was not known before.
-func (k *memoryStore) recordObjection(q recallRequest, starts uint64, now time.Duration) (news bool) {
+func (k *progressStore) recordDataLoss(q progressReport, starts uint64, now time.Duration) (news bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if q.Mark != k.m.Mark {
 		return false // This node has caught up since it sent q.
 	}
-	if news = k.m.Doubt != Forgot; news {
-		k.since = now
+	if news = k.m.Doubt != DoubtDataLost; news {
+		k.doubtRaisedAt = now
 	}
 	if news || starts > k.m.Above {
-		k.m.Doubt, k.m.Above, k.dirty = Forgot, max(k.m.Above, starts), true
+		k.m.Doubt, k.m.Above, k.dirty = DoubtDataLost, max(k.m.Above, starts), true
 	}
 	return news
 }
@@ -239,13 +239,13 @@ func (k *memoryStore) recordObjection(q recallRequest, starts uint64, now time.D
 // clearDoubt declares that this node again has all the data that it acknowledged. If the node had forgotten data, its
 // start count is raised above any count that other members have recorded. If the record cannot be saved, the node keeps
 // its previous Doubt.
-func (k *memoryStore) clearDoubt() error {
+func (k *progressStore) clearDoubt() error {
 	k.mu.Lock()
 	was := k.m.Doubt
-	if was == Forgot {
+	if was == DoubtDataLost {
 		k.m.Starts, k.m.Mark = max(k.m.Starts, k.m.Above)+1, randomMark()
 	}
-	k.m.Doubt, k.dirty = Sure, true
+	k.m.Doubt, k.dirty = NoDoubt, true
 	k.mu.Unlock()
 	err := k.save(context.Background())
 	if err != nil {

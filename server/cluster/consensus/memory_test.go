@@ -11,13 +11,13 @@ import (
 // them.
 func FuzzMemory(f *testing.F) {
 	f.Add([]byte{})
-	f.Add(rpc.Encode(recallRequest{Starts: 2, Mark: 3, Applied: 4, Last: 5}))
-	f.Add(rpc.Encode(recallAnswer{Forgot: true, Starts: 7}))
-	f.Add(rpc.Encode(memory{Schema: 1, Starts: 2, Others: []peerProgress{{ID: "a", Starts: 3}}}))
+	f.Add(rpc.Encode(progressReport{Starts: 2, Mark: 3, Applied: 4, Last: 5}))
+	f.Add(rpc.Encode(progressAnswer{Forgot: true, Starts: 7}))
+	f.Add(rpc.Encode(progressRecord{Schema: 1, Starts: 2, Others: []peerProgress{{ID: "a", Starts: 3}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		again[recallRequest](t, b)
-		again[recallAnswer](t, b)
-		if m, err := decodeMemory(b); err == nil && m.Schema != 1 {
+		again[progressReport](t, b)
+		again[progressAnswer](t, b)
+		if m, err := decodeProgress(b); err == nil && m.Schema != 1 {
 			t.Fatalf("a memory of another schema: %+v", m)
 		}
 	})

@@ -38,10 +38,10 @@ type Config struct {
 	Transport *transport.Transport
 	Boot      func() time.Duration // monotonic time since a fixed moment; keeps running during suspend
 
-	Raft    *raft.Config  // timeouts and thresholds; Open sets the other fields
-	Ask     time.Duration // timeout for asking other nodes whether this node has lost data
-	Remind  time.Duration // interval between checks whether other nodes need a report (see Introduce)
-	Contact time.Duration // how long a candidate may count a vote after receiving it
+	Raft           *raft.Config  // timeouts and thresholds; Open sets the other fields
+	ReportTimeout  time.Duration // timeout for asking other nodes whether this node has lost data
+	ReportInterval time.Duration // interval between checks whether other nodes need a report (see RunProgressReports)
+	Contact        time.Duration // how long a candidate may count a vote after receiving it
 
 	SnapshotBytes, TrailingBytes int64 // byte equivalents of Raft's entry thresholds (see compact.go); 0 means no limit
 
@@ -49,11 +49,11 @@ type Config struct {
 	Logger     *slog.Logger
 	RaftLogger *slog.Logger // receives the Raft library's own log output
 
-	Quarantined func() string            // returns why this node's state must not be spread, or ""
-	Quarantine  func(why string)         // called if other nodes lack acknowledged entries that this node has
-	Forgot      func(member, why string) // called if a member's records show that this node has lost data
-	Trouble     func(error)              // called when the log cannot be written, and with nil on recovery
-	ApplyHook   func(*raft.Log)          // for tests: sees every entry before it is applied, and may modify it
+	Quarantined  func() string            // returns why this node's state must not be spread, or ""
+	Quarantine   func(why string)         // called if other nodes lack acknowledged entries that this node has
+	OnDataLoss   func(member, why string) // called if a member's records show that this node has lost data
+	OnLogTrouble func(error)              // called when the log cannot be written, and with nil on recovery
+	ApplyHook    func(*raft.Log)          // for tests: sees every entry before it is applied, and may modify it
 }
 
 // Node runs Raft on this node. It embeds raft.Raft, but callers must stop it with Close rather than Shutdown.
@@ -65,11 +65,11 @@ type Node struct {
 	fsm *fsm.FSM
 	log *slog.Logger
 
-	pace       pace
-	memory     *memoryStore
-	running    chan struct{}          // closed once Raft has been created
-	introduced chan struct{}          // closed once all reachable nodes were asked whether this node lost data
-	surveyed   atomic.Pointer[survey] // result of asking all other voters; nil until all have responded
+	signals          pipelineSignals
+	progress         *progressStore
+	running          chan struct{}          // closed once Raft has been created
+	firstReportsDone chan struct{}          // closed once all reachable nodes were asked whether this node lost data
+	voterSurvey      atomic.Pointer[survey] // result of asking all other voters; nil until all have responded
 
 	store        *storage.LogStore
 	snapshots    *storage.SnapshotStore
@@ -79,7 +79,7 @@ type Node struct {
 	sizes        entrySizes // used only by the goroutine that applies entries
 
 	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
-	left          atomic.Bool           // Release was called
+	withdrawn     atomic.Bool           // Release was called
 	configIndex   atomic.Uint64         // index of the last committed configuration applied on this node
 	leaderChanges atomic.Uint64         // number of leader changes observed
 	// by raft.ServerID: term of the last attempt to transfer leadership to that server
@@ -88,19 +88,19 @@ type Node struct {
 	offeredSnapshots sync.Map
 }
 
-// Open opens the log and the snapshots, starts Raft, and begins serving methodRecall to other nodes. The caller must
-// cancel ctx before calling Close.
+// Open opens the log and the snapshots, starts Raft, and begins serving methodReportProgress to other nodes. The caller
+// must cancel ctx before calling Close.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, ctx: ctx, id: cfg.Dir.NodeID(), fsm: cfg.FSM, log: cfg.Logger,
-		introduced: make(chan struct{}), running: make(chan struct{}),
+		firstReportsDone: make(chan struct{}), running: make(chan struct{}),
 		backlog: backlog{threshold: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
 	}
-	n.pace.committed = n.committedIn
+	n.signals.commitIndexIn = n.committedIn
 	if err := n.start(); err != nil {
 		return nil, err
 	}
-	rpc.Handle(cfg.Transport, methodRecall, n.serveRecall)
+	rpc.Handle(cfg.Transport, methodReportProgress, n.serveProgressReport)
 	return n, nil
 }
 
@@ -131,7 +131,7 @@ func (n *Node) start() (err error) {
 		return errors.Join(err, n.store.Close())
 	}
 	n.entries = cache
-	if n.memory, err = openMemoryStore(n.store, n.cfg.Boot()); err != nil {
+	if n.progress, err = openProgressStore(n.store, n.cfg.Boot()); err != nil {
 		return errors.Join(err, n.store.Close())
 	}
 	logger := newRaftLogger(n.cfg.RaftLogger)
@@ -141,7 +141,7 @@ func (n *Node) start() (err error) {
 	if err := n.startRaft(logger, cache); err != nil {
 		return errors.Join(fmt.Errorf("starting raft: %w", err), n.netTransport.Close(), n.store.Close())
 	}
-	_, restored := n.ends()
+	_, restored := n.logAndSnapshotEnds()
 	n.dropSuperseded(restored) // The node may have stopped right after it installed this snapshot.
 	close(n.running)
 	n.RegisterObserver(raft.NewObserver(nil, false, n.observe))
@@ -188,18 +188,18 @@ var ErrNotStopped = errors.New("raft did not stop in time")
 // once the store reports a hung disk, or at the latest after stopTimeout.
 func (n *Node) Close() error {
 	stopping := n.Shutdown()
-	n.pace.wakeups.fire()
+	n.signals.wakeups.fire()
 	err := n.netTransport.Close()
 	n.cfg.Transport.CutRaft(true) // Raft waits for calls in flight, which peers may never answer.
 	n.store.Release()
 	stopped := make(chan error, 1)
 	go func() {
 		err := stopping.Error()
-		n.memory.applied(n.fsm.View().Index())
+		n.progress.noteApplied(n.fsm.View().Index())
 		if n.store.Trouble() == nil {
-			err = errors.Join(err, n.memory.save(context.Background()))
+			err = errors.Join(err, n.progress.save(context.Background()))
 		}
-		n.memory.close()
+		n.progress.close()
 		stopped <- err
 	}()
 	limit := time.NewTimer(stopTimeout)
@@ -220,9 +220,9 @@ func (n *Node) Close() error {
 	}
 }
 
-// Release withdraws this node from Raft until the process exits. The node no longer votes, leads or follows.
-func (n *Node) Release() {
-	n.left.Store(true)
+// Withdraw withdraws this node from Raft until the process exits. The node no longer votes, leads or follows.
+func (n *Node) Withdraw() {
+	n.withdrawn.Store(true)
 	n.cfg.Transport.CutRaft(true)
 }
 
@@ -230,16 +230,16 @@ func (n *Node) Release() {
 // others can elect a leader. If disk space is merely low, the node stays connected but rejects proposals.
 func (n *Node) onTrouble(err error) {
 	n.trouble.Store(&err)
-	n.cfg.Transport.CutRaft(n.left.Load() || !errors.Is(err, storage.ErrDiskLow))
+	n.cfg.Transport.CutRaft(n.withdrawn.Load() || !errors.Is(err, storage.ErrDiskLow))
 	n.log.Error("the log cannot be written; this node refuses proposals", "error", err)
-	n.cfg.Trouble(err)
+	n.cfg.OnLogTrouble(err)
 }
 
 func (n *Node) onRecovered() {
 	n.trouble.Store(nil)
-	n.cfg.Transport.CutRaft(n.left.Load())
+	n.cfg.Transport.CutRaft(n.withdrawn.Load())
 	n.log.Info("the log can be written again")
-	n.cfg.Trouble(nil)
+	n.cfg.OnLogTrouble(nil)
 }
 
 // Trouble returns the reason why the log cannot be written, or nil.
@@ -263,16 +263,16 @@ func (n *Node) Voters() (all []raft.Server) {
 	return all
 }
 
-// Has reports whether the node with that id is in the configuration.
-func (n *Node) Has(id string) bool {
+// HasServer reports whether the node with that id is in the configuration.
+func (n *Node) HasServer(id string) bool {
 	return slices.ContainsFunc(n.Servers(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// Configured returns the index of the last committed configuration that this node has applied.
-func (n *Node) Configured() uint64 { return n.configIndex.Load() }
+// ConfigIndex returns the index of the last committed configuration that this node has applied.
+func (n *Node) ConfigIndex() uint64 { return n.configIndex.Load() }
 
 // Doubt returns the reason why this node may have lost data that it acknowledged, or Sure.
-func (n *Node) Doubt() Doubt { return n.memory.doubt() }
+func (n *Node) Doubt() Doubt { return n.progress.doubt() }
 
 // LogStats returns the statistics of the log store.
 func (n *Node) LogStats() storage.LogStats { return n.store.Stats() }
@@ -285,7 +285,7 @@ func (n *Node) observe(o *raft.Observation) bool {
 	if l, ok := o.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
 		n.leaderChanges.Add(1)
 	}
-	n.pace.wakeups.fire()
+	n.signals.wakeups.fire()
 	return false // The observer has no channel to deliver to.
 }
 

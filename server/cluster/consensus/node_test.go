@@ -75,11 +75,12 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode
 	ctx, cancel := context.WithCancel(context.Background())
 	cfg := Config{
 		Name: "node1", Dir: dir, FSM: fsm.New(fsm.Options{}), Transport: wire, Boot: func() time.Duration { return time.Since(begun) },
-		Raft: raft.DefaultConfig(), Ask: time.Second, Remind: 50 * time.Millisecond, Contact: time.Second,
-		Log:    storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return unreadableStore{s, a} }},
-		Logger: slog.New(slog.DiscardHandler), RaftLogger: slog.New(slog.DiscardHandler),
+		Raft: raft.DefaultConfig(), ReportTimeout: time.Second, ReportInterval: 50 * time.Millisecond,
+		Contact: time.Second,
+		Log:     storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return unreadableStore{s, a} }},
+		Logger:  slog.New(slog.DiscardHandler), RaftLogger: slog.New(slog.DiscardHandler),
 		Quarantined: func() string { return "" }, Quarantine: func(why string) { a.separate.Store(&why) },
-		Forgot: func(string, string) {}, Trouble: func(error) {},
+		OnDataLoss: func(string, string) {}, OnLogTrouble: func(error) {},
 	}
 	for _, change := range changes {
 		change(&cfg)
@@ -93,7 +94,7 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode
 		_ = errors.Join(a.Close(), wire.Close(), dir.Close())
 	})
 	t.Cleanup(a.stop)
-	go a.Introduce()
+	go a.RunProgressReports()
 	if len(a.Servers()) == 0 {
 		self := raft.Server{ID: raft.ServerID(dir.NodeID()), Address: "node1"}
 		if err := a.BootstrapCluster(raft.Configuration{Servers: []raft.Server{self}}).Error(); err != nil {

@@ -18,10 +18,10 @@ import (
 
 const maxIdleDelay = time.Second // longest time that an idle pipeline delays a request
 
-// pace tells the leader's replication pipelines about new entries and commits, so that they need not poll.
-type pace struct {
-	committed func(term uint64) uint64 // the commit index if this node leads in term, else 0
-	stored    atomic.Uint64            // index of the last entry passed to the log store
+// pipelineSignals tells the leader's replication pipelines about new entries and commits, so that they need not poll.
+type pipelineSignals struct {
+	commitIndexIn   func(term uint64) uint64 // the commit index if this node leads in term, else 0
+	lastStoredIndex atomic.Uint64            // index of the last entry passed to the log store
 
 	commits signal
 	// wakeups fires on any event that ends a pipeline's idle wait: a new entry, a missed heartbeat, a change of role or
@@ -54,8 +54,8 @@ func (s *signal) fire() {
 	}
 }
 
-// committedIn implements pace.committed. It reads the term last, because a commit index from a later term may refer to
-// different entries.
+// committedIn implements pace.commitIndexIn. It reads the term last, because a commit index from a later term may refer
+// to different entries.
 func (n *Node) committedIn(term uint64) uint64 {
 	<-n.running
 	if index := n.CommitIndex(); n.State() == raft.Leader && n.CurrentTerm() == term {
@@ -67,15 +67,15 @@ func (n *Node) committedIn(term uint64) uint64 {
 // pacedPipeline is a pipeline that announces commits immediately and delays requests while idle.
 type pacedPipeline struct {
 	*pipeline
-	pace *pace
+	signals *pipelineSignals
 
 	sendLock    chan struct{}             // capacity 1; lock held while sending, which may block on the network
 	lastRequest raft.AppendEntriesRequest // guarded by sendLock: an empty request that follows all entries sent so far
 	sent        uint64                    // guarded by sendLock: number of requests sent
 }
 
-func newPacedPipeline(p *pipeline, pace *pace) *pacedPipeline {
-	w := &pacedPipeline{pipeline: p, pace: pace, sendLock: make(chan struct{}, 1)}
+func newPacedPipeline(p *pipeline, pace *pipelineSignals) *pacedPipeline {
+	w := &pacedPipeline{pipeline: p, signals: pace, sendLock: make(chan struct{}, 1)}
 	go w.announceCommits()
 	return w
 }
@@ -83,7 +83,7 @@ func newPacedPipeline(p *pipeline, pace *pace) *pacedPipeline {
 // AppendEntries implements raft.AppendPipeline.
 func (p *pacedPipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (
 	raft.AppendFuture, error) {
-	if stirred := p.pace.wakeups.next(); len(q.Entries) == 0 && p.isIdle() {
+	if stirred := p.signals.wakeups.next(); len(q.Entries) == 0 && p.isIdle() {
 		limit := time.NewTimer(tick.Until(maxIdleDelay))
 		defer limit.Stop()
 		select {
@@ -102,13 +102,13 @@ func (p *pacedPipeline) isIdle() bool {
 	p.sendLock <- struct{}{}
 	defer func() { <-p.sendLock }()
 	told := p.lastRequest.LeaderCommitIndex
-	return told != 0 && p.accepted.Load() == p.sent && told == p.pace.stored.Load() &&
-		told == p.pace.committed(p.lastRequest.Term)
+	return told != 0 && p.accepted.Load() == p.sent && told == p.signals.lastStoredIndex.Load() &&
+		told == p.signals.commitIndexIn(p.lastRequest.Term)
 }
 
 // send sends a request. The caller must hold sendLock.
 func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	q.LeaderCommitIndex = max(q.LeaderCommitIndex, p.pace.committed(q.Term))
+	q.LeaderCommitIndex = max(q.LeaderCommitIndex, p.signals.commitIndexIn(q.Term))
 	capCommitIndex(q)
 	p.lastRequest = *q
 	if n := len(q.Entries); n > 0 {
@@ -122,9 +122,9 @@ func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntries
 // announceCommits sends an empty request whenever more of the entries already sent are committed.
 func (p *pacedPipeline) announceCommits() {
 	for {
-		next := p.pace.commits.next()
+		next := p.signals.commits.next()
 		p.sendLock <- struct{}{}
-		if q := p.lastRequest; min(p.pace.committed(q.Term), q.PrevLogEntry) > q.LeaderCommitIndex {
+		if q := p.lastRequest; min(p.signals.commitIndexIn(q.Term), q.PrevLogEntry) > q.LeaderCommitIndex {
 			_, _ = p.send(&q, new(raft.AppendEntriesResponse)) // If this fails, Raft's next call fails too.
 		}
 		<-p.sendLock

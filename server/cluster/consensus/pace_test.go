@@ -29,7 +29,8 @@ func (f *follower) Close() error                       { return nil }
 func leading(t *testing.T, mute bool) (*pacedPipeline, *follower, func(uint64)) {
 	var committed atomic.Uint64
 	f := &follower{make(chan raft.AppendEntriesRequest, 9), make(chan raft.AppendFuture, 9), mute}
-	p := newPacedPipeline(newPipeline(f), &pace{committed: func(uint64) uint64 { return committed.Load() }})
+	p := newPacedPipeline(newPipeline(f),
+		&pipelineSignals{commitIndexIn: func(uint64) uint64 { return committed.Load() }})
 	t.Cleanup(func() { p.Close() })
 	go func() {
 		for {
@@ -40,12 +41,12 @@ func leading(t *testing.T, mute bool) (*pacedPipeline, *follower, func(uint64)) 
 			}
 		}
 	}()
-	p.pace.stored.Store(5)
+	p.signals.lastStoredIndex.Store(5)
 	p.AppendEntries(&raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 4, PrevLogTerm: 6, LeaderCommitIndex: 4, Entries: []*raft.Log{{Index: 5, Term: 7}}}, nil)
 	<-f.got
 	return p, f, func(index uint64) {
 		committed.Store(index)
-		p.pace.commits.fire()
+		p.signals.commits.fire()
 		synctest.Wait()
 	}
 }
@@ -84,8 +85,8 @@ func TestPipelineRestsOnlyWithNothingToSay(t *testing.T) {
 			for _, index := range c.commits {
 				commit(index)
 			}
-			p.pace.stored.Store(c.stored)
-			defer time.AfterFunc(c.stirAfter, p.pace.wakeups.fire).Stop()
+			p.signals.lastStoredIndex.Store(c.stored)
+			defer time.AfterFunc(c.stirAfter, p.signals.wakeups.fire).Stop()
 			begun := time.Now()
 			p.AppendEntries(&raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 5, PrevLogTerm: 7}, nil)
 			if rest := time.Since(begun); rest != c.rest {

@@ -10,11 +10,11 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// Reach returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot. A
-// value is 0 if there is no such data. Records that were deleted after these times may still be on disk. Free pages in
-// the log file are not considered.
-func (n *Node) Reach() (log, snapshots int64, err error) {
-	if log, err = n.logReach(); err != nil {
+// OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot.
+// A value is 0 if there is no such data. Records that were deleted after these times may still be on disk. Free pages
+// in the log file are not considered.
+func (n *Node) OldestTimes() (log, snapshots int64, err error) {
+	if log, err = n.oldestLogTime(); err != nil {
 		return 0, 0, err
 	}
 	err = n.snapshots.Peek(func(state io.Reader) error {
@@ -27,8 +27,8 @@ func (n *Node) Reach() (log, snapshots int64, err error) {
 	return log, snapshots, err
 }
 
-// logReach returns the timestamp of the first command in the log. Other entry types hold no records.
-func (n *Node) logReach() (int64, error) {
+// oldestLogTime returns the timestamp of the first command in the log. Other entry types hold no records.
+func (n *Node) oldestLogTime() (int64, error) {
 	index, err := n.store.FirstIndex()
 	for err == nil && index > 0 {
 		var entry raft.Log

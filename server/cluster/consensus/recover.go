@@ -17,14 +17,14 @@ import (
 
 // Recovery describes the data directory that Recover examined or recovered.
 type Recovery struct {
-	Name   string // the node's name
-	Epoch  uint64 // number of the Raft log; a recovery or a restore into empty nodes begins a higher one
-	Latest uint64 // latest epoch that the node has heard of; higher if the cluster went on without it
+	Name        string // the node's name
+	Epoch       uint64 // number of the Raft log; a recovery or a restore into empty nodes begins a higher one
+	LatestEpoch uint64 // latest epoch that the node has heard of; higher if the cluster went on without it
 	// Term is the term of the last entry. Within one epoch, the most advanced directory has the highest term and, among
 	// equal terms, the highest last index.
-	Term   uint64
-	Heard  uint64   // highest index that any member is recorded to have applied; 0 for a release 1 directory
-	Others []string // the cluster's other voters
+	Term           uint64
+	HighestApplied uint64   // highest index that any member is recorded to have applied; 0 for a release 1 directory
+	OtherVoters    []string // the cluster's other voters
 }
 
 // Recover turns the data directory of a stopped node into a single-node cluster that holds everything in its log and
@@ -72,16 +72,16 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 		case s.ID == config.LocalID:
 			r.Name = string(s.Address)
 		case s.Suffrage == raft.Voter:
-			r.Others = append(r.Others, string(s.Address))
+			r.OtherVoters = append(r.OtherVoters, string(s.Address))
 		}
 	}
-	slices.Sort(r.Others)
+	slices.Sort(r.OtherVoters)
 	if r.Name == "" {
 		return Recovery{}, errors.New("this node had not been taken into a cluster, so its data directory has nothing to recover")
 	}
-	r.Epoch, r.Latest = dir.Epochs()
+	r.Epoch, r.LatestEpoch = dir.Epochs()
 	r.Epoch = max(fsm.FirstEpoch, r.Epoch)
-	if r.Heard, err = highestApplied(log); err != nil {
+	if r.HighestApplied, err = highestApplied(log); err != nil {
 		return Recovery{}, err
 	}
 	kept, err := snapshots.List()
@@ -92,21 +92,21 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 	if r.Term = end.Term; err != nil || !do {
 		return r, err
 	}
-	term, err := log.GetUint64(currentTerm)
+	term, err := log.GetUint64(currentTermKey)
 	if err != nil {
 		return Recovery{}, err
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: raft.ServerAddress(r.Name)}}}
-	all := &recoveredFSM{FSM: state(), latest: r.Latest}
+	all := &recoveredFSM{FSM: state(), latest: r.LatestEpoch}
 	for _, step := range []func() error{
 		func() error { return noteRecovery(log, kept) },
-		func() error { return cutAfter(log, end.Index) },
+		func() error { return truncateAfter(log, end.Index) },
 		func() error { return raft.RecoverCluster(config, all, log, log, snapshots, nowhere, alone) },
 		func() error { return failed },
 		// Raise the term only after the steps above have succeeded. If the recovery failed and the old cluster were
 		// restarted, a raised term would spread to it, and its entries could be confused with a recovered cluster's.
-		func() error { return log.SetUint64(currentTerm, term+recoveryTermGap) },
-		func() error { return resetMemory(log) },
+		func() error { return log.SetUint64(currentTermKey, term+recoveryTermGap) },
+		func() error { return resetProgress(log) },
 		func() error { return dir.SetEpochs(all.View().Began(), 0) },
 		func() error { return dir.SetRecovered(true) },
 		func() error { return log.SetNote(recoveryKey, nil) },
@@ -115,11 +115,11 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 			return Recovery{}, err
 		}
 	}
-	r.Epoch, r.Latest = all.View().Began(), all.View().Began()
+	r.Epoch, r.LatestEpoch = all.View().Began(), all.View().Began()
 	return r, nil
 }
 
-func cutAfter(log raft.LogStore, index uint64) error {
+func truncateAfter(log raft.LogStore, index uint64) error {
 	last, err := log.LastIndex()
 	if err != nil || last <= index {
 		return err
@@ -131,7 +131,7 @@ func cutAfter(log raft.LogStore, index uint64) error {
 // that was the newest when the recovery began. The value is empty at all other times.
 const recoveryKey = "lockstep.recovery"
 
-func newestOf(kept []*raft.SnapshotMeta) string {
+func newestSnapshotID(kept []*raft.SnapshotMeta) string {
 	if len(kept) == 0 {
 		return "none"
 	}
@@ -144,7 +144,7 @@ func noteRecovery(log *storage.LogStore, kept []*raft.SnapshotMeta) error {
 	if noted, err := log.GetNote(recoveryKey); err != nil || len(noted) > 0 {
 		return err
 	}
-	return log.SetNote(recoveryKey, []byte(newestOf(kept)))
+	return log.SetNote(recoveryKey, []byte(newestSnapshotID(kept)))
 }
 
 // checkRecovery rejects a directory whose recovery was interrupted after it wrote its snapshot. A directory that was
@@ -160,7 +160,8 @@ func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.Snaps
 	}
 	// A changed newest snapshot does not prove that the recovery wrote it: a snapshot may have been damaged, or release
 	// 1 may have run here since. So also check for the mark of a recovery, a one-member configuration at index 1.
-	if string(noted) != newestOf(kept) && len(kept) > 0 && kept[0].ConfigurationIndex == 1 && len(kept[0].Configuration.Servers) == 1 {
+	if string(noted) != newestSnapshotID(kept) && len(kept) > 0 && kept[0].ConfigurationIndex == 1 &&
+		len(kept[0].Configuration.Servers) == 1 {
 		return fmt.Errorf("the recovery of this data directory was interrupted, and nothing is lost by that: finish it with 'lockstep operator recover --data-dir %s'", dir.Path())
 	}
 	return log.SetNote(recoveryKey, nil)
@@ -178,8 +179,8 @@ func (b *recoveredFSM) Snapshot() (raft.FSMSnapshot, error) {
 	return b.FSM.Snapshot()
 }
 
-// currentTerm is the stable store key under which Raft keeps the latest term that it has seen.
-var currentTerm = []byte("CurrentTerm")
+// currentTermKey is the stable store key under which Raft keeps the latest term that it has seen.
+var currentTermKey = []byte("CurrentTerm")
 
 const recoveryTermGap = 1 << 20
 
@@ -221,11 +222,11 @@ func replayAll(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, erro
 // highestApplied returns the highest index that any member is recorded to have applied. Members report their progress
 // only periodically, so the cluster may have gone further.
 func highestApplied(log *storage.LogStore) (uint64, error) {
-	body, err := log.GetNote(memoryKey)
+	body, err := log.GetNote(progressKey)
 	if err != nil || body == nil {
 		return 0, err
 	}
-	m, err := decodeMemory(body)
+	m, err := decodeProgress(body)
 	if err != nil {
 		return 0, err
 	}
@@ -236,17 +237,17 @@ func highestApplied(log *storage.LogStore) (uint64, error) {
 	return index, nil
 }
 
-// resetMemory erases the node's suspicion that it has lost data, and its records of the other nodes' progress. By
+// resetProgress erases the node's suspicion that it has lost data, and its records of the other nodes' progress. By
 // running Recover, an operator has decided that this node's data is authoritative.
-func resetMemory(log *storage.LogStore) error {
-	body, err := log.GetNote(memoryKey)
+func resetProgress(log *storage.LogStore) error {
+	body, err := log.GetNote(progressKey)
 	if err != nil || body == nil {
 		return err
 	}
-	m, err := decodeMemory(body)
+	m, err := decodeProgress(body)
 	if err != nil {
 		return err
 	}
-	m.Doubt, m.Others = Sure, nil
-	return log.SetNote(memoryKey, rpc.Encode(m))
+	m.Doubt, m.Others = NoDoubt, nil
+	return log.SetNote(progressKey, rpc.Encode(m))
 }

@@ -25,13 +25,13 @@ func TestHeard(t *testing.T) {
 	if index, err := highestApplied(log); index != 0 || err != nil {
 		t.Errorf("with nothing remembered: %d, %v", index, err)
 	}
-	k, err := openMemoryStore(log, 0)
+	k, err := openProgressStore(log, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.applied(10)
-	k.recall("ahead", recallRequest{Starts: 1, Applied: 30, Last: 31})
-	k.recall("behind", recallRequest{Starts: 1, Applied: 5, Last: 5})
+	k.noteApplied(10)
+	k.checkPeerProgress("ahead", progressReport{Starts: 1, Applied: 30, Last: 31})
+	k.checkPeerProgress("behind", progressReport{Starts: 1, Applied: 5, Last: 5})
 	if err := k.save(t.Context()); err != nil {
 		t.Fatal(err)
 	}

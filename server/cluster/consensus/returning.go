@@ -86,5 +86,5 @@ func (t *followerWaiter) markReachable(id raft.ServerID) {
 
 // leadsFollower reports whether this node leads in term and has the follower in its configuration.
 func (n *Node) leadsFollower(id raft.ServerID, term uint64) bool {
-	return n.State() == raft.Leader && n.CurrentTerm() == term && n.Has(string(id))
+	return n.State() == raft.Leader && n.CurrentTerm() == term && n.HasServer(string(id))
 }

@@ -18,7 +18,7 @@ func (s inspectingStore) List() ([]*raft.SnapshotMeta, error) {
 	if !s.n.isRunning() {
 		return s.SnapshotStore.List()
 	}
-	_, newest := s.n.ends()
+	_, newest := s.n.logAndSnapshotEnds()
 	all, err := s.SnapshotStore.List()
 	if newest.Index > 0 && (len(all) == 0 || all[0].Index < newest.Index) {
 		s.n.backlog.markSnapshotLost()

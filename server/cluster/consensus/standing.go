@@ -15,19 +15,19 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// methodRecall is the RPC with which a node finds out whether it has lost data. The caller reports its start count and
-// log position, and the receiver compares them with the caller's earlier reports.
-const methodRecall = "replica.recall"
+// methodReportProgress is the RPC with which a node finds out whether it has lost data. The caller reports its start
+// count and log position, and the receiver compares them with the caller's earlier reports.
+const methodReportProgress = "replica.recall"
 
-// recallRequest is a node's report of its own progress, which the receiver compares with its records.
-type recallRequest struct {
+// progressReport is a node's report of its own progress, which the receiver compares with its records.
+type progressReport struct {
 	Starts  uint64 `cbor:"1,keyasint"`
 	Mark    uint64 `cbor:"2,keyasint"`
 	Applied uint64 `cbor:"3,keyasint"`
 	Last    uint64 `cbor:"4,keyasint"` // index of the last entry in the sender's log or snapshot
 }
 
-type recallAnswer struct {
+type progressAnswer struct {
 	Forgot bool   `cbor:"1,keyasint"`
 	Starts uint64 `cbor:"2,keyasint"` // the recorded start count, if Forgot is set
 	NodeID string `cbor:"3,keyasint"` // the responder's ID
@@ -53,15 +53,15 @@ type survey struct {
 
 // end returns the end of this node's log.
 func (n *Node) end() logEnd {
-	log, snapshot := n.ends()
+	log, snapshot := n.logAndSnapshotEnds()
 	if log.Index < snapshot.Index {
 		return snapshot
 	}
 	return log
 }
 
-// ends returns the last entry of Raft's log and the last entry of its snapshot.
-func (n *Node) ends() (log, snapshot logEnd) {
+// logAndSnapshotEnds returns the last entry of Raft's log and the last entry of its snapshot.
+func (n *Node) logAndSnapshotEnds() (log, snapshot logEnd) {
 	stats := n.Stats() // Only Stats exposes the term of the last entry.
 	number := func(key string) uint64 {
 		n, _ := strconv.ParseUint(stats[key], 10, 64)
@@ -72,86 +72,87 @@ func (n *Node) ends() (log, snapshot logEnd) {
 	return log, snapshot
 }
 
-// serveRecall handles a recall request from another node.
-func (n *Node) serveRecall(ctx context.Context, p transport.Peer, q recallRequest) (recallAnswer, error) {
-	answer, unsaved := n.memory.recall(p.NodeID, q)
+// serveProgressReport handles a recall request from another node.
+func (n *Node) serveProgressReport(ctx context.Context, p transport.Peer, q progressReport) (progressAnswer, error) {
+	answer, unsaved := n.progress.checkPeerProgress(p.NodeID, q)
 	if unsaved {
 		// The call must return even if the disk hangs.
-		if err := rpc.Within(ctx, func() error { return n.memory.save(ctx) }); err != nil {
-			return recallAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted: %v", p.Name, err)
+		if err := rpc.Within(ctx, func() error { return n.progress.save(ctx) }); err != nil {
+			return progressAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted: %v", p.Name,
+				err)
 		}
 	}
 	answer.NodeID, answer.End, answer.Term = n.id, n.end(), n.CurrentTerm()
 	return answer, nil
 }
 
-// recall reports this node's progress to node s. It returns an error if s remembers more progress, which means that
-// this node has lost data. It also returns an error if s does not respond.
-func (n *Node) recall(ctx context.Context, s raft.Server) (recallAnswer, error) {
-	q, answer, err := n.recallOnce(ctx, s)
+// reportProgress reports this node's progress to node s. It returns an error if s remembers more progress, which means
+// that this node has lost data. It also returns an error if s does not respond.
+func (n *Node) reportProgress(ctx context.Context, s raft.Server) (progressAnswer, error) {
+	q, answer, err := n.reportProgressOnce(ctx, s)
 	// Retry, because a later request from this node may have arrived first and reported more progress.
 	if err == nil && answer.Forgot {
-		q, answer, err = n.recallOnce(ctx, s)
+		q, answer, err = n.reportProgressOnce(ctx, s)
 	}
 	switch {
 	case rpc.UnknownMethod(err):
-		return recallAnswer{}, nil // Earlier releases record no progress.
+		return progressAnswer{}, nil // Earlier releases record no progress.
 	case err != nil:
-		return recallAnswer{}, err
-	case !answer.Forgot, n.isAlone():
+		return progressAnswer{}, err
+	case !answer.Forgot, n.isOnlyVoter():
 		return answer, nil
 	}
 	// The loss is recorded only in memory here, and Introduce saves it later. If the node stops before that, s reports
 	// the loss again at the next start.
-	if n.memory.recordObjection(q, answer.Starts, n.cfg.Boot()) {
+	if n.progress.recordDataLoss(q, answer.Starts, n.cfg.Boot()) {
 		n.log.Error("this node has lost data that it had acknowledged",
-			"says", s.Address, "consequence", Forgot.String())
-		n.cfg.Forgot(string(s.Address), Forgot.String())
+			"says", s.Address, "consequence", DoubtDataLost.String())
+		n.cfg.OnDataLoss(string(s.Address), DoubtDataLost.String())
 	}
-	return recallAnswer{}, rpc.Errorf(rpc.KindRefused, "%s", Forgot)
+	return progressAnswer{}, rpc.Errorf(rpc.KindRefused, "%s", DoubtDataLost)
 }
 
-func (n *Node) recallOnce(ctx context.Context, s raft.Server) (recallRequest, recallAnswer, error) {
-	q := n.memory.ownProgress()
+func (n *Node) reportProgressOnce(ctx context.Context, s raft.Server) (progressReport, progressAnswer, error) {
+	q := n.progress.ownProgress()
 	q.Last = n.LastIndex()
-	answer, err := rpc.Call[recallAnswer](ctx, n.cfg.Transport, string(s.Address), methodRecall, q)
+	answer, err := rpc.Call[progressAnswer](ctx, n.cfg.Transport, string(s.Address), methodReportProgress, q)
 	return q, answer, err
 }
 
-// isAlone reports whether this node is the only voter, as it is after Recover. An operator has then decided that its
-// data is authoritative, regardless of the records of other nodes.
-func (n *Node) isAlone() bool {
+// isOnlyVoter reports whether this node is the only voter, as it is after Recover. An operator has then decided that
+// its data is authoritative, regardless of the records of other nodes.
+func (n *Node) isOnlyVoter() bool {
 	voters := n.Voters()
 	return len(voters) == 1 && string(voters[0].ID) == n.id
 }
 
-const remindEvery = 4 // Introduce reports the applied index on every fourth tick.
+const ticksPerAppliedReport = 4 // Introduce reports the applied index on every fourth tick.
 
-// Introduce tells the other nodes that this node has started and how far it has applied, and periodically saves their
-// reports, until the node closes. No vote is given or requested until every node has been asked once. A hung disk
-// blocks Introduce.
-func (n *Node) Introduce() {
-	told := map[raft.Server]recallRequest{}
+// RunProgressReports tells the other nodes that this node has started and how far it has applied, and periodically
+// saves their reports, until the node closes. No vote is given or requested until every node has been asked once. A
+// hung disk blocks Introduce.
+func (n *Node) RunProgressReports() {
+	told := map[raft.Server]progressReport{}
 	n.reportToAll(told, true)
-	close(n.introduced)
+	close(n.firstReportsDone)
 	last := n.cfg.Boot()
-	for every := n.cfg.Remind; tick.Wait(n.ctx, every); {
-		withApplied := n.cfg.Boot()-last >= (remindEvery-1)*n.cfg.Remind
+	for every := n.cfg.ReportInterval; tick.Wait(n.ctx, every); {
+		withApplied := n.cfg.Boot()-last >= (ticksPerAppliedReport-1)*n.cfg.ReportInterval
 		if withApplied {
 			last = n.cfg.Boot()
-			n.memory.applied(n.fsm.View().Index())
-			if err := n.memory.save(context.Background()); err != nil && n.ctx.Err() == nil {
+			n.progress.noteApplied(n.fsm.View().Index())
+			if err := n.progress.save(context.Background()); err != nil && n.ctx.Err() == nil {
 				n.log.Warn("the progress reported by other nodes could not be saved", "error", err)
 			}
 		}
-		every = n.cfg.Remind
-		if news := n.reportToAll(told, withApplied); withApplied && !news && n.memory.doubt() == Sure {
-			every *= remindEvery
+		every = n.cfg.ReportInterval
+		if news := n.reportToAll(told, withApplied); withApplied && !news && n.progress.doubt() == NoDoubt {
+			every *= ticksPerAppliedReport
 		}
 		// Ask the voters whether this copied directory is up to date. Otherwise the node would ask only at the next
 		// election.
-		if n.memory.doubt() == Copied && n.Has(n.id) {
-			ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
+		if n.progress.doubt() == DoubtCopied && n.HasServer(n.id) {
+			ctx, cancel := context.WithTimeout(n.ctx, n.cfg.ReportTimeout)
 			if _, err := n.askVoters(ctx); err != nil {
 				n.log.Debug("not all voters have reported the progress that they recorded", "error", err)
 			}
@@ -163,11 +164,11 @@ func (n *Node) Introduce() {
 // reportToAll sends this node's progress to every node that has not received it since this node started. told holds the
 // last report that each node has received. If withApplied is true, nodes whose last report has an older applied index
 // get a new report too. The result is true if any node needed a report.
-func (n *Node) reportToAll(told map[raft.Server]recallRequest, withApplied bool) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
+func (n *Node) reportToAll(told map[raft.Server]progressReport, withApplied bool) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.ReportTimeout)
 	defer cancel()
-	pace := n.memory.ownProgress()
-	open := slices.DeleteFunc(n.others(), func(s raft.Server) bool {
+	pace := n.progress.ownProgress()
+	open := slices.DeleteFunc(n.otherNodes(), func(s raft.Server) bool {
 		last, heard := told[s]
 		return heard && (last == pace || !withApplied && last.Mark == pace.Mark)
 	})
@@ -175,7 +176,7 @@ func (n *Node) reportToAll(told map[raft.Server]recallRequest, withApplied bool)
 	var wg sync.WaitGroup
 	for i, s := range open {
 		wg.Go(func() {
-			_, err := n.recall(ctx, s)
+			_, err := n.reportProgress(ctx, s)
 			heard[i] = err == nil
 		})
 	}
@@ -188,8 +189,8 @@ func (n *Node) reportToAll(told map[raft.Server]recallRequest, withApplied bool)
 	return len(open) > 0
 }
 
-// others returns the other members and any further expected peers, one entry per name.
-func (n *Node) others() []raft.Server {
+// otherNodes returns the other members and any further expected peers, one entry per name.
+func (n *Node) otherNodes() []raft.Server {
 	var all []raft.Server
 	known := map[raft.ServerAddress]bool{raft.ServerAddress(n.cfg.Name): true}
 	for _, s := range n.Servers() {
@@ -212,13 +213,13 @@ func (n *Node) others() []raft.Server {
 func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
-	switch n.memory.doubt() {
-	case Forgot:
-		return rpc.Errorf(rpc.KindRefused, "%s", Forgot)
-	case Copied:
+	switch n.progress.doubt() {
+	case DoubtDataLost:
+		return rpc.Errorf(rpc.KindRefused, "%s", DoubtDataLost)
+	case DoubtCopied:
 		known, err := n.askVoters(ctx)
 		if err != nil {
-			return rpc.Errorf(rpc.KindRefused, "%s: %v", Copied, err)
+			return rpc.Errorf(rpc.KindRefused, "%s: %v", DoubtCopied, err)
 		}
 		if log.before(known.end) {
 			return rpc.Errorf(rpc.KindRefused, "another voter has a later log than the candidate, and this node's may be an old copy")
@@ -226,7 +227,7 @@ func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
 	}
 	for _, s := range n.Voters() {
 		if s.ID == id {
-			_, err := n.recall(ctx, s)
+			_, err := n.reportProgress(ctx, s)
 			return err
 		}
 	}
@@ -237,15 +238,15 @@ func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
 // most up-to-date of those logs contains every entry that this node may have lost. The exception is an entry that all
 // voters have lost, which cannot be detected.
 func (n *Node) askVoters(ctx context.Context) (survey, error) {
-	if known := n.surveyed.Load(); known != nil {
+	if known := n.voterSurvey.Load(); known != nil {
 		return *known, nil
 	}
 	voters := slices.DeleteFunc(n.Voters(), func(s raft.Server) bool { return string(s.ID) == n.id })
-	answers, errs := make([]recallAnswer, len(voters)), make([]error, len(voters))
+	answers, errs := make([]progressAnswer, len(voters)), make([]error, len(voters))
 	var wg sync.WaitGroup
 	for i, s := range voters {
 		wg.Go(func() {
-			answers[i], errs[i] = n.recall(ctx, s)
+			answers[i], errs[i] = n.reportProgress(ctx, s)
 			if errs[i] == nil && answers[i].NodeID != string(s.ID) {
 				errs[i] = rpc.Errorf(rpc.KindRefused, "node %s has not the data that it had as a voter, or cannot tell", s.Address)
 			}
@@ -262,9 +263,9 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 			known.end = a.End
 		}
 	}
-	n.surveyed.Store(&known)
+	n.voterSurvey.Store(&known)
 	if !n.end().before(known.end) { // This node's own log is the most up-to-date.
-		return known, n.memory.clearDoubt()
+		return known, n.progress.clearDoubt()
 	}
 	return known, nil
 }
@@ -275,9 +276,9 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 // other voters for their terms.
 func (n *Node) SeenTerm() (uint64, error) {
 	term := n.CurrentTerm()
-	if d := n.memory.doubt(); d != Sure {
-		known := n.surveyed.Load()
-		if d == Forgot || known == nil {
+	if d := n.progress.doubt(); d != NoDoubt {
+		known := n.voterSurvey.Load()
+		if d == DoubtDataLost || known == nil {
 			return 0, rpc.Errorf(rpc.KindNoQuorum, "%s", d)
 		}
 		term = max(term, known.term)
@@ -292,7 +293,7 @@ func (n *Node) SeenTerm() (uint64, error) {
 // The leader's answer can be trusted, because a quorum confirmed its leadership. A node that has lost data is never
 // part of that quorum (see SeenTerm).
 func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
-	since, open := n.memory.doubtSince()
+	since, open := n.progress.doubtSince()
 	// A candidate may still count a vote that this node gave before it lost data. Use only an answer that was requested
 	// at least Config.Contact after the loss was noticed, when such votes have expired.
 	if !open || last == 0 || asked-since < n.cfg.Contact {
@@ -303,7 +304,7 @@ func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 			return
 		}
 	}
-	if err := n.memory.clearDoubt(); err != nil {
+	if err := n.progress.clearDoubt(); err != nil {
 		n.log.Warn("this node has caught up but could not save that to disk", "error", err)
 		return
 	}

@@ -24,7 +24,7 @@ func (s raftFSM) Restore(from io.ReadCloser) error {
 		return err
 	}
 	if kept, err := s.snapshots.List(); err == nil && len(kept) > 0 { // The newest snapshot is first.
-		s.n.backlog.noteSnapshot(s.n.backlog.applied.Load(), kept[0])
+		s.n.backlog.noteSnapshot(s.n.backlog.appliedBytes.Load(), kept[0])
 		s.n.configIndex.Store(max(s.n.configIndex.Load(), kept[0].ConfigurationIndex))
 		end := logEnd{kept[0].Term, kept[0].Index}
 		if _, offered := s.n.offeredSnapshots.Load(end); offered {
@@ -43,13 +43,14 @@ func (s raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ownSnapshot{FSMSnapshot: state, n: s.n, applied: s.n.backlog.applied.Load(), sizes: s.n.sizes}, nil
+	return &ownSnapshot{FSMSnapshot: state, n: s.n, appliedBytes: s.n.backlog.appliedBytes.Load(), sizes: s.n.sizes},
+		nil
 }
 
 // ApplyBatch implements raft.BatchingFSM.
 func (s raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	var bytes int64
-	s.n.pace.commits.fire()
+	s.n.signals.commits.fire()
 	for _, l := range logs {
 		bytes += entryWeight(l)
 		s.n.sizes.add(l)

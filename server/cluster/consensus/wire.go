@@ -26,7 +26,7 @@ func newRaftTransport(n *Node, t *raft.NetworkTransport) raftTransport {
 	w := raftTransport{NetworkTransport: t, n: n, calls: make(chan raft.RPC),
 		followers: newFollowerWaiter(n.ctx, n.leadsFollower)}
 	w.heartbeats = &heartbeatScheduler{gap: HeartbeatGap(n.cfg.Raft.HeartbeatTimeout)}
-	go w.screen()
+	go w.filterIncoming()
 	return w
 }
 
@@ -36,7 +36,7 @@ func (w raftTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serve
 	if err != nil {
 		return nil, err
 	}
-	return newPacedPipeline(newPipeline(p), &w.n.pace), nil
+	return newPacedPipeline(newPipeline(p), &w.n.signals), nil
 }
 
 // AppendEntries implements raft.Transport.
@@ -110,9 +110,9 @@ func incarnation(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress
 // Consumer implements raft.Transport.
 func (w raftTransport) Consumer() <-chan raft.RPC { return w.calls }
 
-// screen forwards incoming RPCs to Raft until the node closes. Vote requests are checked in their own goroutines,
-// because the check makes a call to the candidate.
-func (w raftTransport) screen() {
+// filterIncoming forwards incoming RPCs to Raft until the node closes. Vote requests are checked in their own
+// goroutines, because the check makes a call to the candidate.
+func (w raftTransport) filterIncoming() {
 	select {
 	case <-w.n.running: // The checks need Raft, which is still being created.
 	case <-w.n.ctx.Done():
@@ -125,15 +125,15 @@ func (w raftTransport) screen() {
 			case *raft.AppendEntriesRequest:
 				capCommitIndex(q) // The leader may run an earlier release.
 				if w.n.mayMissSnapshot(q) {
-					_, snapshot := w.n.ends()
-					meetAtSnapshot(q, snapshot)
+					_, snapshot := w.n.logAndSnapshotEnds()
+					rebaseOnSnapshot(q, snapshot)
 				}
 				w.forward(asked)
 			case *raft.RequestVoteRequest:
-				go w.screenVote(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex},
+				go w.filterVoteRequest(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex},
 					&raft.RequestVoteResponse{})
 			case *raft.RequestPreVoteRequest:
-				go w.screenVote(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex},
+				go w.filterVoteRequest(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex},
 					&raft.RequestPreVoteResponse{})
 			case *raft.InstallSnapshotRequest:
 				if err := w.n.mayInstall(logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
@@ -166,9 +166,9 @@ func (w raftTransport) sender(h raft.RPCHeader) raft.Server {
 	return raft.Server{ID: raft.ServerID(h.ID), Address: w.DecodePeer(h.Addr)}
 }
 
-// screenVote forwards a vote request to Raft if this node may vote. Otherwise it replies with denial, a response that
-// grants no vote.
-func (w raftTransport) screenVote(asked raft.RPC, candidate raft.Server, log logEnd, denial any) {
+// filterVoteRequest forwards a vote request to Raft if this node may vote. Otherwise it replies with denial, a response
+// that grants no vote.
+func (w raftTransport) filterVoteRequest(asked raft.RPC, candidate raft.Server, log logEnd, denial any) {
 	if err := w.n.mayVote(candidate, log); err != nil {
 		w.n.log.Info("a request for a vote was refused", "candidate", candidate.Address, "because", err)
 		asked.Respond(denial, nil)
@@ -190,10 +190,10 @@ const formationEntry = 1
 // voter's log can be empty if the first leader stopped before sending anything.) A candidate on release 1 uses only the
 // name, and may mean an earlier node of that name, whose log this node does not have.
 func (n *Node) mayVote(candidate raft.Server, log logEnd) error {
-	if err := n.checkIntroduced(); err != nil {
+	if err := n.checkFirstReportsDone(); err != nil {
 		return err
 	}
-	if n.Has(n.id) {
+	if n.HasServer(n.id) {
 		return n.checkVoteAllowed(candidate.ID, log)
 	}
 	if log.Index <= formationEntry {
@@ -201,7 +201,7 @@ func (n *Node) mayVote(candidate raft.Server, log logEnd) error {
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
-	if answer, err := n.recall(ctx, candidate); err != nil || answer.NodeID != string(candidate.ID) {
+	if answer, err := n.reportProgress(ctx, candidate); err != nil || answer.NodeID != string(candidate.ID) {
 		return fmt.Errorf("node %s, id %s, has not been taken into the cluster yet", n.cfg.Name, n.id)
 	}
 	return nil
@@ -209,15 +209,15 @@ func (n *Node) mayVote(candidate raft.Server, log logEnd) error {
 
 // mayRequestVote returns nil if this node, as a candidate, may ask a voter for its vote.
 func (n *Node) mayRequestVote(voter raft.ServerID, log logEnd) error {
-	if err := n.checkIntroduced(); err != nil || log.Index <= formationEntry {
+	if err := n.checkFirstReportsDone(); err != nil || log.Index <= formationEntry {
 		return err
 	}
 	return n.checkVoteAllowed(voter, log)
 }
 
-func (n *Node) checkIntroduced() error {
+func (n *Node) checkFirstReportsDone() error {
 	select {
-	case <-n.introduced:
+	case <-n.firstReportsDone:
 		return nil
 	default:
 		return fmt.Errorf("node %s has just started and still asks the others what they remember of it", n.cfg.Name)

@@ -28,15 +28,15 @@ func (s Sample) At(boot time.Duration) int64 { return s.Wall + (boot - s.Boot).M
 type Clocks struct {
 	samples    map[string]Sample // by node id
 	lastMedian Sample            // the last median that a majority supported
-	stamp      int64             // the last stamp returned by Next
-	// Jumped is the boot time at which a clock was last seen to jump, or 0 if none has jumped under this leader.
-	Jumped time.Duration
+	lastStamp  int64             // the last stamp returned by Next
+	// JumpedAt is the boot time at which a clock was last seen to jump, or 0 if none has jumped under this leader.
+	JumpedAt time.Duration
 }
 
 // New returns the Clocks of a newly elected leader. logTime is the timestamp of the last log entry, and now is the boot
 // clock. Timestamps advance from logTime until a majority has reported its clocks.
 func New(logTime int64, now time.Duration) Clocks {
-	return Clocks{samples: map[string]Sample{}, lastMedian: Sample{Wall: logTime, Boot: now}, stamp: logTime}
+	return Clocks{samples: map[string]Sample{}, lastMedian: Sample{Wall: logTime, Boot: now}, lastStamp: logTime}
 }
 
 // Note stores a sample and checks whether that node's clock has jumped.
@@ -44,7 +44,7 @@ func (c *Clocks) Note(id string, s Sample) {
 	if old, ok := c.samples[id]; ok {
 		if moved := s.Wall - old.At(s.Boot); moved > jumpThreshold.Milliseconds() ||
 			-moved > jumpThreshold.Milliseconds() {
-			c.Jumped = s.Boot
+			c.JumpedAt = s.Boot
 		}
 	}
 	c.samples[id] = s
@@ -77,10 +77,10 @@ func (c *Clocks) Median(voters []string, now time.Duration) int64 {
 // behind the previous timestamp, Next repeats that timestamp. If it is more than maxStampLead behind, Next goes back to
 // the median. The state machine's own time follows such a step back only when an operator requests it.
 func (c *Clocks) Next(voters []string, now time.Duration) int64 {
-	if median := c.Median(voters, now); median > c.stamp || c.stamp-median > maxStampLead.Milliseconds() {
-		c.stamp = median
+	if median := c.Median(voters, now); median > c.lastStamp || c.lastStamp-median > maxStampLead.Milliseconds() {
+		c.lastStamp = median
 	}
-	return c.stamp
+	return c.lastStamp
 }
 
 // Due reports whether a majority of the voters say that t has passed.

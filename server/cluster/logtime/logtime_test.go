@@ -39,8 +39,8 @@ func TestClockMedian(t *testing.T) {
 	if second := c.Next(voters, time.Second); first != 9000 || second != 9000 {
 		t.Errorf("stamps %d, %d: they went back", first, second)
 	}
-	if c.Jumped != time.Second {
-		t.Errorf("the jump was noticed at %v", c.Jumped)
+	if c.JumpedAt != time.Second {
+		t.Errorf("the jump was noticed at %v", c.JumpedAt)
 	}
 	if got := c.Median(voters, time.Second+maxSampleAge+time.Second); got != 2000+maxSampleAge.Milliseconds()+1000 {
 		t.Errorf("without fresh samples the last median does not run on: %d", got)

@@ -138,8 +138,8 @@ func keyKnown(v *fsm.View, hash []byte) (known bool) {
 	return known
 }
 
-// Offered returns the next key that the named node has offered, or nil.
-func Offered(v *fsm.View, name string) []byte { return keysOf(v, name).Next }
+// OfferedKey returns the next key that the named node has offered, or nil.
+func OfferedKey(v *fsm.View, name string) []byte { return keysOf(v, name).Next }
 
 // Offer returns the transaction that makes key the next key of the named node. It applies only if the node's record is
 // unchanged.

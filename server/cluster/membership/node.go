@@ -20,23 +20,23 @@ import (
 //	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
 //	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms}, ...], 13: demoted, 14: replica}
 type Node struct {
-	Schema       uint8     `cbor:"0,keyasint"`
-	Name         string    `cbor:"1,keyasint"`
-	NodeID       string    `cbor:"2,keyasint,omitempty"` // empty if the name is allowed but has not joined
-	KeyHash      []byte    `cbor:"3,keyasint,omitempty"` // SHA-256 of the certificate's public key
-	APIAddr      string    `cbor:"4,keyasint,omitempty"`
-	PeerAddr     string    `cbor:"5,keyasint,omitempty"`
-	Version      string    `cbor:"6,keyasint,omitempty"`
-	FeatureLevel uint32    `cbor:"7,keyasint,omitempty"`
-	Removed      bool      `cbor:"8,keyasint,omitempty"`
-	Allowed      bool      `cbor:"9,keyasint,omitempty"`  // may join once, regardless of the other fields
-	Retired      []retired `cbor:"10,keyasint,omitempty"` // earlier nodes of this name, oldest first
-	Demoted      bool      `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
-	Replica      bool      `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
+	Schema       uint8         `cbor:"0,keyasint"`
+	Name         string        `cbor:"1,keyasint"`
+	NodeID       string        `cbor:"2,keyasint,omitempty"` // empty if the name is allowed but has not joined
+	KeyHash      []byte        `cbor:"3,keyasint,omitempty"` // SHA-256 of the certificate's public key
+	APIAddr      string        `cbor:"4,keyasint,omitempty"`
+	PeerAddr     string        `cbor:"5,keyasint,omitempty"`
+	Version      string        `cbor:"6,keyasint,omitempty"`
+	FeatureLevel uint32        `cbor:"7,keyasint,omitempty"`
+	Removed      bool          `cbor:"8,keyasint,omitempty"`
+	Allowed      bool          `cbor:"9,keyasint,omitempty"`  // may join once, regardless of the other fields
+	Retired      []retiredNode `cbor:"10,keyasint,omitempty"` // earlier nodes of this name, oldest first
+	Demoted      bool          `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
+	Replica      bool          `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
 }
 
-// retired identifies a node that was replaced by another node with the same name and a new node id.
-type retired struct {
+// retiredNode identifies a node that was replaced by another node with the same name and a new node id.
+type retiredNode struct {
 	ID string `cbor:"1,keyasint"`
 	At int64  `cbor:"2,keyasint"` // time of the replacement, in Unix ms
 }
@@ -48,7 +48,7 @@ func (n *Node) Retire(at int64) {
 	if n.NodeID == "" || n.IsRetired(n.NodeID) {
 		return
 	}
-	n.Retired = append(slices.Clone(n.Retired), retired{ID: n.NodeID, At: at})
+	n.Retired = append(slices.Clone(n.Retired), retiredNode{ID: n.NodeID, At: at})
 	if over := len(n.Retired) - maxRetired; over > 0 {
 		n.Retired = n.Retired[over:]
 	}
@@ -56,7 +56,7 @@ func (n *Node) Retire(at int64) {
 
 // IsRetired reports whether the node with the given id had this name and was replaced by another node.
 func (n *Node) IsRetired(id string) bool {
-	return slices.ContainsFunc(n.Retired, func(r retired) bool { return r.ID == id })
+	return slices.ContainsFunc(n.Retired, func(r retiredNode) bool { return r.ID == id })
 }
 
 // Same reports whether two records describe a member identically. It ignores Retired and Demoted.
@@ -88,9 +88,9 @@ func Find(v *fsm.View, name string) (n Node, revision uint64, ok bool) {
 }
 
 // Cache caches the result of All for the most recent view. The zero value is ready to use.
-type Cache struct{ last atomic.Pointer[cached] }
+type Cache struct{ last atomic.Pointer[cachedNodes] }
 
-type cached struct {
+type cachedNodes struct {
 	view  *fsm.View
 	nodes map[string]Node
 }
@@ -99,7 +99,7 @@ type cached struct {
 func (c *Cache) All(v *fsm.View) map[string]Node {
 	last := c.last.Load()
 	if last == nil || last.view != v {
-		last = &cached{v, All(v)}
+		last = &cachedNodes{v, All(v)}
 		c.last.Store(last)
 	}
 	return last.nodes

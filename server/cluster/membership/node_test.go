@@ -13,7 +13,8 @@ import (
 // FuzzRecords decodes arbitrary bytes as records of kind KindNode.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte{})
-	f.Add(rpc.Encode(Node{Schema: 1, Name: "a", NodeID: "1", KeyHash: make([]byte, 32), Retired: []retired{{"2", 3}}}))
+	f.Add(rpc.Encode(Node{Schema: 1, Name: "a", NodeID: "1", KeyHash: make([]byte, 32),
+		Retired: []retiredNode{{"2", 3}}}))
 	f.Add(rpc.Encode(keysRecord{Schema: 1, Name: "~a", Keys: []formerKey{{Hash: make([]byte, 32), Removed: true}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		decodeKeys(b)
@@ -88,7 +89,7 @@ func TestKeyRemovedByRelease1(t *testing.T) {
 func TestAdmitTellsTheRemoved(t *testing.T) {
 	v := fsm.New(fsm.Options{}).View()
 	removed := Admit(v, Node{Name: "a", NodeID: "1", Removed: true}, "1", nil)
-	replaced := Admit(v, Node{Name: "a", NodeID: "2", Retired: []retired{{ID: "1"}}}, "1", nil)
+	replaced := Admit(v, Node{Name: "a", NodeID: "2", Retired: []retiredNode{{ID: "1"}}}, "1", nil)
 	mustRefuse(t, removed)
 	mustRefuse(t, replaced)
 	if !rpc.WasRemoved(removed) || rpc.WasRemoved(replaced) {

@@ -32,36 +32,37 @@ const (
 func (pr *Proposer) batchDelay() time.Duration {
 	waiting, _ := pr.queue.depth()
 	underway := int(pr.forwardedTxns.Load())
-	if pr.callers = max(pr.callers, waiting+underway); waiting == 0 || pr.callers <= fewCallers || 2*waiting >= pr.callers {
+	if pr.peakCallers = max(pr.peakCallers, waiting+underway); waiting == 0 || pr.peakCallers <= fewCallers ||
+		2*waiting >= pr.peakCallers {
 		return 0
 	}
 	now, g := time.Now(), &pr.nextBatch
 	if g.size == 0 {
-		g.began = now
+		g.startedAt = now
 	}
 	if waiting > g.size {
-		g.size, g.grew = waiting, now
+		g.size, g.lastGrewAt = waiting, now
 	}
-	left := maxBatchDelay - now.Sub(g.began)
+	left := maxBatchDelay - now.Sub(g.startedAt)
 	if underway == 0 {
-		return min(left, idleBatchDelay-now.Sub(g.grew))
+		return min(left, idleBatchDelay-now.Sub(g.lastGrewAt))
 	}
 	return left
 }
 
 // growingBatch tracks the size and timing of the batch that has not been sent yet.
 type growingBatch struct {
-	size        int
-	began, grew time.Time
+	size                  int
+	startedAt, lastGrewAt time.Time
 }
 
 // forward sends a batch to the leader, then finishes or requeues each of its transactions.
-func (pr *Proposer) forward(leader string, batch []*pending) {
+func (pr *Proposer) forward(leader string, batch []*pendingTxn) {
 	ctx, cancel := context.WithTimeout(pr.ctx, pr.cfg.Timeout)
 	defer cancel()
 	wires := make([][]byte, len(batch))
 	for i, p := range batch {
-		wires[i] = p.wire
+		wires[i] = p.encoded
 	}
 	results, err := pr.cfg.Forward(ctx, leader, wires)
 	if err == nil && len(results) != len(batch) {
@@ -71,7 +72,7 @@ func (pr *Proposer) forward(leader string, batch []*pending) {
 		pr.failBatch(batch, err, !transport.NeverRan(err) && !isBatchRefusal(err))
 		return
 	}
-	var again []*pending
+	var again []*pendingTxn
 	for i, p := range batch {
 		outcome, err := results[i].outcome()
 		switch {
@@ -96,15 +97,15 @@ func isBatchRefusal(err error) bool {
 // Serve is the leader's side of forward. A transaction that is still in flight when ctx ends is reported as having an
 // unknown outcome.
 func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error) {
-	if pr.cfg.Leads() == nil {
+	if pr.cfg.LeaderClock() == nil {
 		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name)
 	}
 	if len(wires) > maxForwardTxns {
 		return nil, rpc.Errorf(rpc.KindTooLarge, "%d transactions in one call", len(wires))
 	}
 	results := make([]Result, len(wires))
-	batch := make([]*pending, len(wires)) // nil where results is already filled in
-	var good []*pending
+	batch := make([]*pendingTxn, len(wires)) // nil where results is already filled in
+	var good []*pendingTxn
 	for i, wire := range wires {
 		t, err := fsm.DecodeTxn(wire)
 		if err != nil {
@@ -133,7 +134,7 @@ func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error)
 }
 
 // resultAfterTimeout abandons a transaction that did not finish in time and returns its result.
-func (pr *Proposer) resultAfterTimeout(p *pending) Result {
+func (pr *Proposer) resultAfterTimeout(p *pendingTxn) Result {
 	if p.state.Swap(abandoned) == queued {
 		return Result{Kind: rpc.KindNotLeader, Msg: "the leader did not get to it"}
 	}

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	maxQueued       = 4096      // transactions waiting on one node
-	maxFlights      = 8         // entries given to Raft and not yet applied
-	maxForwards     = 4         // batches on their way to the leader
-	fewCallers      = 4         // With at most this many callers, batches are sent immediately.
-	maxForwardBytes = 512 << 10 // maximum size of a forwarded batch
-	maxForwardTxns  = 1024
-	maxEntryBytes   = fsm.MaxCommand - fsm.BatchOverhead
+	maxQueued           = 4096      // transactions waiting on one node
+	maxSubmittedEntries = 8         // entries given to Raft and not yet applied
+	maxForwards         = 4         // batches on their way to the leader
+	fewCallers          = 4         // With at most this many callers, batches are sent immediately.
+	maxForwardBytes     = 512 << 10 // maximum size of a forwarded batch
+	maxForwardTxns      = 1024
+	maxEntryBytes       = fsm.MaxCommand - fsm.BatchOverhead
 )
 
 // Config holds the parts of the node that a Proposer needs.
@@ -40,15 +40,16 @@ type Config struct {
 	// that outcome.
 	Timeout time.Duration
 
-	// Refuses returns the reason why this node cannot propose now, or nil if it can.
-	Refuses func() error
-	// Split returns the reason why only membership changes are allowed now, or nil if all changes are allowed.
-	Split func() error
-	// Leads returns a function that gives the log time for a new entry. It returns nil while this node is not the
+	// CheckCanPropose returns the reason why this node cannot propose now, or nil if it can.
+	CheckCanPropose func() error
+	// CheckDigestSplit returns the reason why only membership changes are allowed now, or nil if all changes are
+	// allowed.
+	CheckDigestSplit func() error
+	// LeaderClock returns a function that gives the log time for a new entry. It returns nil while this node is not the
 	// leader.
-	Leads func() (stamp func() int64)
-	// Log submits an entry to Raft.
-	Log func(entry []byte) raft.ApplyFuture
+	LeaderClock func() (stamp func() int64)
+	// Submit submits an entry to Raft.
+	Submit func(entry []byte) raft.ApplyFuture
 	// Leader returns the name of the leader as far as this node knows, or "".
 	Leader func() string
 	// Forward sends transactions to the leader's Serve method.
@@ -57,33 +58,33 @@ type Config struct {
 
 // Proposer submits one node's transactions to the leader's log. It is safe for concurrent use.
 type Proposer struct {
-	ctx      context.Context
-	cfg      Config
-	queue    *queue        // transactions that wait to be packed or forwarded
-	yields   yields        // records on which the leader lets another node's retry go first
-	flights  chan flight   // entries given to Raft, in order
-	forwards chan struct{} // a token for each batch on its way to the leader
+	ctx          context.Context
+	cfg          Config
+	queue        *queue              // transactions that wait to be packed or forwarded
+	yields       yields              // records on which the leader lets another node's retry go first
+	submitted    chan submittedEntry // entries given to Raft, in order
+	forwardSlots chan struct{}       // a token for each batch on its way to the leader
 
 	forwardedTxns atomic.Int64  // number of transactions on their way to the leader
 	nextBatch     growingBatch  // the next batch; owned by the dispatcher
 	retryDelay    time.Duration // delay before retrying unsent transactions; owned by the dispatcher
-	// callers is the recent peak of concurrent transactions, which decays with each batch. It is owned by the
+	// peakCallers is the recent peak of concurrent transactions, which decays with each batch. It is owned by the
 	// dispatcher.
-	callers int
+	peakCallers int
 }
 
 // New returns a Proposer. It works from the call to Run until ctx ends.
 func New(ctx context.Context, cfg Config) *Proposer {
 	return &Proposer{
 		ctx: ctx, cfg: cfg, queue: newQueue(), yields: yields{until: map[fsm.Ref]time.Duration{}},
-		flights: make(chan flight, maxFlights), forwards: make(chan struct{}, maxForwards),
+		submitted: make(chan submittedEntry, maxSubmittedEntries), forwardSlots: make(chan struct{}, maxForwards),
 	}
 }
 
 // Run dispatches proposed transactions until the context ends.
 func (pr *Proposer) Run() {
 	// Run does not wait for this goroutine, because Raft never resolves some futures when it shuts down.
-	go pr.settleFlights()
+	go pr.collectResults()
 	pr.dispatch()
 }
 
@@ -98,7 +99,7 @@ func (pr *Proposer) Close() { pr.queue.close() }
 //
 // The error is an *rpc.Error, or a *kms.Error if t needs a level that the cluster has not reached.
 func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (fsm.Outcome, error) {
-	if err := pr.cfg.Refuses(); err != nil {
+	if err := pr.cfg.CheckCanPropose(); err != nil {
 		return fsm.Outcome{}, err
 	}
 	wire, err := fsm.EncodeTxn(t)
@@ -122,7 +123,7 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 }
 
 // awaitOutcome waits until p is done or times out.
-func (pr *Proposer) awaitOutcome(ctx context.Context, p *pending) (fsm.Outcome, error) {
+func (pr *Proposer) awaitOutcome(ctx context.Context, p *pendingTxn) (fsm.Outcome, error) {
 	timer := time.NewTimer(pr.cfg.Timeout)
 	defer timer.Stop()
 	for {
@@ -130,7 +131,7 @@ func (pr *Proposer) awaitOutcome(ctx context.Context, p *pending) (fsm.Outcome, 
 		case <-p.done:
 			return p.outcome, p.err
 		case <-timer.C:
-			if fault := p.unknownSince.Load(); fault != 0 {
+			if fault := p.maybeLoggedAt.Load(); fault != 0 {
 				if left := time.Duration(fault) + pr.cfg.Timeout - pr.cfg.Boot(); left > 0 {
 					timer.Reset(left)
 					continue
@@ -145,7 +146,7 @@ func (pr *Proposer) awaitOutcome(ctx context.Context, p *pending) (fsm.Outcome, 
 
 // giveUp stops waiting for p and removes it from the queue. It reports a definite failure only if no attempt can have
 // reached a log, and an unknown outcome otherwise.
-func (pr *Proposer) giveUp(p *pending) (fsm.Outcome, error) {
+func (pr *Proposer) giveUp(p *pendingTxn) (fsm.Outcome, error) {
 	inQueue := p.state.Swap(abandoned) == queued
 	if o, met := pr.cfg.FSM.View().Txn(p.txn.ID, p.txn.Request); met {
 		return o, nil
@@ -155,13 +156,13 @@ func (pr *Proposer) giveUp(p *pending) (fsm.Outcome, error) {
 		return p.outcome, p.err
 	default:
 	}
-	if inQueue && !p.unknown.Load() {
-		return fsm.Outcome{}, pr.noQuorum()
+	if inQueue && !p.maybeLogged.Load() {
+		return fsm.Outcome{}, pr.noQuorumError()
 	}
 	return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was sent, but its outcome is not known")
 }
 
-func (pr *Proposer) noQuorum() error {
+func (pr *Proposer) noQuorumError() error {
 	if pr.ctx.Err() != nil {
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	}
@@ -181,7 +182,7 @@ func (pr *Proposer) dispatch() {
 		again, pr.retryDelay = nil, rpc.RetryGap
 		for pr.send() {
 		}
-		if pr.queue.waiting() {
+		if pr.queue.hasItems() {
 			again = time.After(pr.retryDelay)
 		}
 	}
@@ -189,19 +190,19 @@ func (pr *Proposer) dispatch() {
 
 // send dispatches one batch. It returns false if there is no batch or no destination.
 func (pr *Proposer) send() bool {
-	if stamp := pr.cfg.Leads(); stamp != nil {
-		split := pr.cfg.Split()
+	if stamp := pr.cfg.LeaderClock(); stamp != nil {
+		split := pr.cfg.CheckDigestSplit()
 		if split != nil {
-			outer := pr.queue.take(math.MaxInt, math.MaxInt, func(p *pending) bool { return !p.membership })
+			outer := pr.queue.take(math.MaxInt, math.MaxInt, func(p *pendingTxn) bool { return !p.membership })
 			pr.failBatch(outer, split, false)
 		}
 		now := pr.cfg.Boot()
-		batch := pr.queue.take(maxEntryBytes, fsm.MaxTxns, func(p *pending) bool {
+		batch := pr.queue.take(maxEntryBytes, fsm.MaxTxns, func(p *pendingTxn) bool {
 			return p.membership || split == nil && (p.remote || !pr.yields.mustWait(p.txn, now))
 		})
-		return len(batch) > 0 && pr.pack(stamp, batch)
+		return len(batch) > 0 && pr.submitBatch(stamp, batch)
 	}
-	for _, p := range pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pending) bool { return p.remote }) {
+	for _, p := range pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pendingTxn) bool { return p.remote }) {
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name))
 	}
 	leader := pr.cfg.Leader()
@@ -213,38 +214,38 @@ func (pr *Proposer) send() bool {
 		return false
 	}
 	select {
-	case pr.forwards <- struct{}{}:
+	case pr.forwardSlots <- struct{}{}:
 	default:
 		// Too many batches are on their way. Do not wait for one, because this goroutine must stay free in case this
 		// node becomes the leader. It is woken when a batch returns.
 		return false
 	}
-	batch := pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pending) bool { return !p.remote })
+	batch := pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pendingTxn) bool { return !p.remote })
 	if len(batch) == 0 {
-		<-pr.forwards
+		<-pr.forwardSlots
 		return false
 	}
 	pr.forwardedTxns.Add(int64(len(batch)))
-	pr.nextBatch, pr.callers = growingBatch{}, pr.callers*7/8
+	pr.nextBatch, pr.peakCallers = growingBatch{}, pr.peakCallers*7/8
 	go func() {
 		pr.forward(leader, batch)
 		pr.forwardedTxns.Add(-int64(len(batch)))
-		<-pr.forwards
+		<-pr.forwardSlots
 		pr.queue.wakeDispatcher()
 	}()
 	return true
 }
 
-// flight is an entry that was submitted to Raft, with the transactions in it.
-type flight struct {
+// submittedEntry is an entry that was submitted to Raft, with the transactions in it.
+type submittedEntry struct {
 	future raft.ApplyFuture
-	batch  []*pending
+	batch  []*pendingTxn
 }
 
-// pack submits a batch to Raft as one entry. Raft accepts an entry only while it is not writing, so transactions that
-// arrive in the meantime form the next, larger entry.
-func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
-	if err := pr.cfg.Refuses(); err != nil {
+// submitBatch submits a batch to Raft as one entry. Raft accepts an entry only while it is not writing, so transactions
+// that arrive in the meantime form the next, larger entry.
+func (pr *Proposer) submitBatch(stamp func() int64, batch []*pendingTxn) bool {
+	if err := pr.cfg.CheckCanPropose(); err != nil {
 		pr.failBatch(batch, err, false)
 		return true
 	}
@@ -256,16 +257,16 @@ func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	if level.Taken(pr.cfg.FSM.View(), level.ShortBatches) {
 		encode = fsm.EncodeShortBatch
 	}
-	// Each transaction is already encoded in p.wire, but encoding it again costs only 0.2 µs. Doing so validates it
+	// Each transaction is already encoded in p.encoded, but encoding it again costs only 0.2 µs. Doing so validates it
 	// once more, which matters because no node can skip a bad log entry.
 	data, err := encode(stamp(), txns)
 	if err != nil {
 		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)
 		return true
 	}
-	future := pr.cfg.Log(data)
+	future := pr.cfg.Submit(data)
 	select {
-	case pr.flights <- flight{future, batch}:
+	case pr.submitted <- submittedEntry{future, batch}:
 		return true
 	case <-pr.ctx.Done():
 		pr.failBatch(batch, rpc.Errorf(rpc.KindClosed, "the node is stopping"), true)
@@ -273,11 +274,11 @@ func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	}
 }
 
-// settleFlights waits for the results of the entries submitted to Raft, in order.
-func (pr *Proposer) settleFlights() {
+// collectResults waits for the results of the entries submitted to Raft, in order.
+func (pr *Proposer) collectResults() {
 	for {
 		select {
-		case f := <-pr.flights:
+		case f := <-pr.submitted:
 			err := f.future.Error()
 			outcomes, _ := f.future.Response().([]fsm.Outcome)
 			switch {
@@ -308,8 +309,8 @@ func neverLogged(err error) bool {
 }
 
 // failBatch handles a failed attempt of a whole batch by finishing or requeuing each transaction.
-func (pr *Proposer) failBatch(batch []*pending, err error, logged bool) {
-	var again []*pending
+func (pr *Proposer) failBatch(batch []*pendingTxn, err error, logged bool) {
+	var again []*pendingTxn
 	for _, p := range batch {
 		if pr.handleFailure(p, err, logged) {
 			again = append(again, p)
@@ -320,10 +321,10 @@ func (pr *Proposer) failBatch(batch []*pending, err error, logged bool) {
 
 // handleFailure records a failed attempt of p and reports whether p should be requeued. Otherwise p is finished or
 // abandoned.
-func (pr *Proposer) handleFailure(p *pending, err error, logged bool) bool {
+func (pr *Proposer) handleFailure(p *pendingTxn, err error, logged bool) bool {
 	if logged {
-		p.unknown.Store(true)
-		p.unknownSince.CompareAndSwap(0, int64(pr.cfg.Boot()))
+		p.maybeLogged.Store(true)
+		p.maybeLoggedAt.CompareAndSwap(0, int64(pr.cfg.Boot()))
 	}
 	switch {
 	case p.remote && logged:
@@ -332,7 +333,7 @@ func (pr *Proposer) handleFailure(p *pending, err error, logged bool) bool {
 	case p.remote && rpc.KindOf(err) == "":
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "%v", err))
 		return false
-	case p.remote || !p.unknown.Load() && !rpc.Retryable(err):
+	case p.remote || !p.maybeLogged.Load() && !rpc.Retryable(err):
 		p.finish(fsm.Outcome{}, asError(err))
 		return false
 	}
@@ -340,7 +341,7 @@ func (pr *Proposer) handleFailure(p *pending, err error, logged bool) bool {
 }
 
 // requeue returns transactions to the queue after a short delay, because an immediate retry would fail again.
-func (pr *Proposer) requeue(again []*pending) {
+func (pr *Proposer) requeue(again []*pendingTxn) {
 	if len(again) > 0 {
 		time.AfterFunc(rpc.RetryGap, func() { _ = pr.queue.push(true, again...) })
 	}

@@ -19,15 +19,15 @@ import (
 
 func TestQueue(t *testing.T) {
 	q := newQueue()
-	var all []*pending
+	var all []*pendingTxn
 	for range 10 {
-		p := &pending{wire: make([]byte, 10), done: make(chan struct{})}
+		p := &pendingTxn{encoded: make([]byte, 10), done: make(chan struct{})}
 		all = append(all, p)
 	}
 	if err := q.push(false, all...); err != nil {
 		t.Fatal(err)
 	}
-	any := func(*pending) bool { return true }
+	any := func(*pendingTxn) bool { return true }
 	all[0].state.Store(abandoned)
 	if got := q.take(35, 100, any); len(got) != 3 || got[0] != all[1] {
 		t.Fatalf("took %d by bytes", len(got))
@@ -39,18 +39,18 @@ func TestQueue(t *testing.T) {
 		t.Fatalf("took %d of which one does not fit", len(got))
 	}
 	all[7].remote = true
-	if got := q.take(1000, 100, func(p *pending) bool { return p.remote }); len(got) != 1 || got[0] != all[7] {
+	if got := q.take(1000, 100, func(p *pendingTxn) bool { return p.remote }); len(got) != 1 || got[0] != all[7] {
 		t.Fatal("took what was not wanted")
 	}
-	if got := q.take(1000, 100, any); len(got) != 2 || q.waiting() {
+	if got := q.take(1000, 100, any); len(got) != 2 || q.hasItems() {
 		t.Fatalf("took %d at last", len(got))
 	}
 	for range 2 {
-		if err := q.push(false, make([]*pending, maxQueued+1)...); rpc.KindOf(err) != rpc.KindThrottled {
+		if err := q.push(false, make([]*pendingTxn, maxQueued+1)...); rpc.KindOf(err) != rpc.KindThrottled {
 			t.Errorf("more than it holds: %v", err)
 		}
 	}
-	if err := q.push(false, make([]*pending, maxQueued)...); err != nil {
+	if err := q.push(false, make([]*pendingTxn, maxQueued)...); err != nil {
 		t.Error(err)
 	}
 	if waiting, refused := q.depth(); waiting != maxQueued || refused != 2*(maxQueued+1) {
@@ -82,13 +82,13 @@ func TestRetries(t *testing.T) {
 		{"remote, logged", true, true, inFlight, errors.New("x"), false, rpc.KindOutcomeUnknown, true},
 		{"remote, final", true, false, inFlight, rpc.Errorf(rpc.KindSplit, "x"), false, rpc.KindSplit, false},
 	} {
-		p := &pending{remote: tt.remote, done: make(chan struct{})}
+		p := &pendingTxn{remote: tt.remote, done: make(chan struct{})}
 		p.state.Store(tt.state)
 		if got := pr.handleFailure(p, tt.err, tt.logged); got != tt.again {
 			t.Errorf("%s: again %v", tt.name, got)
 		}
-		if rpc.KindOf(p.err) != tt.kind || p.unknown.Load() != tt.unknown {
-			t.Errorf("%s: error %v, unknown %v", tt.name, p.err, p.unknown.Load())
+		if rpc.KindOf(p.err) != tt.kind || p.maybeLogged.Load() != tt.unknown {
+			t.Errorf("%s: error %v, unknown %v", tt.name, p.err, p.maybeLogged.Load())
 		}
 	}
 }
@@ -131,14 +131,14 @@ func TestForwardsDoNotHoldUpALeader(t *testing.T) {
 		var leads atomic.Bool
 		pr := New(t.Context(), Config{
 			Name: "a", FSM: state, Boot: func() time.Duration { return time.Second }, Timeout: time.Hour,
-			Refuses: func() error { return nil }, Split: func() error { return nil },
-			Leads: func() func() int64 {
+			CheckCanPropose: func() error { return nil }, CheckDigestSplit: func() error { return nil },
+			LeaderClock: func() func() int64 {
 				if leads.Load() {
 					return func() int64 { return 1 }
 				}
 				return nil
 			},
-			Log: func(entry []byte) raft.ApplyFuture {
+			Submit: func(entry []byte) raft.ApplyFuture {
 				return logged{state.Apply(&raft.Log{Index: 1, Type: raft.LogCommand, Data: entry})}
 			},
 			Leader: func() string { return "b" },
@@ -163,8 +163,8 @@ func TestForwardsDoNotHoldUpALeader(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		if len(pr.forwards) != maxForwards || !pr.queue.waiting() {
-			t.Fatalf("%d batches are on their way: %v", len(pr.forwards), <-done)
+		if len(pr.forwardSlots) != maxForwards || !pr.queue.hasItems() {
+			t.Fatalf("%d batches are on their way: %v", len(pr.forwardSlots), <-done)
 		}
 		leads.Store(true)
 		select {
@@ -183,7 +183,7 @@ func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 		begun, sent, answer := time.Now(), make(chan int, 100), make(chan struct{})
 		pr := New(t.Context(), Config{
 			Name: "a", Boot: func() time.Duration { return time.Since(begun) }, Timeout: time.Hour,
-			Leads: func() func() int64 { return nil }, Leader: func() string { return "b" },
+			LeaderClock: func() func() int64 { return nil }, Leader: func() string { return "b" },
 			Forward: func(_ context.Context, _ string, txns [][]byte) ([]Result, error) {
 				sent <- len(txns)
 				<-answer
@@ -194,7 +194,7 @@ func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 		defer close(answer)
 		come := func(n int, want ...int) {
 			t.Helper()
-			batch := make([]*pending, n)
+			batch := make([]*pendingTxn, n)
 			for i := range batch {
 				batch[i] = newPending(nil, nil)
 			}

@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// pending is a transaction that has been proposed and has no outcome yet.
-type pending struct {
+// pendingTxn is a transaction that has been proposed and has no outcome yet.
+type pendingTxn struct {
 	txn        *fsm.Txn
-	wire       []byte // result of fsm.EncodeTxn; same size as in a log entry
+	encoded    []byte // result of fsm.EncodeTxn; same size as in a log entry
 	remote     bool   // forwarded by another node, which does its own retries
 	membership bool   // a membership change; allowed even while the nodes' states differ
 	done       chan struct{}
@@ -20,9 +20,9 @@ type pending struct {
 	err     error       // set before done is closed
 
 	state atomic.Int32 // queued, inFlight or abandoned
-	// unknown is set if an attempt may have reached a log. The wait for the outcome then starts at unknownSince.
-	unknown      atomic.Bool
-	unknownSince atomic.Int64 // boot time of the first such attempt, or 0
+	// maybeLogged is set if an attempt may have reached a log. The wait for the outcome then starts at maybeLoggedAt.
+	maybeLogged   atomic.Bool
+	maybeLoggedAt atomic.Int64 // boot time of the first such attempt, or 0
 }
 
 const (
@@ -31,11 +31,11 @@ const (
 	abandoned
 )
 
-func newPending(t *fsm.Txn, wire []byte) *pending {
-	return &pending{txn: t, wire: wire, done: make(chan struct{})}
+func newPending(t *fsm.Txn, wire []byte) *pendingTxn {
+	return &pendingTxn{txn: t, encoded: wire, done: make(chan struct{})}
 }
 
-func (p *pending) finish(o fsm.Outcome, err error) {
+func (p *pendingTxn) finish(o fsm.Outcome, err error) {
 	p.outcome, p.err = o, err
 	close(p.done)
 }
@@ -45,15 +45,15 @@ type queue struct {
 	wake chan struct{} // holds a token when the dispatcher should check the queue
 
 	mu      sync.Mutex
-	items   []*pending // guarded by mu
-	refused uint64     // guarded by mu: transactions refused because the queue was full
-	closed  bool       // guarded by mu
+	items   []*pendingTxn // guarded by mu
+	refused uint64        // guarded by mu: transactions refused because the queue was full
+	closed  bool          // guarded by mu
 }
 
 func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
 
 // push adds all of the transactions or none. If again is set, they are retries and the size limit does not apply.
-func (q *queue) push(again bool, items ...*pending) error {
+func (q *queue) push(again bool, items ...*pendingTxn) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -78,7 +78,7 @@ func (q *queue) wakeDispatcher() {
 
 // take removes and returns the queued transactions for which want returns true, up to maxBytes and maxTxns. The first
 // such transaction is returned even if it exceeds maxBytes.
-func (q *queue) take(maxBytes, maxTxns int, want func(*pending) bool) (batch []*pending) {
+func (q *queue) take(maxBytes, maxTxns int, want func(*pendingTxn) bool) (batch []*pendingTxn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	size, kept := 0, q.items[:0]
@@ -91,13 +91,13 @@ func (q *queue) take(maxBytes, maxTxns int, want func(*pending) bool) (batch []*
 			kept = append(kept, p)
 			continue
 		}
-		if len(batch) > 0 && (size+len(p.wire) > maxBytes || len(batch) == maxTxns) {
+		if len(batch) > 0 && (size+len(p.encoded) > maxBytes || len(batch) == maxTxns) {
 			full = true
 			kept = append(kept, p)
 			continue
 		}
 		if p.state.CompareAndSwap(queued, inFlight) {
-			batch, size = append(batch, p), size+len(p.wire)
+			batch, size = append(batch, p), size+len(p.encoded)
 		}
 	}
 	clear(q.items[len(kept):])
@@ -111,7 +111,7 @@ func (q *queue) close() {
 	q.closed, q.items = true, nil
 }
 
-func (q *queue) waiting() bool {
+func (q *queue) hasItems() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.items) > 0
@@ -129,8 +129,8 @@ func (pr *Proposer) Queues() []Queue {
 	waiting, refused := pr.queue.depth()
 	return []Queue{
 		{"proposals", waiting, maxQueued, refused},
-		{"flights", len(pr.flights), maxFlights, 0},
-		{"forwards", len(pr.forwards), maxForwards, 0},
+		{"flights", len(pr.submitted), maxSubmittedEntries, 0},
+		{"forwards", len(pr.forwardSlots), maxForwards, 0},
 	}
 }
 

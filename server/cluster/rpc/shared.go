@@ -15,10 +15,10 @@ type Shared[T any] struct {
 	gap time.Duration
 	f   func(ctx context.Context) (T, error)
 
-	mu      sync.Mutex
-	running bool          // guarded by mu
-	next    *sharedRun[T] // guarded by mu: the run that has not started; nil if no caller waits
-	begun   time.Time     // start of the last run; owned by the runAll goroutine
+	mu        sync.Mutex
+	running   bool          // guarded by mu
+	next      *sharedRun[T] // guarded by mu: the run that has not started; nil if no caller waits
+	lastStart time.Time     // start of the last run; owned by the runAll goroutine
 }
 
 // sharedRun is one run of f. value and err are set before done is closed.
@@ -56,14 +56,14 @@ func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 
 func (g *Shared[T]) runAll() {
 	for more := true; more; {
-		if rest := g.gap - time.Since(g.begun); rest > 0 {
+		if rest := g.gap - time.Since(g.lastStart); rest > 0 {
 			transport.Pause(g.ctx, rest) // If ctx ends, waiting callers get the context's error from f.
 		}
 		g.mu.Lock()
 		s := g.next
 		g.next = nil
 		g.mu.Unlock()
-		g.begun = time.Now()
+		g.lastStart = time.Now()
 		s.value, s.err = g.f(g.ctx)
 		close(s.done)
 		g.mu.Lock()

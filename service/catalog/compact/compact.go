@@ -38,10 +38,10 @@ const (
 
 var errMalformed = errors.New("the short form of a key is malformed")
 
-// Ordinary reports whether k is a simple key: it has one version of material and sets only Rotation and the fields of
-// the compact form. All other fields must be zero, so that the compact form never silently drops a field that is later
-// added to kms.Key.
-func Ordinary(k *kms.Key) bool {
+// IsSimpleKey reports whether k is a simple key: it has one version of material and sets only Rotation and the fields
+// of the compact form. All other fields must be zero, so that the compact form never silently drops a field that is
+// later added to kms.Key.
+func IsSimpleKey(k *kms.Key) bool {
 	if k.Schema != 1 || len(k.Materials) != 1 || kms.IsMultiRegionID(k.ID) {
 		return false
 	}
@@ -68,7 +68,7 @@ var textDefaults = [...]string{"", "", string(kms.StateEnabled), string(kms.Symm
 // Encode returns the compact form of k. It returns false if that form cannot represent k exactly.
 func Encode(k *kms.Key) ([]byte, bool) {
 	id, err := kms.KeyIDBytes(k.ID)
-	if err != nil || !Ordinary(k) || k.Rotation != nil {
+	if err != nil || !IsSimpleKey(k) || k.Rotation != nil {
 		return nil, false
 	}
 	b := append(make([]byte, 0, 128), version, 0)

@@ -141,8 +141,10 @@ func (i IDs) GrantsOf(s kms.Scope, keyID string) fsm.ScopeID {
 	return i.scope("grants", s.Account, s.Region, keyID)
 }
 
-// ManagedOf returns the ID of the set of managed aliases (alias/aws/NAME) of an account in a region.
-func (i IDs) ManagedOf(s kms.Scope) fsm.ScopeID { return i.scope("managed", s.Account, s.Region) }
+// ManagedAliasesOf returns the ID of the set of managed aliases (alias/aws/NAME) of an account in a region.
+func (i IDs) ManagedAliasesOf(s kms.Scope) fsm.ScopeID {
+	return i.scope("managed", s.Account, s.Region)
+}
 
 // Secret returns the reference to a secret's record.
 func (i IDs) Secret(s kms.Scope, name string) fsm.Ref {

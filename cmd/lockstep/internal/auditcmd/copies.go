@@ -13,8 +13,8 @@ import (
 // withoutCopies drops the files that have the same name and contents as another file. An audit file can exist twice
 // for two reasons: the node died while compressing it, or it was copied to an archive and the original is not removed
 // yet.
-func withoutCopies(all []*input) (rest []*input, err error) {
-	named := map[string][]*input{} // keyed by the name of the uncompressed file
+func withoutCopies(all []*inputFile) (rest []*inputFile, err error) {
+	named := map[string][]*inputFile{} // keyed by the name of the uncompressed file
 next:
 	for _, in := range all {
 		name := strings.TrimSuffix(filepath.Base(in.path), chain.Compressed)
@@ -35,9 +35,9 @@ next:
 
 // sameContents reports whether two files have the same uncompressed contents. A file that cannot be read to its end
 // counts as different.
-func sameContents(a, b *input) (bool, error) {
+func sameContents(a, b *inputFile) (bool, error) {
 	var readers [2]io.Reader
-	for i, in := range []*input{a, b} {
+	for i, in := range []*inputFile{a, b} {
 		r, err := in.open()
 		if err != nil {
 			return false, fmt.Errorf("%s: %w", in.path, err)

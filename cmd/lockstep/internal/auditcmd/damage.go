@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
-// Damage verifies a node's audit file and the rotated files next to it, and returns the faults that it finds.
-func Damage(path string) ([]string, error) {
+// FindDamage verifies a node's audit file and the rotated files next to it, and returns the faults that it finds.
+func FindDamage(path string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
 		return nil, err

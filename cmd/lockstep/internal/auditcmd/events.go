@@ -106,8 +106,8 @@ func (f *filters) addTimeFlags(cmd *cobra.Command, since string) {
 	cmd.Flags().StringVar(&f.until, "until", "", "not after TIME")
 }
 
-// read completes f.request from the parsed flags.
-func (f *filters) read(cmd *cobra.Command) (err error) {
+// completeRequest completes f.request from the parsed flags.
+func (f *filters) completeRequest(cmd *cobra.Command) (err error) {
 	if f.request.StartTime, err = parseTime("since", f.since, f.now()); err != nil {
 		return err
 	}

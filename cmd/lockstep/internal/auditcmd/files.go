@@ -28,8 +28,8 @@ func currentPath(path string) string {
 	return path
 }
 
-// expand returns the files that an argument names: a file, a directory or a glob pattern.
-func expand(arg string) ([]string, error) {
+// expandFileArg returns the files that an argument names: a file, a directory or a glob pattern.
+func expandFileArg(arg string) ([]string, error) {
 	arg = currentPath(arg)
 	patterns := []string{arg}
 	if info, err := os.Stat(arg); err == nil && !info.IsDir() {
@@ -65,14 +65,14 @@ func escapeGlob(path string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
 }
 
-// input is an audit file to verify. It may be read several times, by one reader at a time.
-type input struct {
-	path string
-	info os.FileInfo
-	read atomic.Int64 // the furthest file offset that any reader has reached
+// inputFile is an audit file to verify. It may be read several times, by one reader at a time.
+type inputFile struct {
+	path      string
+	info      os.FileInfo
+	bytesRead atomic.Int64 // the furthest file offset that any reader has reached
 }
 
-func (in *input) open() (io.ReadCloser, error) {
+func (in *inputFile) open() (io.ReadCloser, error) {
 	f, err := os.Open(currentPath(in.path))
 	if err != nil {
 		return nil, err
@@ -97,14 +97,14 @@ type readCloser struct {
 // countingFile is an open audit file that records how far it has been read, for the progress display.
 type countingFile struct {
 	*os.File
-	in *input
-	at int64
+	in     *inputFile
+	offset int64
 }
 
 func (c *countingFile) Read(b []byte) (int, error) {
 	n, err := c.File.Read(b)
-	if c.at += int64(n); c.at > c.in.read.Load() {
-		c.in.read.Store(c.at)
+	if c.offset += int64(n); c.offset > c.in.bytesRead.Load() {
+		c.in.bytesRead.Store(c.offset)
 	}
 	return n, err
 }
@@ -112,7 +112,7 @@ func (c *countingFile) Read(b []byte) (int, error) {
 const progressEvery = 500 * time.Millisecond
 
 // showProgress shows on a terminal how much of the inputs has been read, until stop is called.
-func showProgress(w io.Writer, inputs []*input) (stop func()) {
+func showProgress(w io.Writer, inputs []*inputFile) (stop func()) {
 	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return func() {}
@@ -126,7 +126,7 @@ func showProgress(w io.Writer, inputs []*input) (stop func()) {
 		for {
 			select {
 			case now := <-tick.C:
-				fmt.Fprint(w, "\r", progress(inputs, now.Sub(began)), "\x1b[K")
+				fmt.Fprint(w, "\r", formatProgress(inputs, now.Sub(began)), "\x1b[K")
 				shown = true
 			case <-quit:
 				if shown {
@@ -143,12 +143,12 @@ func showProgress(w io.Writer, inputs []*input) (stop func()) {
 	}
 }
 
-// progress formats how many bytes of the inputs have been read, and at what rate. took is the time spent so far.
-func progress(inputs []*input, took time.Duration) string {
+// formatProgress formats how many bytes of the inputs have been read, and at what rate. took is the time spent so far.
+func formatProgress(inputs []*inputFile, took time.Duration) string {
 	var done, total int64
 	for _, in := range inputs {
-		done += in.read.Load()
-		total += max(in.info.Size(), in.read.Load())
+		done += in.bytesRead.Load()
+		total += max(in.info.Size(), in.bytesRead.Load())
 	}
 	const mb = 1e6
 	s := fmt.Sprintf("%.1f of %.1f MB", float64(done)/mb, float64(total)/mb)

@@ -19,7 +19,7 @@ func TestProgress(t *testing.T) {
 	if err != nil || len(inputs) != 1 {
 		t.Fatalf("%v, %v", inputs, err)
 	}
-	if got, want := progress(inputs, 0), "0.0 of 3.0 MB (0%)"; got != want {
+	if got, want := formatProgress(inputs, 0), "0.0 of 3.0 MB (0%)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	for _, c := range []struct {
@@ -34,7 +34,7 @@ func TestProgress(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Close()
-		if got := progress(inputs, 1500*time.Millisecond); got != c.want {
+		if got := formatProgress(inputs, 1500*time.Millisecond); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)
 		}
 	}
@@ -55,7 +55,7 @@ func TestExpand(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := expand(dir)
+	got, err := expandFileArg(dir)
 	if err != nil || len(got) != 2 || got[0] != filepath.Join(dir, "audit-1.jsonl.gz") || got[1] != filepath.Join(dir, "audit.jsonl") {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -63,14 +63,14 @@ func TestExpand(t *testing.T) {
 	if err := os.Mkdir(index, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := expand(index); err != nil || len(got) != 0 {
+	if got, err := expandFileArg(index); err != nil || len(got) != 0 {
 		t.Errorf("the index: %q, %v", got, err)
 	}
-	if got, err := expand(escapeGlob(dir) + "/audit*"); err != nil || len(got) != 2 {
+	if got, err := expandFileArg(escapeGlob(dir) + "/audit*"); err != nil || len(got) != 2 {
 		t.Errorf("a pattern: %q, %v", got, err)
 	}
 	for _, bad := range []string{"/nowhere", "/nowhere/*", "[", t.TempDir()} {
-		if got, err := expand(bad); err == nil {
+		if got, err := expandFileArg(bad); err == nil {
 			t.Errorf("%s: %q", bad, got)
 		}
 	}

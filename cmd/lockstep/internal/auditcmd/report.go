@@ -17,16 +17,16 @@ import (
 
 // report is the output of 'audit report'.
 type report struct {
-	Key         string   `json:"key"`
-	Since       string   `json:"since,omitempty"`
-	Until       string   `json:"until,omitempty"`
-	Records     int      `json:"records"`
-	Principals  []*usage `json:"principals"` // sorted by number of calls, highest first
-	SilentNodes int      `json:"silent_nodes,omitempty"`
+	Key         string            `json:"key"`
+	Since       string            `json:"since,omitempty"`
+	Until       string            `json:"until,omitempty"`
+	Records     int               `json:"records"`
+	Principals  []*principalUsage `json:"principals"` // sorted by number of calls, highest first
+	SilentNodes int               `json:"silent_nodes,omitempty"`
 }
 
-// usage summarizes the calls of one principal.
-type usage struct {
+// principalUsage summarizes the calls of one principal.
+type principalUsage struct {
 	Principal  string         `json:"principal"`
 	Calls      int            `json:"calls"`
 	Refused    int            `json:"refused"` // number of the calls that were refused
@@ -36,7 +36,7 @@ type usage struct {
 	Sources    map[string]int `json:"sources"`
 }
 
-func (u *usage) add(e *event) {
+func (u *principalUsage) add(e *event) {
 	if u.Calls == 0 {
 		u.First, u.Last = e.Time, e.Time
 	}
@@ -63,7 +63,7 @@ the audit trails of all nodes, and shows progress on standard error if that take
 ` + cli.KeyHelp + " The id or ARN of a key that was destroyed also works.\n" + timeHelp,
 		Example: "  lockstep audit report alias/payments\n  lockstep audit report alias/payments --since 2026-01-01 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.read(cmd); err != nil {
+			if err := f.completeRequest(cmd); err != nil {
 				return err
 			}
 			client, err := c.Connect()
@@ -71,9 +71,10 @@ the audit trails of all nodes, and shows progress on standard error if that take
 				return err
 			}
 			f.request.KeyID, f.request.Limit = args[0], pageSize
-			r := &report{Key: args[0], Since: f.request.StartTime, Until: f.request.EndTime, Principals: []*usage{}}
-			byName := map[string]*usage{}
-			scan := scanProgress{out: c.Err, now: c.now, last: c.now()}
+			r := &report{Key: args[0], Since: f.request.StartTime, Until: f.request.EndTime,
+				Principals: []*principalUsage{}}
+			byName := map[string]*principalUsage{}
+			scan := scanProgress{out: c.Err, now: c.now, lastReportAt: c.now()}
 			r.SilentNodes, err = eachPage(cmd.Context(), client, f.request, func(a *kms.LookupEventsAnswer) (bool, error) {
 				for _, raw := range a.Events {
 					e, err := readEvent(raw)
@@ -82,13 +83,14 @@ the audit trails of all nodes, and shows progress on standard error if that take
 					}
 					u := byName[e.principal()]
 					if u == nil {
-						u = &usage{Principal: e.principal(), Operations: map[string]int{}, Sources: map[string]int{}}
+						u = &principalUsage{Principal: e.principal(), Operations: map[string]int{},
+							Sources: map[string]int{}}
 						byName[u.Principal] = u
 						r.Principals = append(r.Principals, u)
 					}
 					u.add(&e)
 					r.Records++
-					scan.at = e.Time
+					scan.lastRecordTime = e.Time
 				}
 				scan.report(r.Records)
 				return true, nil
@@ -96,18 +98,18 @@ the audit trails of all nodes, and shows progress on standard error if that take
 			if err != nil {
 				return err
 			}
-			slices.SortFunc(r.Principals, func(a, b *usage) int {
+			slices.SortFunc(r.Principals, func(a, b *principalUsage) int {
 				return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Principal, b.Principal))
 			})
 			warnSilentNodes(c.Err, r.SilentNodes)
-			return c.Print(r, r.table)
+			return c.Print(r, r.printTable)
 		},
 	}
 	f.addTimeFlags(cmd, "30d")
 	return cli.Calls(cmd, "LookupEvents")
 }
 
-func (r *report) table(w io.Writer) {
+func (r *report) printTable(w io.Writer) {
 	cli.Row(w, "PRINCIPAL", "CALLS", "REFUSED", "FIRST", "LAST", "OPERATIONS", "SOURCES")
 	for _, u := range r.Principals {
 		cli.Row(w, u.Principal, u.Calls, u.Refused, u.First, u.Last, formatTopCounts(u.Operations),
@@ -131,16 +133,16 @@ func formatTopCounts(of map[string]int) string {
 
 // scanProgress periodically reports the progress of a long scan.
 type scanProgress struct {
-	out  io.Writer
-	now  func() time.Time
-	last time.Time // time of the last report
-	at   time.Time // time of the last record that was read
+	out            io.Writer
+	now            func() time.Time
+	lastReportAt   time.Time // time of the last report
+	lastRecordTime time.Time // time of the last record that was read
 }
 
 func (p *scanProgress) report(records int) {
 	const every = 2 * time.Second
-	if p.now().Sub(p.last) >= every {
-		p.last = p.now()
-		fmt.Fprintf(p.out, "lockstep: %d records, back to %s\n", records, p.at.UTC().Format(time.RFC3339))
+	if p.now().Sub(p.lastReportAt) >= every {
+		p.lastReportAt = p.now()
+		fmt.Fprintf(p.out, "lockstep: %d records, back to %s\n", records, p.lastRecordTime.UTC().Format(time.RFC3339))
 	}
 }

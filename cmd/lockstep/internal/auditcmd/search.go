@@ -30,14 +30,14 @@ operator account that may lockstep:ReadAudit see the records of all accounts, an
 			if limit < 1 {
 				return cli.UsageErrorf("--limit is at least 1")
 			}
-			if err := f.read(cmd); err != nil {
+			if err := f.completeRequest(cmd); err != nil {
 				return err
 			}
 			client, err := c.Connect()
 			if err != nil {
 				return err
 			}
-			out := c.listing()
+			out := c.newRecordPrinter()
 			left := limit
 			silent, err := eachPage(cmd.Context(), client, withLimit(f.request, limit, all), func(a *kms.LookupEventsAnswer) (bool, error) {
 				if !all {
@@ -70,23 +70,23 @@ func withLimit(q kms.LookupEventsRequest, limit int, all bool) kms.LookupEventsR
 	return q
 }
 
-// listing writes records as they arrive, without keeping them in memory.
-type listing struct {
-	out   io.Writer
-	json  bool
-	n     int
-	table eventTable
+// recordPrinter writes records as they arrive, without keeping them in memory.
+type recordPrinter struct {
+	out         io.Writer
+	asJSON      bool
+	recordCount int
+	table       eventTable
 }
 
-func (c commands) listing() *listing {
-	return &listing{out: c.Out, json: c.JSON(), table: eventTable{out: c.Out}}
+func (c commands) newRecordPrinter() *recordPrinter {
+	return &recordPrinter{out: c.Out, asJSON: c.WantsJSON(), table: eventTable{out: c.Out}}
 }
 
-func (l *listing) add(records []json.RawMessage) error {
-	if l.json {
+func (l *recordPrinter) add(records []json.RawMessage) error {
+	if l.asJSON {
 		for _, raw := range records {
 			separator := ",\n    "
-			if l.n++; l.n == 1 {
+			if l.recordCount++; l.recordCount == 1 {
 				separator = "{\n  \"events\": [\n    "
 			}
 			var b bytes.Buffer
@@ -94,7 +94,7 @@ func (l *listing) add(records []json.RawMessage) error {
 			if err := json.Indent(&b, raw, "    ", "  "); err != nil {
 				return fmt.Errorf("%w: %w", errUnreadable, err)
 			}
-			if _, err := l.out.Write(text.Shown(b.Bytes())); err != nil {
+			if _, err := l.out.Write(text.EscapeInvisible(b.Bytes())); err != nil {
 				return err
 			}
 		}
@@ -108,17 +108,17 @@ func (l *listing) add(records []json.RawMessage) error {
 		}
 		events = append(events, e)
 	}
-	l.n += len(events)
+	l.recordCount += len(events)
 	return l.table.write(events)
 }
 
 // end writes the end of a JSON listing. It does nothing for a table.
-func (l *listing) end(silent int) error {
-	if !l.json {
+func (l *recordPrinter) end(silent int) error {
+	if !l.asJSON {
 		return nil
 	}
 	begin, end := "", "\n  ]"
-	if l.n == 0 {
+	if l.recordCount == 0 {
 		begin, end = "{\n  \"events\": [", "]"
 	}
 	if silent > 0 {

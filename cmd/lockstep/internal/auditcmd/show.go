@@ -34,7 +34,7 @@ answer (X-Request-Id), in the message of a refusal and in the nodes' logs.`,
 					continue
 				}
 				warnSilentNodes(c.Err, silent)
-				if found.SilentNodes = silent; c.JSON() {
+				if found.SilentNodes = silent; c.WantsJSON() {
 					return cli.PrintJSON(c.Out, found)
 				}
 				for _, raw := range found.Events {

@@ -28,14 +28,14 @@ not answer, another one is asked; what a node recorded while it could not be ask
 			if lines < 0 || lines > pageSize || interval < 100*time.Millisecond {
 				return cli.UsageErrorf("--lines is 0 to %d, --interval at least 100ms", pageSize)
 			}
-			if err := f.read(cmd); err != nil {
+			if err := f.completeRequest(cmd); err != nil {
 				return err
 			}
 			client, err := c.Connect()
 			if err != nil {
 				return err
 			}
-			t := &follower{commands: c, client: client, query: f.request, nodes: map[string]nodeCursor{},
+			t := &tailer{commands: c, client: client, query: f.request, nodes: map[string]nodeCursor{},
 				table: eventTable{out: c.Out}}
 			return t.run(cmd.Context(), lines, interval)
 		},
@@ -56,25 +56,25 @@ type nodeCursor struct {
 	time time.Time
 }
 
-// follower polls for new audit records and prints them, like tail -f. Each node numbers its records, so a record is
+// tailer polls for new audit records and prints them, like tail -f. Each node numbers its records, so a record is
 // new if its number is greater than the last number seen from that node.
-type follower struct {
+type tailer struct {
 	commands
 	client *client.Client
 	query  kms.LookupEventsRequest
 	table  eventTable
 
-	ownRequestIDs []string // ids of this command's recent requests, whose audit records are hidden
-	nodes         map[string]nodeCursor
-	begun         time.Time // for a node that is not in nodes yet, only records after this time are new
-	newest        time.Time // time of the newest record seen
-	completeUpTo  time.Time // value of newest when all nodes last responded
-	silentNodes   int       // number of nodes whose records may be missing from the last poll
-	failed        bool      // no node responded to the last poll
+	ownRequestIDs  []string // ids of this command's recent requests, whose audit records are hidden
+	nodes          map[string]nodeCursor
+	startTime      time.Time // for a node that is not in nodes yet, only records after this time are new
+	newestTime     time.Time // time of the newest record seen
+	completeUpTo   time.Time // value of newest when all nodes last responded
+	silentNodes    int       // number of nodes whose records may be missing from the last poll
+	lastPollFailed bool      // no node responded to the last poll
 }
 
 // run shows the most recent records, and then polls for new records until ctx ends.
-func (t *follower) run(ctx context.Context, lines int, interval time.Duration) error {
+func (t *tailer) run(ctx context.Context, lines int, interval time.Duration) error {
 	if err := t.start(ctx, lines); err != nil {
 		return err
 	}
@@ -91,14 +91,14 @@ func (t *follower) run(ctx context.Context, lines int, interval time.Duration) e
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			t.failed = false
+			t.lastPollFailed = false
 			if err := t.show(fresh); err != nil {
 				return err
 			}
 		case errors.Is(err, errUnreadable) || !isTransient(err):
 			return err
-		case !t.failed:
-			t.failed = true
+		case !t.lastPollFailed:
+			t.lastPollFailed = true
 			fmt.Fprintf(t.Err, "lockstep: no node answers, still trying: %v\n", err)
 		}
 	}
@@ -115,21 +115,21 @@ func isTransient(err error) bool {
 }
 
 // start shows the most recent records, and remembers the latest record seen from each node.
-func (t *follower) start(ctx context.Context, lines int) error {
+func (t *tailer) start(ctx context.Context, lines int) error {
 	var last []event
-	silent, err := t.pages(ctx, func(events []event) bool {
+	silent, err := t.forEachPage(ctx, func(events []event) bool {
 		last = append(last, events...)
 		return len(last) == 0 // Continue only while the pages are empty.
 	})
 	if err != nil {
 		return err
 	}
-	t.begun = t.now().Add(-clockSkewMargin)
+	t.startTime = t.now().Add(-clockSkewMargin)
 	for _, e := range last {
 		t.markSeen(&e)
 	}
-	if !t.newest.IsZero() {
-		t.begun = t.newest
+	if !t.newestTime.IsZero() {
+		t.startTime = t.newestTime
 	}
 	t.noteSilentNodes(silent)
 	last = last[:min(lines, len(last))]
@@ -138,10 +138,10 @@ func (t *follower) start(ctx context.Context, lines int) error {
 }
 
 // poll returns the new records, oldest first.
-func (t *follower) poll(ctx context.Context) (fresh []event, err error) {
+func (t *tailer) poll(ctx context.Context) (fresh []event, err error) {
 	met := map[string]bool{}
 	since := t.completeUpTo.Add(-clockSkewMargin)
-	silent, err := t.pages(ctx, func(events []event) bool {
+	silent, err := t.forEachPage(ctx, func(events []event) bool {
 		for i := range events {
 			e := &events[i]
 			if t.isNew(e) {
@@ -165,8 +165,8 @@ func (t *follower) poll(ctx context.Context) (fresh []event, err error) {
 	return fresh, nil
 }
 
-// pages calls take with the newest records, page by page, until take returns false.
-func (t *follower) pages(ctx context.Context, take func([]event) bool) (silent int, err error) {
+// forEachPage calls take with the newest records, page by page, until take returns false.
+func (t *tailer) forEachPage(ctx context.Context, take func([]event) bool) (silent int, err error) {
 	q, meta := t.query, client.Meta{}
 	q.Limit = pageSize
 	return eachPage(ctx, t.client, q, func(a *kms.LookupEventsAnswer) (bool, error) {
@@ -186,15 +186,15 @@ func (t *follower) pages(ctx context.Context, take func([]event) bool) (silent i
 
 // isNew reports whether a record has not been shown yet. If a node lost its files and restarted its numbering, its new
 // records are recognized by their time.
-func (t *follower) isNew(e *event) bool {
+func (t *tailer) isNew(e *event) bool {
 	last, known := t.nodes[e.Additional.Node]
 	if !known {
-		return e.Time.After(t.begun)
+		return e.Time.After(t.startTime)
 	}
 	return e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin))
 }
 
-func (t *follower) markSeen(e *event) {
+func (t *tailer) markSeen(e *event) {
 	last := t.nodes[e.Additional.Node]
 	if e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin)) {
 		last.seq = e.Additional.Seq
@@ -203,31 +203,31 @@ func (t *follower) markSeen(e *event) {
 		last.time = e.Time
 	}
 	t.nodes[e.Additional.Node] = last
-	if e.Time.After(t.newest) {
-		t.newest = e.Time
+	if e.Time.After(t.newestTime) {
+		t.newestTime = e.Time
 	}
 }
 
 // noteSilentNodes records how many nodes failed to deliver their records in a poll. It advances completeUpTo only if
 // there were none. Later polls search back to completeUpTo, and so find the records that were missed.
-func (t *follower) noteSilentNodes(silent int) {
+func (t *tailer) noteSilentNodes(silent int) {
 	if silent > t.silentNodes {
 		warnSilentNodes(t.Err, silent)
 	}
 	if t.silentNodes = silent; silent == 0 {
-		t.completeUpTo = t.newest
+		t.completeUpTo = t.newestTime
 	}
 }
 
-func (t *follower) show(events []event) error {
+func (t *tailer) show(events []event) error {
 	events = slices.DeleteFunc(events, func(e event) bool {
 		return e.RequestID != "" && slices.Contains(t.ownRequestIDs, e.RequestID)
 	})
-	if !t.JSON() {
+	if !t.WantsJSON() {
 		return t.table.write(events)
 	}
 	for _, e := range events {
-		if _, err := fmt.Fprintf(t.Out, "%s\n", text.Shown(e.raw)); err != nil {
+		if _, err := fmt.Fprintf(t.Out, "%s\n", text.EscapeInvisible(e.raw)); err != nil {
 			return err
 		}
 	}

@@ -105,7 +105,8 @@ func TestTail(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		f := &follower{commands: commands{&cli.App{Streams: cli.Streams{Out: &out, Err: io.Discard}}, func() time.Time { return now }},
+		f := &tailer{commands: commands{&cli.App{Streams: cli.Streams{Out: &out, Err: io.Discard}},
+			func() time.Time { return now }},
 			client: cl, nodes: map[string]nodeCursor{}, table: eventTable{out: &out}}
 		tr.page = max(tr.page, len(tr.records)) // The first page covers every node.
 		if err := f.start(context.Background(), 0); err != nil {

@@ -41,7 +41,7 @@ stop) is only a remark. Exit status: 0 intact, 1 a fault or an unreadable file, 
 				return err
 			}
 			if checkpoint != "" {
-				text, err := c.Text(checkpoint)
+				text, err := c.ReadText(checkpoint)
 				if err == nil {
 					o.Checkpoint, err = verify.ParseCheckpoint(text)
 				}
@@ -83,7 +83,7 @@ func (c commands) verifyFiles(args []string, o verify.Options) error {
 	return nil
 }
 
-func toVerifyFiles(inputs []*input) []verify.File {
+func toVerifyFiles(inputs []*inputFile) []verify.File {
 	files := make([]verify.File, len(inputs))
 	for i, in := range inputs {
 		files[i] = verify.File{Name: in.path, Open: in.open}
@@ -132,10 +132,10 @@ func formatTime(t time.Time) string {
 }
 
 // findInputs returns the files that the arguments name, without duplicates.
-func findInputs(args []string) ([]*input, error) {
-	var all []*input
+func findInputs(args []string) ([]*inputFile, error) {
+	var all []*inputFile
 	for _, arg := range args {
-		paths, err := expand(arg)
+		paths, err := expandFileArg(arg)
 		if err != nil {
 			return nil, err
 		}
@@ -150,7 +150,7 @@ func findInputs(args []string) ([]*input, error) {
 				twice = twice || os.SameFile(in.info, info)
 			}
 			if !twice {
-				all = append(all, &input{path: path, info: info})
+				all = append(all, &inputFile{path: path, info: info})
 			}
 		}
 	}

@@ -50,8 +50,8 @@ func (a *App) HasIdentity() bool {
 		a.FlagOrEnv(a.clientCert, "LOCKSTEP_CLIENT_CERT", "") != ""
 }
 
-// ByCertificate reports whether a client certificate is the only identity that is given.
-func (a *App) ByCertificate() bool {
+// UsesOnlyCertificate reports whether a client certificate is the only identity that is given.
+func (a *App) UsesOnlyCertificate() bool {
 	return a.Env("LOCKSTEP_ACCESS_KEY_ID") == "" && a.Env("LOCKSTEP_SESSION_TOKEN") == "" && a.HasIdentity()
 }
 
@@ -168,7 +168,7 @@ func (a *App) ClientConfig() (client.Config, error) {
 	if err := a.CheckOutput(); err != nil {
 		return client.Config{}, err
 	}
-	tlsConfig, err := a.tls()
+	tlsConfig, err := a.loadTLSConfig()
 	if err != nil {
 		return client.Config{}, err
 	}
@@ -185,7 +185,7 @@ func (a *App) ClientConfig() (client.Config, error) {
 	}, nil
 }
 
-func (a *App) tls() (*tls.Config, error) {
+func (a *App) loadTLSConfig() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if file := a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""); file != "" {
 		pool, err := transport.LoadPool(file)

@@ -41,9 +41,10 @@ func Command[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Reques
 	return a.finishCommand(cmd, o.op)
 }
 
-// Show is like Command, for a response that contains a JSON document such as a policy. Without -o json, the command
-// prints the document itself instead of a table.
-func Show[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Request, Answer], r *Request, fill func(args []string) error, document func(*Answer) string) *cobra.Command {
+// DocumentCommand is like Command, for a response that contains a JSON document such as a policy. Without -o json, the
+// command prints the document itself instead of a table.
+func DocumentCommand[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Request, Answer], r *Request,
+	fill func(args []string) error, document func(*Answer) string) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := fill(args); err != nil {
 			return err
@@ -55,8 +56,9 @@ func Show[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Request, 
 	return a.finishCommand(cmd, o.op)
 }
 
-// Listing sets cmd up to read and print all pages of the list operation o.
-func Listing[Request, Answer, Entry any](a *App, cmd *cobra.Command, o Operation[Request, Answer], r *Request, page Page,
+// ListCommand sets cmd up to read and print all pages of the list operation o.
+func ListCommand[Request, Answer, Entry any](a *App, cmd *cobra.Command, o Operation[Request, Answer], r *Request,
+	page Page,
 	fill func(args []string) error, parts func(*Answer) (*[]Entry, *string), table func(io.Writer, []Entry)) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := fill(args); err != nil {
@@ -78,15 +80,15 @@ func (a *App) finishCommand(cmd *cobra.Command, op *kms.Operation) *cobra.Comman
 	return Calls(cmd, op.Name)
 }
 
-// Say returns a function that prints one sentence. Pass it as the table argument of Command for an operation whose
-// response is empty.
-func Say(sentence func() string) func(io.Writer, *kms.Empty) {
+// PrintSentence returns a function that prints one sentence. Pass it as the table argument of Command for an operation
+// whose response is empty.
+func PrintSentence(sentence func() string) func(io.Writer, *kms.Empty) {
 	return func(w io.Writer, _ *kms.Empty) { fmt.Fprintln(w, sentence()) }
 }
 
-// Into returns a function that stores a command's arguments, in order, in the given request fields. Pass it as the
+// ArgsInto returns a function that stores a command's arguments, in order, in the given request fields. Pass it as the
 // fill argument of Command.
-func Into(to ...*string) func(args []string) error {
+func ArgsInto(to ...*string) func(args []string) error {
 	return func(args []string) error {
 		for i, p := range to {
 			*p = args[i]

@@ -16,7 +16,7 @@ import (
 // longer, the user could type the name faster.
 const completionTimeout = 2 * time.Second
 
-const aliasName = "alias/NAME"
+const aliasPlaceholder = "alias/NAME"
 
 // KeyFlagAnnotation marks the flags that KeyVar defined.
 const KeyFlagAnnotation = "names a key"
@@ -41,14 +41,14 @@ func (a *App) CompleteKeys(cmd *cobra.Command) {
 		}
 	})
 	names := argumentsOf(cmd)
-	if cmd.ValidArgsFunction != nil || !slices.Contains(names, "KEY") && !slices.Contains(names, aliasName) {
+	if cmd.ValidArgsFunction != nil || !slices.Contains(names, "KEY") && !slices.Contains(names, aliasPlaceholder) {
 		return
 	}
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		switch {
 		case len(args) < len(names) && names[len(args)] == "KEY":
 			return a.keyCompletions(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp
-		case len(args) < len(names) && names[len(args)] == aliasName && cmd.Name() != "create":
+		case len(args) < len(names) && names[len(args)] == aliasPlaceholder && cmd.Name() != "create":
 			return a.keyCompletions(cmd.Context(), typed, false), cobra.ShellCompDirectiveNoFileComp
 		}
 		return nil, cobra.ShellCompDirectiveDefault

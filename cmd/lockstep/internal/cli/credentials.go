@@ -29,7 +29,7 @@ func (a *App) WithCredentials(file string) (*App, error) {
 	if file == "" {
 		return a, nil
 	}
-	content, err := a.Text(file)
+	content, err := a.ReadText(file)
 	if err != nil {
 		return nil, err
 	}

@@ -35,9 +35,9 @@ func IsUsageError(err error) bool {
 	return wrong
 }
 
-// WithRemedy adds advice to TLS and HTTP errors that a wrong flag or environment variable causes, such as a missing
+// WithAdvice adds advice to TLS and HTTP errors that a wrong flag or environment variable causes, such as a missing
 // CA certificate. It returns other errors unchanged.
-func (a *App) WithRemedy(err error) error {
+func (a *App) WithAdvice(err error) error {
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		if errors.As(e.Err, new(x509.HostnameError)) {
 			return fmt.Errorf("%w: use an address that the certificate names ('lockstep cert server --host' makes one for others)", err)
@@ -56,7 +56,7 @@ func (a *App) WithRemedy(err error) error {
 // OneLine returns the text of err on one line, escaped for display on a terminal.
 func OneLine(err error) string {
 	line := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
-	return string(text.Shown([]byte(line)))
+	return string(text.EscapeInvisible([]byte(line)))
 }
 
 // IsTransient reports whether err says that the cluster cannot be reached or cannot serve at present, as opposed to

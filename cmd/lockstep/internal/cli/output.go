@@ -56,7 +56,7 @@ func writeTable(out io.Writer, width int, table func(w io.Writer)) error {
 	w := tabwriter.NewWriter(&b, 0, 4, columnGap, ' ', 0)
 	_, _ = io.WriteString(w, fitToWidth(rows.String(), width)) // Writing to memory cannot fail.
 	w.Flush()
-	_, err := out.Write(text.Shown(b.Bytes()))
+	_, err := out.Write(text.EscapeInvisible(b.Bytes()))
 	return err
 }
 
@@ -69,7 +69,7 @@ func PrintJSON(w io.Writer, v any) error {
 	if err := e.Encode(v); err != nil {
 		return err
 	}
-	_, err := w.Write(text.Shown(b.Bytes()))
+	_, err := w.Write(text.EscapeInvisible(b.Bytes()))
 	return err
 }
 
@@ -102,7 +102,7 @@ func Row(w io.Writer, cells ...any) {
 
 // Cell formats s for a table cell. It quotes s if s contains characters that would break the layout.
 func Cell(s string) string {
-	if strings.ContainsFunc(s, text.Hidden) {
+	if strings.ContainsFunc(s, text.IsInvisible) {
 		return strconv.QuoteToGraphic(s)
 	}
 	return s
@@ -160,15 +160,15 @@ func JoinWords[T ~string](list []T) string {
 	return b.String()
 }
 
-// maxInput limits the bytes that a command reads from a file or standard input. The largest expected input is a
+// maxInputBytes limits the bytes that a command reads from a file or standard input. The largest expected input is a
 // ciphertext of 6144 bytes in base64.
-const maxInput = 1 << 20
+const maxInputBytes = 1 << 20
 
-// JSON reports whether responses are printed as JSON.
-func (a *App) JSON() bool { return a.output == "json" }
+// WantsJSON reports whether responses are printed as JSON.
+func (a *App) WantsJSON() bool { return a.output == "json" }
 
-// Input returns the content of file, or of standard input when file is empty or "-".
-func (a *App) Input(file string) ([]byte, error) {
+// ReadInput returns the content of file, or of standard input when file is empty or "-".
+func (a *App) ReadInput(file string) ([]byte, error) {
 	r := a.In
 	if file != "" && file != "-" {
 		f, err := os.Open(file)
@@ -178,12 +178,12 @@ func (a *App) Input(file string) ([]byte, error) {
 		defer f.Close()
 		r = f
 	}
-	b, err := io.ReadAll(io.LimitReader(r, maxInput+1))
+	b, err := io.ReadAll(io.LimitReader(r, maxInputBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(b) > maxInput {
-		return nil, fmt.Errorf("the input is larger than %d bytes", maxInput)
+	if len(b) > maxInputBytes {
+		return nil, fmt.Errorf("the input is larger than %d bytes", maxInputBytes)
 	}
 	return b, nil
 }
@@ -204,13 +204,13 @@ func (a *App) Ask(question string) (string, error) {
 	return strings.TrimSpace(typed), nil
 }
 
-// Text is like Input, but converts the content to UTF-8 and removes byte order marks. PEM is like Text for a file of
-// PEM blocks, and rejects a damaged block.
-func (a *App) Text(file string) ([]byte, error) { return a.readDecoded(file, text.Decode) }
-func (a *App) PEM(file string) ([]byte, error)  { return a.readDecoded(file, text.WholePEM) }
+// ReadText is like Input, but converts the content to UTF-8 and removes byte order marks. PEM is like Text for a file
+// of PEM blocks, and rejects a damaged block.
+func (a *App) ReadText(file string) ([]byte, error) { return a.readDecoded(file, text.Decode) }
+func (a *App) ReadPEM(file string) ([]byte, error)  { return a.readDecoded(file, text.StrictPEM) }
 
 func (a *App) readDecoded(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
-	raw, err := a.Input(file)
+	raw, err := a.ReadInput(file)
 	if err != nil {
 		return nil, err
 	}
@@ -228,10 +228,10 @@ func inputName(file string) string {
 	return file
 }
 
-// Document returns the policy document in file, or on standard input if file is empty or "-". It does not reformat the
-// document, so that positions in error messages match the file.
-func (a *App) Document(file string) (kms.PolicyDocument, error) {
-	b, err := a.Text(file)
+// ReadPolicy returns the policy document in file, or on standard input if file is empty or "-". It does not reformat
+// the document, so that positions in error messages match the file.
+func (a *App) ReadPolicy(file string) (kms.PolicyDocument, error) {
+	b, err := a.ReadText(file)
 	name := inputName(file)
 	switch {
 	case err != nil:
@@ -247,7 +247,7 @@ func (a *App) Document(file string) (kms.PolicyDocument, error) {
 // DocumentBytes returns a JSON document for printing: unchanged, except that invisible characters are escaped and a
 // final newline is ensured.
 func DocumentBytes(document string) []byte {
-	return text.Shown([]byte(strings.TrimSuffix(document, "\n") + "\n"))
+	return text.EscapeInvisible([]byte(strings.TrimSuffix(document, "\n") + "\n"))
 }
 
 // DecodeBase64 decodes standard base64, ignoring spaces and newlines.

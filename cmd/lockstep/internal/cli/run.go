@@ -58,7 +58,7 @@ func RunRaw[Request, Answer any](ctx context.Context, a *App, method Method[Requ
 // CallRaw is like RunRaw, but uses an existing client.
 func CallRaw[Request, Answer any](ctx context.Context, a *App, c *client.Client, method Method[Request, Answer], r *Request, content func(*Answer) []byte) error {
 	return call(ctx, a, c, method, r, func(answer *Answer, _ *client.Meta) error {
-		if a.JSON() {
+		if a.WantsJSON() {
 			return PrintJSON(a.Out, answer)
 		}
 		_, err := a.Out.Write(content(answer))

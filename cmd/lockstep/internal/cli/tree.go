@@ -84,9 +84,9 @@ func Complete[T ~string](cmd *cobra.Command, flag string, words []T) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(list, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// WordVar defines a flag whose value is one of words, with shell completion. Validation is left to the cluster, because
+// EnumVar defines a flag whose value is one of words, with shell completion. Validation is left to the cluster, because
 // a later release may accept more values.
-func WordVar[T ~string](cmd *cobra.Command, p *T, flag string, words []T, usage string) {
+func EnumVar[T ~string](cmd *cobra.Command, p *T, flag string, words []T, usage string) {
 	cmd.Flags().Var(stringValue[T]{p}, flag, usage)
 	Complete(cmd, flag, words)
 }

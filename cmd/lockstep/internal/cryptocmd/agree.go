@@ -52,21 +52,21 @@ it in base64. It is the x-coordinate as it is: derive keys from it before use.
 		Example: "  lockstep derive-shared-secret alias/agree --public-key theirs.pem",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
-			given, err := a.Input(file)
+			given, err := a.ReadInput(file)
 			if err != nil {
 				return err
 			}
 			if r.PublicKey, err = publicKeyDER(given); err != nil {
 				return err
 			}
-			return runBytes(cmd.Context(), a.App, (*client.Client).DeriveSharedSecret, r, raw,
+			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).DeriveSharedSecret, r, raw,
 				func(answer *kms.DeriveSharedSecretAnswer) []byte { return answer.SharedSecret })
 		},
 	}
 	cmd.Flags().StringVar(&file, "public-key", "", "file with the other's public key")
 	_ = cmd.MarkFlagRequired("public-key")
 	rawVar(cmd, &raw, false, "secret")
-	cli.WordVar(cmd, &r.KeyAgreementAlgorithm, "algorithm", kms.KeyAgreementAlgorithms, "key agreement algorithm")
+	cli.EnumVar(cmd, &r.KeyAgreementAlgorithm, "algorithm", kms.KeyAgreementAlgorithms, "key agreement algorithm")
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "DeriveSharedSecret")
 }
@@ -84,7 +84,7 @@ func (a commands) encapsulate() *cobra.Command {
 			})
 		},
 	}
-	cli.WordVar(cmd, &r.EncapsulationAlgorithm, "algorithm", kms.EncapsulationAlgorithms, "encapsulation algorithm")
+	cli.EnumVar(cmd, &r.EncapsulationAlgorithm, "algorithm", kms.EncapsulationAlgorithms, "encapsulation algorithm")
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Encapsulate")
 }
@@ -102,13 +102,13 @@ func (a commands) decapsulate() *cobra.Command {
 			if r.SharedSecretCiphertextBlob, err = a.readCiphertext(args, 1, file, "CIPHERTEXT"); err != nil {
 				return err
 			}
-			return runBytes(cmd.Context(), a.App, (*client.Client).Decapsulate, r, raw,
+			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Decapsulate, r, raw,
 				func(answer *kms.DecapsulateAnswer) []byte { return answer.SharedSecret })
 		},
 	}
 	cmd.Flags().StringVar(&file, "in", "", "file with the ciphertext (default: standard input)")
 	rawVar(cmd, &raw, false, "secret")
-	cli.WordVar(cmd, &r.EncapsulationAlgorithm, "algorithm", kms.EncapsulationAlgorithms, "encapsulation algorithm")
+	cli.EnumVar(cmd, &r.EncapsulationAlgorithm, "algorithm", kms.EncapsulationAlgorithms, "encapsulation algorithm")
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Decapsulate")
 }

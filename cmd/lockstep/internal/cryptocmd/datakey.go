@@ -49,7 +49,7 @@ plaintext; 'lockstep decrypt' gives it back.
 		},
 	}
 	f := cmd.Flags()
-	cli.WordVar(cmd, &r.KeySpec, "spec", kms.DataKeySpecs, "AES_256 or AES_128")
+	cli.EnumVar(cmd, &r.KeySpec, "spec", kms.DataKeySpecs, "AES_256 or AES_128")
 	f.IntVar(&length, "bytes", 0, "length in bytes, 1 to 1024, instead of --spec")
 	f.BoolVar(&without, "without-plaintext", false, "answer the encrypted key only")
 	f.StringArrayVar(&context, "context", nil, contextHelp)
@@ -86,7 +86,7 @@ The private key is PKCS #8 and the public one SubjectPublicKeyInfo, both in DER 
 			})
 		},
 	}
-	cli.WordVar(cmd, &r.KeyPairSpec, "spec", kms.DataKeyPairSpecs, "type of the key pair")
+	cli.EnumVar(cmd, &r.KeyPairSpec, "spec", kms.DataKeyPairSpecs, "type of the key pair")
 	_ = cmd.MarkFlagRequired("spec")
 	cmd.Flags().BoolVar(&without, "without-plaintext", false, "answer the private key encrypted only")
 	cmd.Flags().StringArrayVar(&context, "context", nil, contextHelp)
@@ -107,7 +107,8 @@ func (a commands) random() *cobra.Command {
 					return cli.UsageErrorf("%q is not a number of bytes", args[0])
 				}
 			}
-			return runBytes(cmd.Context(), a.App, (*client.Client).GenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: &n}, raw,
+			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).GenerateRandom,
+				&kms.GenerateRandomRequest{NumberOfBytes: &n}, raw,
 				func(answer *kms.GenerateRandomAnswer) []byte { return answer.Plaintext })
 		},
 	}

@@ -57,7 +57,7 @@ func (a commands) encrypt() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID, r.Plaintext = args[0], []byte(text)
 			if !cmd.Flags().Changed("plaintext-text") {
-				if r.Plaintext, err = a.Input(file); err != nil {
+				if r.Plaintext, err = a.ReadInput(file); err != nil {
 					return err
 				}
 			} else if file != "" {
@@ -66,7 +66,8 @@ func (a commands) encrypt() *cobra.Command {
 			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
 				return err
 			}
-			return runBytes(cmd.Context(), a.App, (*client.Client).Encrypt, r, raw, func(answer *kms.EncryptAnswer) []byte { return answer.CiphertextBlob })
+			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Encrypt, r, raw,
+				func(answer *kms.EncryptAnswer) []byte { return answer.CiphertextBlob })
 		},
 	}
 	f := cmd.Flags()
@@ -74,7 +75,7 @@ func (a commands) encrypt() *cobra.Command {
 	f.StringVar(&text, "plaintext-text", "", "text to encrypt; others on this machine can see it while the command runs")
 	rawVar(cmd, &raw, false, "ciphertext")
 	f.StringArrayVar(&context, "context", nil, contextHelp)
-	cli.WordVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
+	cli.EnumVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Encrypt")
 }
@@ -91,7 +92,7 @@ func (a commands) readCiphertext(args []string, i int, file, name string) ([]byt
 		}
 		return cli.DecodeBase64([]byte(args[i]))
 	}
-	b, err := a.Input(file)
+	b, err := a.ReadInput(file)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +121,8 @@ is, or in base64 with --raw=false. The ciphertext of a symmetric key names its k
 			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
 				return err
 			}
-			return runBytes(cmd.Context(), a.App, (*client.Client).Decrypt, r, raw, func(answer *kms.DecryptAnswer) []byte { return answer.Plaintext })
+			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).Decrypt, r, raw,
+				func(answer *kms.DecryptAnswer) []byte { return answer.Plaintext })
 		},
 	}
 	f := cmd.Flags()
@@ -128,7 +130,7 @@ is, or in base64 with --raw=false. The ciphertext of a symmetric key names its k
 	f.StringVar(&file, "in", "", "file to decrypt (default: standard input)")
 	rawVar(cmd, &raw, true, "plaintext")
 	f.StringArrayVar(&context, "context", nil, "encryption context that it was encrypted with, NAME=VALUE, repeatable")
-	cli.WordVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
+	cli.EnumVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Decrypt")
 }
@@ -156,7 +158,8 @@ the node: the plaintext does not leave it.
 			if r.DestinationEncryptionContext, err = cli.ParseContext(context); err != nil {
 				return err
 			}
-			return runBytes(cmd.Context(), a.App, (*client.Client).ReEncrypt, r, raw, func(answer *kms.ReEncryptAnswer) []byte { return answer.CiphertextBlob })
+			return connectAndPrintBytes(cmd.Context(), a.App, (*client.Client).ReEncrypt, r, raw,
+				func(answer *kms.ReEncryptAnswer) []byte { return answer.CiphertextBlob })
 		},
 	}
 	f := cmd.Flags()
@@ -165,9 +168,9 @@ the node: the plaintext does not leave it.
 	rawVar(cmd, &raw, false, "new ciphertext")
 	f.StringArrayVar(&sourceContext, "source-context", nil, "encryption context of the old ciphertext, NAME=VALUE, repeatable")
 	f.StringArrayVar(&context, "context", nil, "encryption context of the new ciphertext, NAME=VALUE, repeatable")
-	cli.WordVar(cmd, &r.SourceEncryptionAlgorithm, "source-algorithm", kms.EncryptionAlgorithms,
+	cli.EnumVar(cmd, &r.SourceEncryptionAlgorithm, "source-algorithm", kms.EncryptionAlgorithms,
 		"encryption algorithm of the old ciphertext, for RSA keys (default SYMMETRIC_DEFAULT)")
-	cli.WordVar(cmd, &r.DestinationEncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
+	cli.EnumVar(cmd, &r.DestinationEncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "ReEncrypt")
 }

@@ -37,7 +37,7 @@ func chooseAlgorithm[T ~string](ctx context.Context, c *client.Client, key strin
 // prepareMessageCall reads the message, connects to the cluster and chooses the algorithm.
 func prepareMessageCall[T ~string](ctx context.Context, a commands, o *messageFlags, key string, message *kms.Sensitive,
 	given *T, of func(*kms.KeyMetadata) []T) (c *client.Client, err error) {
-	if *message, err = a.Input(o.in); err != nil {
+	if *message, err = a.ReadInput(o.messageFile); err != nil {
 		return nil, err
 	}
 	if c, err = a.Connect(); err != nil {
@@ -51,12 +51,12 @@ func macAlgorithms(k *kms.KeyMetadata) []kms.MacAlgorithm         { return k.Mac
 
 // messageFlags holds the flags of the commands that read a message and produce or check a signature or MAC.
 type messageFlags struct {
-	in  string // file with the message
-	raw bool   // whether the signature or MAC is raw bytes instead of base64
+	messageFile string // file with the message
+	raw         bool   // whether the signature or MAC is raw bytes instead of base64
 }
 
-func (o *messageFlags) add(cmd *cobra.Command, what string) {
-	cmd.Flags().StringVar(&o.in, "in", "", "file with the message (default: standard input)")
+func (o *messageFlags) register(cmd *cobra.Command, what string) {
+	cmd.Flags().StringVar(&o.messageFile, "in", "", "file with the message (default: standard input)")
 	rawVar(cmd, &o.raw, false, what)
 }
 
@@ -65,29 +65,31 @@ func rawVar(cmd *cobra.Command, p *bool, defaultValue bool, what string) {
 }
 
 func formatFlag(cmd *cobra.Command, p *kms.SignatureFormat) {
-	cli.WordVar(cmd, p, "signature-format", kms.SignatureFormats, "der (default), or raw: r and s of ECDSA in full length, as JSON Web Tokens have them")
+	cli.EnumVar(cmd, p, "signature-format", kms.SignatureFormats,
+		"der (default), or raw: r and s of ECDSA in full length, as JSON Web Tokens have them")
 }
 
 func algorithmFlag[T ~string](cmd *cobra.Command, p *T, words []T) {
-	cli.WordVar(cmd, p, "algorithm", words, "algorithm (default: the key's only one)")
+	cli.EnumVar(cmd, p, "algorithm", words, "algorithm (default: the key's only one)")
 }
 
 func messageTypeFlag(cmd *cobra.Command, p *kms.MessageType) {
-	cli.WordVar(cmd, p, "message-type", kms.MessageTypes, "what the input is (default RAW): the message, its digest, or its mu for ML-DSA")
+	cli.EnumVar(cmd, p, "message-type", kms.MessageTypes,
+		"what the input is (default RAW): the message, its digest, or its mu for ML-DSA")
 }
 
-// readProof returns the signature or MAC to verify, from the argument or from file.
-func (a commands) readProof(args []string, file string, o *messageFlags, name string) ([]byte, error) {
+// readSignatureOrMAC returns the signature or MAC to verify, from the argument or from file.
+func (a commands) readSignatureOrMAC(args []string, file string, o *messageFlags, name string) ([]byte, error) {
 	if (len(args) > 1) == (file != "") {
 		return nil, cli.UsageErrorf("give the %s as argument or with --%s", name, name)
 	}
 	if len(args) > 1 {
 		return cli.DecodeBase64([]byte(args[1]))
 	}
-	if file == "-" && (o.in == "" || o.in == "-") {
+	if file == "-" && (o.messageFile == "" || o.messageFile == "-") {
 		return nil, cli.UsageErrorf("message and %s cannot both come from standard input", name)
 	}
-	b, err := a.Input(file)
+	b, err := a.ReadInput(file)
 	if err != nil || o.raw {
 		return b, err
 	}
@@ -102,8 +104,10 @@ func printBytes[Request, Answer any](ctx context.Context, a *cli.App, c *client.
 	return cli.Call(ctx, a, c, method, r, func(w io.Writer, answer *Answer) { cli.Row(w, of(answer)) })
 }
 
-// runBytes connects to the cluster, calls an operation that returns bytes, and prints them as printBytes does.
-func runBytes[Request, Answer any](ctx context.Context, a *cli.App, method cli.Method[Request, Answer], r *Request, raw bool, of func(*Answer) []byte) error {
+// connectAndPrintBytes connects to the cluster, calls an operation that returns bytes, and prints them as printBytes
+// does.
+func connectAndPrintBytes[Request, Answer any](ctx context.Context, a *cli.App, method cli.Method[Request, Answer],
+	r *Request, raw bool, of func(*Answer) []byte) error {
 	c, err := a.Connect()
 	if err != nil {
 		return err
@@ -133,7 +137,7 @@ its digest: --message-type DIGEST.
 			return printBytes(cmd.Context(), a.App, c, (*client.Client).Sign, r, o.raw, func(answer *kms.SignAnswer) []byte { return answer.Signature })
 		},
 	}
-	o.add(cmd, "signature")
+	o.register(cmd, "signature")
 	algorithmFlag(cmd, &r.SigningAlgorithm, kms.SigningAlgorithms)
 	messageTypeFlag(cmd, &r.MessageType)
 	formatFlag(cmd, &r.SignatureFormat)
@@ -154,7 +158,7 @@ is not or that it could not be checked.
 		Example: "  lockstep verify alias/signer --signature release.sig --in release.txt\n  lockstep verify alias/signer MEUCIQ... --algorithm ECDSA_SHA_256 < release.txt",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.Signature, err = a.readProof(args, file, &o, "signature"); err != nil {
+			if r.Signature, err = a.readSignatureOrMAC(args, file, &o, "signature"); err != nil {
 				return err
 			}
 			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm,
@@ -167,7 +171,7 @@ is not or that it could not be checked.
 			})
 		},
 	}
-	o.add(cmd, "signature")
+	o.register(cmd, "signature")
 	cmd.Flags().StringVar(&file, "signature", "", "file with the signature")
 	algorithmFlag(cmd, &r.SigningAlgorithm, kms.SigningAlgorithms)
 	messageTypeFlag(cmd, &r.MessageType)
@@ -192,7 +196,7 @@ func (a commands) generateMac() *cobra.Command {
 			return printBytes(cmd.Context(), a.App, c, (*client.Client).GenerateMac, r, o.raw, func(answer *kms.GenerateMacAnswer) []byte { return answer.Mac })
 		},
 	}
-	o.add(cmd, "MAC")
+	o.register(cmd, "MAC")
 	algorithmFlag(cmd, &r.MacAlgorithm, kms.MacAlgorithms)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "GenerateMac", "DescribeKey")
@@ -211,7 +215,7 @@ or that it could not be checked.
 		Example: "  lockstep verify-mac alias/mac --mac token.mac --in token.txt",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.Mac, err = a.readProof(args, file, &o, "mac"); err != nil {
+			if r.Mac, err = a.readSignatureOrMAC(args, file, &o, "mac"); err != nil {
 				return err
 			}
 			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
@@ -223,7 +227,7 @@ or that it could not be checked.
 			})
 		},
 	}
-	o.add(cmd, "MAC")
+	o.register(cmd, "MAC")
 	cmd.Flags().StringVar(&file, "mac", "", "file with the MAC")
 	algorithmFlag(cmd, &r.MacAlgorithm, kms.MacAlgorithms)
 	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)

@@ -34,13 +34,13 @@ type secrets struct {
 
 // node is one child process.
 type node struct {
-	name   string
-	dir    string
-	config string
-	cmd    *exec.Cmd     // the running process, or nil if it has exited
-	stdin  *os.File      // write end of the child's standard input; closing it stops the child
-	done   chan struct{} // closed when the current process has been reaped
-	died   error         // set if the last process exited unexpectedly
+	name       string
+	dir        string
+	configPath string
+	cmd        *exec.Cmd     // the running process, or nil if it has exited
+	stdin      *os.File      // write end of the child's standard input; closing it stops the child
+	done       chan struct{} // closed when the current process has been reaped
+	exitErr    error         // set if the last process exited unexpectedly
 }
 
 // cluster is a running dev cluster.
@@ -50,7 +50,7 @@ type cluster struct {
 	dir         string
 	temporary   bool
 	lock        *os.File
-	spawn       *spawner
+	spawner     *spawner
 	events      chan string // lines for watch to print
 	ready       atomic.Bool // set once the cluster has become ready; the env file exists from then on
 	wroteEnv    atomic.Bool // set once this cluster has written the env file
@@ -67,7 +67,7 @@ func newCluster(o options) (_ *cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &cluster{opts: o, executable: executable, dir: o.data, events: make(chan string, 64), spawn: newSpawner()}
+	d := &cluster{opts: o, executable: executable, dir: o.dataDir, events: make(chan string, 64), spawner: newSpawner()}
 	if d.dir == "" {
 		d.temporary = true
 		if d.dir, err = os.MkdirTemp("", "lockstep-dev-"); err != nil {
@@ -188,16 +188,16 @@ func (d *cluster) start(i int) error {
 		return err
 	}
 	defer r.Close()
-	cmd := exec.Command(d.executable, "server", "--config", n.config, "--exit-with-stdin")
+	cmd := exec.Command(d.executable, "server", "--config", n.configPath, "--exit-with-stdin")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = r, log, log
 	cmd.Env = nodeEnvironment()
 	// Signals from the terminal must reach only this process, which then stops the children in an orderly way.
 	platform.DetachChild(cmd)
-	if err := d.spawn.start(cmd); err != nil {
+	if err := d.spawner.start(cmd); err != nil {
 		w.Close()
 		return fmt.Errorf("starting %s: %w", n.name, err)
 	}
-	n.cmd, n.stdin, n.done, n.died = cmd, w, make(chan struct{}), nil
+	n.cmd, n.stdin, n.done, n.exitErr = cmd, w, make(chan struct{}), nil
 	go d.reap(i, n, cmd, n.done)
 	return nil
 }
@@ -226,7 +226,7 @@ func (d *cluster) reap(i int, n *node, cmd *exec.Cmd, done chan struct{}) {
 		if err == nil {
 			err = errors.New("exited")
 		}
-		n.died = fmt.Errorf("%s (process %d) died: %w", n.name, cmd.Process.Pid, err)
+		n.exitErr = fmt.Errorf("%s (process %d) died: %w", n.name, cmd.Process.Pid, err)
 	}
 	d.mu.Unlock()
 	close(done)
@@ -236,10 +236,10 @@ func (d *cluster) reap(i int, n *node, cmd *exec.Cmd, done chan struct{}) {
 	}
 }
 
-func (d *cluster) restartCommand(i int) string { return d.command(fmt.Sprint("restart ", i)) }
+func (d *cluster) restartCommand(i int) string { return d.userCommandLine(fmt.Sprint("restart ", i)) }
 
-// command returns the command line that the user must type to run a subcommand against this dev cluster.
-func (d *cluster) command(words string) string {
+// userCommandLine returns the command line that the user must type to run a subcommand against this dev cluster.
+func (d *cluster) userCommandLine(words string) string {
 	line := selfCommand(d.executable) + " dev " + words
 	if d.opts.basePort != defaultPort {
 		line += fmt.Sprintf(" --base-port %d", d.opts.basePort)
@@ -255,13 +255,14 @@ func (d *cluster) printEvent(format string, args ...any) {
 	}
 }
 
-// firstDeath returns the error of the first node that exited unexpectedly, or nil.
-func (d *cluster) firstDeath() error {
+// firstExitError returns the error of the first node that exited unexpectedly, or nil.
+func (d *cluster) firstExitError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.nodes {
-		if n.died != nil {
-			return fmt.Errorf("%w; the end of its log:\n%s", n.died, lastLines(filepath.Join(n.dir, "server.log"), 5))
+		if n.exitErr != nil {
+			return fmt.Errorf("%w; the end of its log:\n%s", n.exitErr,
+				lastLines(filepath.Join(n.dir, "server.log"), 5))
 		}
 	}
 	return nil
@@ -294,7 +295,7 @@ func (d *cluster) close() error {
 			<-done
 		}
 	}
-	d.spawn.close()
+	d.spawner.close()
 	var errs []error
 	if d.wroteEnv.Load() { // If this cluster never wrote the env file, the file may belong to another dev cluster.
 		if err := os.Remove(d.opts.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {

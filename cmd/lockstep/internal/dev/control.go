@@ -30,9 +30,9 @@ func controlPath(basePort int) (string, error) {
 	return filepath.Join(dir, fmt.Sprintf("%d.sock", basePort)), nil
 }
 
-// maxRequest is the size limit of a request on the control socket, in bytes. It leaves room for a full threshold of
-// key shares.
-const maxRequest = 8 << 10
+// maxRequestBytes is the size limit of a request on the control socket, in bytes. It leaves room for a full threshold
+// of key shares.
+const maxRequestBytes = 8 << 10
 
 // openControl starts serving the control socket. Call it only after the nodes have bound their API ports, because it
 // replaces any existing socket for the same base port.
@@ -80,11 +80,11 @@ func (d *cluster) serveControl(ctx context.Context, l net.Listener) {
 		go func() {
 			defer conn.Close()
 			conn.SetDeadline(time.Now().Add(time.Minute))
-			line, err := bufio.NewReaderSize(conn, maxRequest).ReadSlice('\n')
+			line, err := bufio.NewReaderSize(conn, maxRequestBytes).ReadSlice('\n')
 			if err != nil {
 				return
 			}
-			answer, err := d.control(ctx, string(line))
+			answer, err := d.handleControlRequest(ctx, string(line))
 			if err != nil {
 				fmt.Fprintf(conn, "error %s\n", strings.ReplaceAll(err.Error(), "\n", " "))
 				return
@@ -94,8 +94,8 @@ func (d *cluster) serveControl(ctx context.Context, l net.Listener) {
 	}
 }
 
-// control handles one request from the control socket.
-func (d *cluster) control(ctx context.Context, line string) (string, error) {
+// handleControlRequest handles one request from the control socket.
+func (d *cluster) handleControlRequest(ctx context.Context, line string) (string, error) {
 	words := strings.Fields(line)
 	if len(words) > 1 && words[0] == "unseal" {
 		return d.applyNewShares(ctx, words[1:])
@@ -156,8 +156,8 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 	}
 }
 
-// askDev sends one request to the 'lockstep dev' process that runs on basePort.
-func askDev(ctx context.Context, basePort int, request string) (string, error) {
+// sendControlRequest sends one request to the 'lockstep dev' process that runs on basePort.
+func sendControlRequest(ctx context.Context, basePort int, request string) (string, error) {
 	path, err := controlPath(basePort)
 	if err != nil {
 		return "", err

@@ -34,7 +34,7 @@ type options struct {
 	nodes     int // number of voters, until runDev adds the replicas to it
 	replicas  int
 	basePort  int
-	data      string
+	dataDir   string
 	envFile   string
 	accountID string
 	regions   []string
@@ -71,7 +71,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes, 1 to 7")
 	f.IntVar(&o.replicas, "replicas", 0, "number of further nodes that serve and have no vote, up to 50")
-	f.StringVar(&o.data, "data", "", "folder that keeps the cluster (default: a temporary one)")
+	f.StringVar(&o.dataDir, "data", "", "folder that keeps the cluster (default: a temporary one)")
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
@@ -87,7 +87,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 			if err != nil || n < 0 {
 				return cli.UsageErrorf("%q is not a node number; the first node is 0", args[0])
 			}
-			answer, err := askDev(cmd.Context(), o.basePort, fmt.Sprint("restart ", n))
+			answer, err := sendControlRequest(cmd.Context(), o.basePort, fmt.Sprint("restart ", n))
 			if err != nil {
 				return err
 			}
@@ -149,7 +149,7 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 		return err
 	}
 	d.printWelcome(out, time.Since(begin))
-	d.watch(ctx, out)
+	d.printEvents(ctx, out)
 	fmt.Fprintln(out, "\nStopping the nodes.")
 	return nil
 }
@@ -203,8 +203,8 @@ func (d *cluster) initialize(ctx context.Context) error {
 			}
 			return d.saveSecrets(secrets)
 		}
-		if err := d.pause(ctx, 50*time.Millisecond); err != nil {
-			return fmt.Errorf("the cluster could not be initialized: %w", errors.Join(err, d.firstDeath()))
+		if ended := d.pause(ctx, 50*time.Millisecond); ended != nil {
+			return fmt.Errorf("the cluster could not be initialized: %w", errors.Join(ended, err))
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (d *cluster) unseal(ctx context.Context, n int) error {
 
 // pause waits for the given time or until ctx ends. It fails immediately if a node has died.
 func (d *cluster) pause(ctx context.Context, wait time.Duration) error {
-	if err := d.firstDeath(); err != nil {
+	if err := d.firstExitError(); err != nil {
 		return err
 	}
 	t := time.NewTimer(wait)

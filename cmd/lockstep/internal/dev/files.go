@@ -27,7 +27,7 @@ func (d *cluster) writeConfigs() error {
 	}
 	for i := range d.opts.nodes {
 		n := &node{name: fmt.Sprintf("node-%d", i), dir: filepath.Join(d.dir, fmt.Sprintf("node-%d", i))}
-		n.config = filepath.Join(n.dir, "config.yaml")
+		n.configPath = filepath.Join(n.dir, "config.yaml")
 		if err := os.MkdirAll(n.dir, 0o700); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ dev: true
 		if i >= d.opts.nodes-d.opts.replicas {
 			text += "replica: true\n"
 		}
-		if err := cli.WriteFile(n.config, []byte(text), 0o600); err != nil {
+		if err := cli.WriteFile(n.configPath, []byte(text), 0o600); err != nil {
 			return err
 		}
 		d.nodes = append(d.nodes, n)
@@ -241,8 +241,8 @@ func (d *cluster) leader() (node, pid int) {
 	return -1, 0
 }
 
-// watch prints the cluster's events until ctx ends.
-func (d *cluster) watch(ctx context.Context, out io.Writer) {
+// printEvents prints the cluster's events until ctx ends.
+func (d *cluster) printEvents(ctx context.Context, out io.Writer) {
 	for {
 		select {
 		case <-ctx.Done():

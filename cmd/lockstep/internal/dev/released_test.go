@@ -16,7 +16,7 @@ func TestReleased(t *testing.T) {
 	for _, variable := range d.environment() {
 		now = append(now, "variable "+variable[0])
 	}
-	released.Hold(t, "dev-environment", now)
+	released.CheckPromises(t, "dev-environment", now)
 }
 
 // TestNodeEnvironment checks that nodes inherit the variables that all of them can share, and none that is specific to

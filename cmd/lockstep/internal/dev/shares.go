@@ -31,7 +31,7 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given := strings.Join(args, " ")
 			if len(args) == 0 {
-				all, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxRequest))
+				all, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxRequestBytes))
 				if err != nil {
 					return err
 				}
@@ -49,7 +49,7 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 			if len(shares) == 0 {
 				return cli.UsageErrorf("no key share was given; one begins with %s", sharePrefix)
 			}
-			answer, err := askDev(cmd.Context(), o.basePort, "unseal "+strings.Join(shares, " "))
+			answer, err := sendControlRequest(cmd.Context(), o.basePort, "unseal "+strings.Join(shares, " "))
 			if err != nil {
 				return err
 			}
@@ -61,7 +61,8 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 
 // supersededAdvice tells the user what to do when the stored shares no longer unseal the cluster.
 func (d *cluster) supersededAdvice() string {
-	return "a rekey has replaced the key shares in dev.json. Give a threshold of the new ones: " + d.command("unseal")
+	return "a rekey has replaced the key shares in dev.json. Give a threshold of the new ones: " +
+		d.userCommandLine("unseal")
 }
 
 // applyNewShares unseals every running node with the shares from a rekey, and stores them in dev.json. It first

@@ -39,7 +39,7 @@ func userOrRootInto(cmd *cobra.Command, user *string, to ...*string) func([]stri
 		if root, _ := cmd.Flags().GetBool("root"); root {
 			args = append([]string{kms.RootName}, args...)
 		}
-		return cli.Into(append([]*string{user}, to...)...)(args)
+		return cli.ArgsInto(append([]*string{user}, to...)...)(args)
 	}
 }
 
@@ -92,7 +92,7 @@ func (a commands) accessKeyDelete() *cobra.Command {
 	userOrRootArgs(cmd, "ACCESS-KEY-ID")
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAccessKey, (*client.Client).DeleteAccessKey), r,
 		userOrRootInto(cmd, &r.Name, &r.AccessKeyID),
-		cli.Say(func() string { return r.AccessKeyID + " is deleted." }))
+		cli.PrintSentence(func() string { return r.AccessKeyID + " is deleted." }))
 }
 
 func (a commands) accessKeyLastUsed() *cobra.Command {
@@ -101,7 +101,7 @@ func (a commands) accessKeyLastUsed() *cobra.Command {
 		Long:    "Shows when an access key was last used. If a node is down or was killed, its last hour of uses may be missing.",
 		Example: "  lockstep access-key last-used AKIAIOSFODNN7EXAMPLE"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetAccessKeyLastUsed, (*client.Client).GetAccessKeyLastUsed),
-		r, cli.Into(&r.AccessKeyID),
+		r, cli.ArgsInto(&r.AccessKeyID),
 		func(w io.Writer, answer *kms.AccessKeyLastUsedAnswer) {
 			cli.Pairs(w, "USER", answer.UserName, "LAST USED", answer.LastUsedDate)
 			cli.NonZeroPairs(w, "SERVICE", answer.ServiceName, "REGION", answer.Region, "NODES SILENT",

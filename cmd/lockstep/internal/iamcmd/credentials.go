@@ -22,14 +22,15 @@ type credentials struct {
 
 // credentialFormat selects how credentials are printed for other programs.
 type credentialFormat struct {
-	export  bool
-	process bool
+	shellExport       bool
+	credentialProcess bool
 }
 
 func credentialFormatFlags(cmd *cobra.Command) *credentialFormat {
 	f := &credentialFormat{}
-	cmd.Flags().BoolVar(&f.export, "export", false, "print lines for eval instead of a table")
-	cmd.Flags().BoolVar(&f.process, "credential-process", false, "print JSON for the credential_process setting of AWS clients")
+	cmd.Flags().BoolVar(&f.shellExport, "export", false, "print lines for eval instead of a table")
+	cmd.Flags().BoolVar(&f.credentialProcess, "credential-process", false,
+		"print JSON for the credential_process setting of AWS clients")
 	cmd.MarkFlagsMutuallyExclusive("export", "credential-process")
 	return f
 }
@@ -41,14 +42,14 @@ func printCredentials[Request, Answer any](cmd *cobra.Command, a commands, f *cr
 	of func(*Answer) credentials, table func(io.Writer, *Answer)) error {
 	var write func(credentials) []byte
 	switch {
-	case f.export:
+	case f.shellExport:
 		write = shellExports
-	case f.process:
+	case f.credentialProcess:
 		write = credentialProcessJSON
 	default:
 		return cli.Run(cmd.Context(), a.App, call, r, table)
 	}
-	if a.JSON() {
+	if a.WantsJSON() {
 		return cli.UsageErrorf("--export and --credential-process have a form of their own, without -o json")
 	}
 	return cli.RunRaw(cmd.Context(), a.App, call, r, func(answer *Answer) []byte { return write(of(answer)) })

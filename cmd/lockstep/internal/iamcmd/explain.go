@@ -15,12 +15,12 @@ import (
 
 func (a commands) simulate() *cobra.Command {
 	return a.simulationCommand("simulate", "Show whether a request would be allowed, and by which policy",
-		"Says whether a principal may do something, and which policy decides that. Nothing is done.", verdictTable)
+		"Says whether a principal may do something, and which policy decides that. Nothing is done.", printVerdictTable)
 }
 
 func (a commands) explain() *cobra.Command {
 	return a.simulationCommand("explain", "Explain why a request would be allowed or denied",
-		"Says in sentences what 'lockstep policy simulate' says in a table.", verdictSentences)
+		"Says in sentences what 'lockstep policy simulate' says in a table.", printVerdictSentences)
 }
 
 // simulationCommand builds a command that simulates an authorization decision and prints the verdict with table.
@@ -77,13 +77,13 @@ func statementLabel(v *kms.Verdict) string {
 	}
 }
 
-func verdictTable(w io.Writer, v *kms.Verdict) {
+func printVerdictTable(w io.Writer, v *kms.Verdict) {
 	cli.Pairs(w, "DECISION", v.Decision, "REASON", v.Reason)
 	cli.NonZeroPairs(w, "SOURCE", v.Source, "POLICY", v.PolicyID, "STATEMENT", statementLabel(v), "GRANT", v.GrantID)
 }
 
-// verdictSentences prints a verdict as sentences, one per line.
-func verdictSentences(w io.Writer, v *kms.Verdict) {
+// printVerdictSentences prints a verdict as sentences, one per line.
+func printVerdictSentences(w io.Writer, v *kms.Verdict) {
 	may := "may not"
 	if v.Decision == "allowed" {
 		may = "may"
@@ -115,8 +115,8 @@ accounts that the key policy names come last: they also need permission from the
 
 ` + cli.KeyHelp,
 		Example: "  lockstep who-can alias/app kms:Decrypt\n  lockstep who-can alias/app kms:ScheduleKeyDeletion -o json"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpWhoCan, (*client.Client).WhoCan), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID, &r.Action),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpWhoCan, (*client.Client).WhoCan), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID, &r.Action),
 		func(all *kms.WhoCanAnswer) (*[]kms.Verdict, *string) {
 			// Others lists principals outside the account. cli.List joins only the Allowed entries of the pages, so
 			// join Others here.

@@ -18,7 +18,7 @@ import (
 // It holds the kind's name for help texts and its API operations. For groups, the operations for tags and permissions
 // boundaries are unset.
 type identityKind struct {
-	noun, sample string // sample is the name used in examples
+	noun, exampleName string // sample is the name used in examples
 
 	delete         cli.Operation[kms.IdentityRequest, kms.Empty]
 	tag            cli.Operation[kms.TagIdentityRequest, kms.Empty]
@@ -34,8 +34,8 @@ type identityKind struct {
 	deleteBoundary cli.Operation[kms.IdentityRequest, kms.Empty]
 }
 
-func users() *identityKind {
-	return &identityKind{noun: "user", sample: "ann",
+func userKind() *identityKind {
+	return &identityKind{noun: "user", exampleName: "ann",
 		delete:       cli.NewEmptyOperation(kms.OpDeleteUser, (*client.Client).DeleteUser),
 		tag:          cli.NewEmptyOperation(kms.OpTagUser, (*client.Client).TagUser),
 		untag:        cli.NewEmptyOperation(kms.OpUntagUser, (*client.Client).UntagUser),
@@ -53,8 +53,8 @@ func users() *identityKind {
 	}
 }
 
-func groups() *identityKind {
-	return &identityKind{noun: "group", sample: "payments",
+func groupKind() *identityKind {
+	return &identityKind{noun: "group", exampleName: "payments",
 		delete:       cli.NewEmptyOperation(kms.OpDeleteGroup, (*client.Client).DeleteGroup),
 		attach:       cli.NewEmptyOperation(kms.OpAttachGroupPolicy, (*client.Client).AttachGroupPolicy),
 		detach:       cli.NewEmptyOperation(kms.OpDetachGroupPolicy, (*client.Client).DetachGroupPolicy),
@@ -66,8 +66,8 @@ func groups() *identityKind {
 	}
 }
 
-func roles() *identityKind {
-	return &identityKind{noun: "role", sample: "shop",
+func roleKind() *identityKind {
+	return &identityKind{noun: "role", exampleName: "shop",
 		delete:       cli.NewEmptyOperation(kms.OpDeleteRole, (*client.Client).DeleteRole),
 		tag:          cli.NewEmptyOperation(kms.OpTagRole, (*client.Client).TagRole),
 		untag:        cli.NewEmptyOperation(kms.OpUntagRole, (*client.Client).UntagRole),
@@ -85,8 +85,8 @@ func roles() *identityKind {
 	}
 }
 
-// describe prints a user, group or role.
-func describe(w io.Writer, e *kms.IdentityEntry) {
+// describeIdentity prints a user, group or role.
+func describeIdentity(w io.Writer, e *kms.IdentityEntry) {
 	cli.Pairs(w, "NAME", e.Name, "ID", e.ID, "ARN", e.ARN, "CREATED", e.CreatedAt)
 	cli.NonZeroPairs(w, "DESCRIPTION", e.Description, "BOUNDARY", e.PermissionsBoundary, "LONGEST SESSION",
 		time.Duration(e.MaxSessionDuration)*time.Second,
@@ -103,7 +103,7 @@ func compactJSON(document string) string {
 	return b.String()
 }
 
-func identityTable(w io.Writer, entries []kms.IdentityEntry) {
+func printIdentities(w io.Writer, entries []kms.IdentityEntry) {
 	cli.Row(w, "NAME", "ID", "ARN", "CREATED")
 	for _, e := range entries {
 		cli.Row(w, e.Name, e.ID, e.ARN, e.CreatedAt)
@@ -115,8 +115,11 @@ func getCommand[Answer any](a commands, k *identityKind, m cli.Operation[kms.Ide
 	entry func(*Answer) *kms.IdentityEntry) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Describe a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s get %s\n  lockstep %s get %s -o json", k.noun, k.sample, k.noun, k.sample)}
-	return cli.Command(a.App, cmd, m, r, cli.Into(&r.Name), func(w io.Writer, answer *Answer) { describe(w, entry(answer)) })
+		Example: fmt.Sprintf("  lockstep %s get %s\n  lockstep %s get %s -o json", k.noun, k.exampleName, k.noun,
+			k.exampleName)}
+	return cli.Command(a.App, cmd, m, r, cli.ArgsInto(&r.Name), func(w io.Writer, answer *Answer) {
+		describeIdentity(w, entry(answer))
+	})
 }
 
 // listCommand builds the command that lists all users, groups or roles.
@@ -124,38 +127,39 @@ func listCommand[Answer any](a commands, k *identityKind, m cli.Operation[kms.Li
 	parts func(*Answer) (*[]kms.IdentityEntry, *string)) *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the " + k.noun + "s of the account", Example: "  lockstep " + k.noun + " list"}
-	return cli.Listing(a.App, cmd, m, r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(), parts, identityTable)
+	return cli.ListCommand(a.App, cmd, m, r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(), parts,
+		printIdentities)
 }
 
 func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a " + k.noun, Long: "Deletes a " + k.noun + ". " + condition,
-		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.delete, r, cli.Into(&r.Name),
-		cli.Say(func() string { return r.Name + " is deleted." }))
+		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.exampleName)}
+	return cli.Command(a.App, cmd, k.delete, r, cli.ArgsInto(&r.Name),
+		cli.PrintSentence(func() string { return r.Name + " is deleted." }))
 }
 
 func (a commands) tag(k *identityKind) *cobra.Command {
 	r := &kms.TagIdentityRequest{}
 	cmd := &cobra.Command{Use: "tag NAME TAG=VALUE...", Short: "Set tags of a " + k.noun, Args: cli.AtLeast("NAME", "TAG=VALUE"),
 		Long:    "Sets tags of a " + k.noun + "; an existing tag with the same name is replaced. Policies can depend on them.",
-		Example: fmt.Sprintf("  lockstep %s tag %s team=payments stage=test", k.noun, k.sample)}
+		Example: fmt.Sprintf("  lockstep %s tag %s team=payments stage=test", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.tag, r, func(args []string) (err error) {
 		r.Name = args[0]
 		r.Tags, err = cli.ParseTags(args[1:])
 		return err
-	}, cli.Say(func() string { return r.Name + " is tagged." }))
+	}, cli.PrintSentence(func() string { return r.Name + " is tagged." }))
 }
 
 func (a commands) untag(k *identityKind) *cobra.Command {
 	r := &kms.UntagIdentityRequest{}
 	cmd := &cobra.Command{Use: "untag NAME TAG...", Short: "Remove tags from a " + k.noun, Args: cli.AtLeast("NAME", "TAG"),
 		Long:    "Removes tags from a " + k.noun + "; missing tags are ignored.",
-		Example: fmt.Sprintf("  lockstep %s untag %s stage", k.noun, k.sample)}
+		Example: fmt.Sprintf("  lockstep %s untag %s stage", k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.untag, r, func(args []string) error {
 		r.Name, r.TagKeys = args[0], args[1:]
 		return nil
-	}, cli.Say(func() string { return r.Name + " does not have these tags." }))
+	}, cli.PrintSentence(func() string { return r.Name + " does not have these tags." }))
 }
 
 func (a commands) boundary(k *identityKind) *cobra.Command {
@@ -167,15 +171,16 @@ func (a commands) boundary(k *identityKind) *cobra.Command {
 func (a commands) boundaryPut(k *identityKind) *cobra.Command {
 	r := &kms.PutBoundaryRequest{}
 	cmd := &cobra.Command{Use: "put NAME POLICY-ARN", Short: "Set a " + k.noun + "'s permissions boundary",
-		Example: fmt.Sprintf("  lockstep %s boundary put %s arn:aws:iam::111122223333:policy/limits", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.putBoundary, r, cli.Into(&r.Name, &r.PermissionsBoundary),
-		cli.Say(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))
+		Example: fmt.Sprintf("  lockstep %s boundary put %s arn:aws:iam::111122223333:policy/limits", k.noun,
+			k.exampleName)}
+	return cli.Command(a.App, cmd, k.putBoundary, r, cli.ArgsInto(&r.Name, &r.PermissionsBoundary),
+		cli.PrintSentence(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))
 }
 
 func (a commands) boundaryDelete(k *identityKind) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Remove the permissions boundary from a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.deleteBoundary, r, cli.Into(&r.Name),
-		cli.Say(func() string { return r.Name + " has no boundary." }))
+		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.exampleName)}
+	return cli.Command(a.App, cmd, k.deleteBoundary, r, cli.ArgsInto(&r.Name),
+		cli.PrintSentence(func() string { return r.Name + " has no boundary." }))
 }

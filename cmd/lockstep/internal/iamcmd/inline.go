@@ -14,7 +14,8 @@ import (
 func (a commands) policies(k *identityKind) *cobra.Command {
 	return cli.Group("policy", "Manage the policies of a "+k.noun,
 		"An inline policy belongs to one "+k.noun+"; a managed policy ('lockstep policy') is attached to any number.\nBoth say what the "+k.noun+" may do.",
-		a.inlinePut(k), a.inlineGet(k), a.inlineList(k), a.inlineDelete(k), a.attach(k), a.detach(k), a.attached(k))
+		a.inlinePut(k), a.inlineGet(k), a.inlineList(k), a.inlineDelete(k), a.attach(k), a.detach(k),
+		a.listAttachedCommand(k))
 }
 
 func (a commands) inlinePut(k *identityKind) *cobra.Command {
@@ -22,27 +23,27 @@ func (a commands) inlinePut(k *identityKind) *cobra.Command {
 	cmd := &cobra.Command{Use: "put NAME POLICY [FILE]", Short: "Write an inline policy of a " + k.noun, Args: cli.Between(2, 3, "NAME", "POLICY", "FILE"),
 		Long: "Writes the inline policy of the name POLICY from the JSON document in FILE or on standard input.",
 		Example: fmt.Sprintf("  lockstep %s policy put %s use-app policy.json\n  lockstep %s policy put %s use-app < policy.json",
-			k.noun, k.sample, k.noun, k.sample)}
+			k.noun, k.exampleName, k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.putInline, r, func(args []string) (err error) {
 		r.Name, r.PolicyName = args[0], args[1]
-		r.PolicyDocument, err = a.Document(optionalArg(args, 2))
+		r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 2))
 		return err
-	}, cli.Say(func() string { return r.Name + " has the policy " + r.PolicyName + "." }))
+	}, cli.PrintSentence(func() string { return r.Name + " has the policy " + r.PolicyName + "." }))
 }
 
 func (a commands) inlineGet(k *identityKind) *cobra.Command {
 	r := &kms.GetInlinePolicyRequest{}
 	cmd := &cobra.Command{Use: "get NAME POLICY", Short: "Show an inline policy of a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy get %s use-app > policy.json", k.noun, k.sample)}
-	return cli.Show(a.App, cmd, k.getInline, r, cli.Into(&r.Name, &r.PolicyName),
+		Example: fmt.Sprintf("  lockstep %s policy get %s use-app > policy.json", k.noun, k.exampleName)}
+	return cli.DocumentCommand(a.App, cmd, k.getInline, r, cli.ArgsInto(&r.Name, &r.PolicyName),
 		func(answer *kms.InlinePolicyAnswer) string { return answer.PolicyDocument })
 }
 
 func (a commands) inlineList(k *identityKind) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "list NAME", Short: "List the names of a " + k.noun + "'s inline policies",
-		Example: fmt.Sprintf("  lockstep %s policy list %s", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.listInline, r, cli.Into(&r.Name),
+		Example: fmt.Sprintf("  lockstep %s policy list %s", k.noun, k.exampleName)}
+	return cli.Command(a.App, cmd, k.listInline, r, cli.ArgsInto(&r.Name),
 		func(w io.Writer, answer *kms.ListInlinePoliciesAnswer) {
 			cli.Row(w, "POLICY")
 			for _, name := range answer.PolicyNames {
@@ -54,30 +55,36 @@ func (a commands) inlineList(k *identityKind) *cobra.Command {
 func (a commands) inlineDelete(k *identityKind) *cobra.Command {
 	r := &kms.DeleteInlinePolicyRequest{}
 	cmd := &cobra.Command{Use: "delete NAME POLICY", Short: "Delete an inline policy of a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy delete %s use-app --wait all", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.deleteInline, r, cli.Into(&r.Name, &r.PolicyName),
-		cli.Say(func() string { return "The policy " + r.PolicyName + " of " + r.Name + " is deleted." }))
+		Example: fmt.Sprintf("  lockstep %s policy delete %s use-app --wait all", k.noun, k.exampleName)}
+	return cli.Command(a.App, cmd, k.deleteInline, r, cli.ArgsInto(&r.Name, &r.PolicyName),
+		cli.PrintSentence(func() string { return "The policy " + r.PolicyName + " of " + r.Name + " is deleted." }))
 }
 
 func (a commands) attach(k *identityKind) *cobra.Command {
 	r := &kms.AttachPolicyRequest{}
 	cmd := &cobra.Command{Use: "attach NAME POLICY-ARN", Short: "Attach a managed policy to a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy attach %s arn:aws:iam::111122223333:policy/use-app", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.attach, r, cli.Into(&r.Name, &r.PolicyARN), cli.Say(func() string { return r.Name + " has " + r.PolicyARN + "." }))
+		Example: fmt.Sprintf("  lockstep %s policy attach %s arn:aws:iam::111122223333:policy/use-app", k.noun,
+			k.exampleName)}
+	return cli.Command(a.App, cmd, k.attach, r, cli.ArgsInto(&r.Name, &r.PolicyARN), cli.PrintSentence(func() string {
+		return r.Name + " has " + r.PolicyARN + "."
+	}))
 }
 
 func (a commands) detach(k *identityKind) *cobra.Command {
 	r := &kms.AttachPolicyRequest{}
 	cmd := &cobra.Command{Use: "detach NAME POLICY-ARN", Short: "Detach a managed policy from a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy detach %s arn:aws:iam::111122223333:policy/use-app --wait all", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.detach, r, cli.Into(&r.Name, &r.PolicyARN), cli.Say(func() string { return r.Name + " does not have " + r.PolicyARN + "." }))
+		Example: fmt.Sprintf("  lockstep %s policy detach %s arn:aws:iam::111122223333:policy/use-app --wait all",
+			k.noun, k.exampleName)}
+	return cli.Command(a.App, cmd, k.detach, r, cli.ArgsInto(&r.Name, &r.PolicyARN), cli.PrintSentence(func() string {
+		return r.Name + " does not have " + r.PolicyARN + "."
+	}))
 }
 
-func (a commands) attached(k *identityKind) *cobra.Command {
+func (a commands) listAttachedCommand(k *identityKind) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "attached NAME", Short: "List the managed policies that a " + k.noun + " has attached",
-		Example: fmt.Sprintf("  lockstep %s policy attached %s", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.listAttached, r, cli.Into(&r.Name),
+		Example: fmt.Sprintf("  lockstep %s policy attached %s", k.noun, k.exampleName)}
+	return cli.Command(a.App, cmd, k.listAttached, r, cli.ArgsInto(&r.Name),
 		func(w io.Writer, answer *kms.ListAttachedPoliciesAnswer) {
 			cli.Row(w, "POLICY", "ARN")
 			for _, p := range answer.AttachedPolicies {

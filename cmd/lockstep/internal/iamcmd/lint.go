@@ -44,7 +44,7 @@ func (a commands) runLint(file, kind string) error {
 	if err := a.CheckOutput(); err != nil {
 		return err
 	}
-	text, err := a.Document(file)
+	text, err := a.ReadPolicy(file)
 	if err != nil {
 		return err
 	}

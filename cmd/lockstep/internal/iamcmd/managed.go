@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const policySample = "arn:aws:iam::111122223333:policy/use-app"
+const examplePolicyARN = "arn:aws:iam::111122223333:policy/use-app"
 
 func (a commands) policy() *cobra.Command {
 	return cli.Group("policy", "Manage, check and explain policies",
@@ -42,7 +42,7 @@ func (a commands) policyCreate() *cobra.Command {
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r,
 		func(args []string) (err error) {
 			r.Name = args[0]
-			r.PolicyDocument, err = a.Document(optionalArg(args, 1))
+			r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 1))
 			return err
 		}, describePolicy)
 }
@@ -51,16 +51,16 @@ func (a commands) policyGet() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := &cobra.Command{Use: "get POLICY-ARN", Short: "Describe a managed policy",
 		Long:    "Describes a managed policy. 'lockstep policy version get' shows its document.",
-		Example: "  lockstep policy get " + policySample}
+		Example: "  lockstep policy get " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetPolicy, (*client.Client).GetPolicy), r,
-		cli.Into(&r.PolicyARN), describePolicy)
+		cli.ArgsInto(&r.PolicyARN), describePolicy)
 }
 
 func (a commands) policyList() *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the managed policies of the account", Example: "  lockstep policy list"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListPolicies, (*client.Client).ListPolicies), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListPolicies, (*client.Client).ListPolicies), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(),
 		func(all *kms.ListPoliciesAnswer) (*[]kms.PolicyEntry, *string) { return &all.Policies, &all.NextMarker },
 		func(w io.Writer, policies []kms.PolicyEntry) {
 			cli.Row(w, "NAME", "ARN", "VERSION", "ATTACHED", "UPDATED")
@@ -74,42 +74,42 @@ func (a commands) policyDelete() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := &cobra.Command{Use: "delete POLICY-ARN", Short: "Delete a managed policy",
 		Long:    "Deletes a managed policy with all of its versions. It must not be attached or used as a boundary.",
-		Example: "  lockstep policy delete " + policySample}
+		Example: "  lockstep policy delete " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r,
-		cli.Into(&r.PolicyARN),
-		cli.Say(func() string { return r.PolicyARN + " is deleted." }))
+		cli.ArgsInto(&r.PolicyARN),
+		cli.PrintSentence(func() string { return r.PolicyARN + " is deleted." }))
 }
 
 func (a commands) policyTag() *cobra.Command {
 	r := &kms.TagPolicyRequest{}
 	cmd := &cobra.Command{Use: "tag POLICY-ARN TAG=VALUE...", Short: "Set tags of a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG=VALUE"),
-		Example: "  lockstep policy tag " + policySample + " team=payments"}
+		Example: "  lockstep policy tag " + examplePolicyARN + " team=payments"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpTagPolicy, (*client.Client).TagPolicy), r,
 		func(args []string) (err error) {
 			r.PolicyARN = args[0]
 			r.Tags, err = cli.ParseTags(args[1:])
 			return err
-		}, cli.Say(func() string { return r.PolicyARN + " is tagged." }))
+		}, cli.PrintSentence(func() string { return r.PolicyARN + " is tagged." }))
 }
 
 func (a commands) policyUntag() *cobra.Command {
 	r := &kms.UntagPolicyRequest{}
 	cmd := &cobra.Command{Use: "untag POLICY-ARN TAG...", Short: "Remove tags from a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG"),
-		Example: "  lockstep policy untag " + policySample + " team"}
+		Example: "  lockstep policy untag " + examplePolicyARN + " team"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagPolicy, (*client.Client).UntagPolicy), r,
 		func(args []string) error {
 			r.PolicyARN, r.TagKeys = args[0], args[1:]
 			return nil
-		}, cli.Say(func() string { return r.PolicyARN + " does not have these tags." }))
+		}, cli.PrintSentence(func() string { return r.PolicyARN + " does not have these tags." }))
 }
 
 func (a commands) policyEntities() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := &cobra.Command{Use: "entities POLICY-ARN", Short: "List who has a managed policy",
 		Long:    "Lists the users, groups and roles that have a managed policy, as a policy or as a boundary.",
-		Example: "  lockstep policy entities " + policySample}
+		Example: "  lockstep policy entities " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListEntitiesForPolicy,
-		(*client.Client).ListEntitiesForPolicy), r, cli.Into(&r.PolicyARN),
+		(*client.Client).ListEntitiesForPolicy), r, cli.ArgsInto(&r.PolicyARN),
 		func(w io.Writer, answer *kms.ListEntitiesForPolicyAnswer) {
 			cli.Row(w, "TYPE", "NAME", "ID", "ATTACHED", "BOUNDS")
 			for _, some := range []struct {
@@ -123,7 +123,7 @@ func (a commands) policyEntities() *cobra.Command {
 		})
 }
 
-func versionTable(w io.Writer, versions ...kms.PolicyVersionEntry) {
+func printPolicyVersions(w io.Writer, versions ...kms.PolicyVersionEntry) {
 	cli.Row(w, "VERSION", "DEFAULT", "CREATED")
 	for _, v := range versions {
 		cli.Row(w, v.VersionID, v.IsDefaultVersion, v.CreatedAt)
@@ -134,22 +134,24 @@ func (a commands) versionCreate() *cobra.Command {
 	r := &kms.CreatePolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "create POLICY-ARN [FILE]", Short: "Create a new version of a managed policy", Args: cli.Between(1, 2, "POLICY-ARN", "FILE"),
 		Long:    "Makes a version of a managed policy from the JSON document in FILE or on standard input.",
-		Example: "  lockstep policy version create " + policySample + " policy.json --set-default --wait all"}
+		Example: "  lockstep policy version create " + examplePolicyARN + " policy.json --set-default --wait all"}
 	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r,
 		func(args []string) (err error) {
 			r.PolicyARN = args[0]
-			r.PolicyDocument, err = a.Document(optionalArg(args, 1))
+			r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 1))
 			return err
-		}, func(w io.Writer, answer *kms.PolicyVersionAnswer) { versionTable(w, answer.PolicyVersion) })
+		}, func(w io.Writer, answer *kms.PolicyVersionAnswer) { printPolicyVersions(w, answer.PolicyVersion) })
 }
 
 func (a commands) versionGet() *cobra.Command {
 	r := &kms.GetPolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "get POLICY-ARN [VERSION]", Short: "Show the document of a managed policy", Args: cli.Between(1, 2, "POLICY-ARN", "VERSION"),
-		Long:    "Shows the document of a version of a managed policy, or of the default one.",
-		Example: "  lockstep policy version get " + policySample + " > policy.json\n  lockstep policy version get " + policySample + " v2"}
-	return cli.Show(a.App, cmd, cli.NewOperation(kms.OpGetPolicyVersion, (*client.Client).GetPolicyVersion), r,
+		Long: "Shows the document of a version of a managed policy, or of the default one.",
+		Example: "  lockstep policy version get " + examplePolicyARN +
+			" > policy.json\n  lockstep policy version get " + examplePolicyARN + " v2"}
+	return cli.DocumentCommand(a.App, cmd, cli.NewOperation(kms.OpGetPolicyVersion, (*client.Client).GetPolicyVersion),
+		r,
 		func(args []string) error {
 			r.PolicyARN, r.VersionID = args[0], optionalArg(args, 1)
 			return nil
@@ -158,26 +160,27 @@ func (a commands) versionGet() *cobra.Command {
 
 func (a commands) versionList() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := &cobra.Command{Use: "list POLICY-ARN", Short: "List the versions of a managed policy", Example: "  lockstep policy version list " + policySample}
+	cmd := &cobra.Command{Use: "list POLICY-ARN", Short: "List the versions of a managed policy",
+		Example: "  lockstep policy version list " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListPolicyVersions, (*client.Client).ListPolicyVersions), r,
-		cli.Into(&r.PolicyARN),
-		func(w io.Writer, answer *kms.ListPolicyVersionsAnswer) { versionTable(w, answer.Versions...) })
+		cli.ArgsInto(&r.PolicyARN),
+		func(w io.Writer, answer *kms.ListPolicyVersionsAnswer) { printPolicyVersions(w, answer.Versions...) })
 }
 
 func (a commands) versionSetDefault() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "set-default POLICY-ARN VERSION", Short: "Set the default version",
-		Example: "  lockstep policy version set-default " + policySample + " v1 --wait all"}
+		Example: "  lockstep policy version set-default " + examplePolicyARN + " v1 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpSetDefaultPolicyVersion,
-		(*client.Client).SetDefaultPolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
-		cli.Say(func() string { return r.VersionID + " of " + r.PolicyARN + " counts." }))
+		(*client.Client).SetDefaultPolicyVersion), r, cli.ArgsInto(&r.PolicyARN, &r.VersionID),
+		cli.PrintSentence(func() string { return r.VersionID + " of " + r.PolicyARN + " counts." }))
 }
 
 func (a commands) versionDelete() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "delete POLICY-ARN VERSION", Short: "Delete a version other than the default",
-		Example: "  lockstep policy version delete " + policySample + " v1"}
+		Example: "  lockstep policy version delete " + examplePolicyARN + " v1"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicyVersion,
-		(*client.Client).DeletePolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
-		cli.Say(func() string { return r.VersionID + " of " + r.PolicyARN + " is deleted." }))
+		(*client.Client).DeletePolicyVersion), r, cli.ArgsInto(&r.PolicyARN, &r.VersionID),
+		cli.PrintSentence(func() string { return r.VersionID + " of " + r.PolicyARN + " is deleted." }))
 }

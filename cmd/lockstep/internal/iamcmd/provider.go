@@ -18,10 +18,11 @@ func (a commands) oidcProvider() *cobra.Command {
 policies name the issuer: 'lockstep assume-role --web-identity-token-file'. PROVIDER is the ARN or the URL without
 "https://".`,
 		a.oidcCreate(), a.oidcGet(), a.oidcList(), a.oidcUpdate(), a.oidcDelete(),
-		a.clientID("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
+		a.clientIDCommand("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
 			cli.NewEmptyOperation(kms.OpAddClientIDToOIDCProvider,
 				(*client.Client).AddClientIDToOpenIDConnectProvider)),
-		a.clientID("remove-client-id", "Stop accepting an audience in an issuer's tokens", " is not accepted by ",
+		a.clientIDCommand("remove-client-id", "Stop accepting an audience in an issuer's tokens",
+			" is not accepted by ",
 			cli.NewEmptyOperation(kms.OpRemoveClientIDFromOIDCProvider,
 				(*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
 		a.oidcThumbprints(), a.oidcTag(), a.oidcUntag())
@@ -64,7 +65,7 @@ func (a commands) readOptionalFile(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	b, err := a.PEM(file) // A file without PEM blocks, such as a JWK Set or a token, is read as plain text.
+	b, err := a.ReadPEM(file) // A file without PEM blocks, such as a JWK Set or a token, is read as plain text.
 	return string(b), err
 }
 
@@ -72,13 +73,13 @@ func (a commands) oidcGet() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "get PROVIDER", Short: "Describe a trusted issuer", Example: "  lockstep oidc-provider get token.actions.example -o json"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetOIDCProvider, (*client.Client).GetOpenIDConnectProvider),
-		r, cli.Into(&r.Provider), describeOIDC)
+		r, cli.ArgsInto(&r.Provider), describeOIDC)
 }
 
 func (a commands) oidcList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the trusted issuers", Example: "  lockstep oidc-provider list"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListOIDCProviders,
-		cli.NoRequest((*client.Client).ListOpenIDConnectProviders)), &kms.Empty{}, cli.Into(),
+		cli.NoRequest((*client.Client).ListOpenIDConnectProviders)), &kms.Empty{}, cli.ArgsInto(),
 		func(w io.Writer, answer *kms.ListOIDCProvidersAnswer) {
 			cli.Row(w, "URL", "CLIENT IDS", "ARN")
 			for _, p := range answer.Providers {
@@ -123,14 +124,17 @@ func (a commands) oidcDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer", Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteOIDCProvider,
-		(*client.Client).DeleteOpenIDConnectProvider), r, cli.Into(&r.Provider),
-		cli.Say(func() string { return r.Provider + " is deleted." }))
+		(*client.Client).DeleteOpenIDConnectProvider), r, cli.ArgsInto(&r.Provider),
+		cli.PrintSentence(func() string { return r.Provider + " is deleted." }))
 }
 
-func (a commands) clientID(use, short, is string, m cli.Operation[kms.ClientIDRequest, kms.Empty]) *cobra.Command {
+func (a commands) clientIDCommand(use, short, is string,
+	m cli.Operation[kms.ClientIDRequest, kms.Empty]) *cobra.Command {
 	r := &kms.ClientIDRequest{}
 	cmd := &cobra.Command{Use: use + " PROVIDER CLIENT-ID", Short: short, Example: "  lockstep oidc-provider " + use + " token.actions.example lockstep"}
-	return cli.Command(a.App, cmd, m, r, cli.Into(&r.Provider, &r.ClientID), cli.Say(func() string { return r.ClientID + is + r.Provider + "." }))
+	return cli.Command(a.App, cmd, m, r, cli.ArgsInto(&r.Provider, &r.ClientID), cli.PrintSentence(func() string {
+		return r.ClientID + is + r.Provider + "."
+	}))
 }
 
 func (a commands) oidcThumbprints() *cobra.Command {
@@ -142,7 +146,7 @@ func (a commands) oidcThumbprints() *cobra.Command {
 		(*client.Client).UpdateOpenIDConnectProviderThumbprint), r, func(args []string) error {
 		r.Provider, r.ThumbprintList = args[0], args[1:]
 		return nil
-	}, cli.Say(func() string { return r.Provider + " has these thumbprints." }))
+	}, cli.PrintSentence(func() string { return r.Provider + " has these thumbprints." }))
 }
 
 func (a commands) oidcTag() *cobra.Command {
@@ -154,7 +158,7 @@ func (a commands) oidcTag() *cobra.Command {
 		r.Provider = args[0]
 		r.Tags, err = cli.ParseTags(args[1:])
 		return err
-	}, cli.Say(func() string { return r.Provider + " is tagged." }))
+	}, cli.PrintSentence(func() string { return r.Provider + " is tagged." }))
 }
 
 func (a commands) oidcUntag() *cobra.Command {
@@ -165,7 +169,7 @@ func (a commands) oidcUntag() *cobra.Command {
 		(*client.Client).UntagOpenIDConnectProvider), r, func(args []string) error {
 		r.Provider, r.TagKeys = args[0], args[1:]
 		return nil
-	}, cli.Say(func() string { return r.Provider + " does not have these tags." }))
+	}, cli.PrintSentence(func() string { return r.Provider + " does not have these tags." }))
 }
 
 func (a commands) trustAnchor() *cobra.Command {
@@ -301,13 +305,13 @@ func (a commands) anchorGet() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "get PROVIDER", Short: "Describe a trust anchor", Example: "  lockstep trust-anchor get office -o json"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetTrustAnchor, (*client.Client).GetTrustAnchor), r,
-		cli.Into(&r.Provider), describeAnchor)
+		cli.ArgsInto(&r.Provider), describeAnchor)
 }
 
 func (a commands) anchorList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the trust anchors", Example: "  lockstep trust-anchor list"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListTrustAnchors,
-		cli.NoRequest((*client.Client).ListTrustAnchors)), &kms.Empty{}, cli.Into(),
+		cli.NoRequest((*client.Client).ListTrustAnchors)), &kms.Empty{}, cli.ArgsInto(),
 		func(w io.Writer, answer *kms.ListTrustAnchorsAnswer) {
 			cli.Row(w, "NAME", "MAPPINGS", "ARN", "CREATED")
 			for _, t := range answer.TrustAnchors {
@@ -323,6 +327,6 @@ func (a commands) anchorDelete() *cobra.Command {
 'role revoke-sessions' on the mapped roles, or they expire.`,
 		Example: "  lockstep trust-anchor delete office --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor),
-		r, cli.Into(&r.Provider),
-		cli.Say(func() string { return r.Provider + " is deleted." }))
+		r, cli.ArgsInto(&r.Provider),
+		cli.PrintSentence(func() string { return r.Provider + " is deleted." }))
 }

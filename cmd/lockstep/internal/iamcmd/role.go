@@ -12,7 +12,7 @@ import (
 )
 
 func (a commands) role() *cobra.Command {
-	k := roles()
+	k := roleKind()
 	return cli.Group("role", "Manage roles, their trust and their policies",
 		"A role has no access keys. Whoever its trust policy names can assume it ('lockstep assume-role') and gets\ntemporary credentials.",
 		a.roleCreate(),
@@ -27,7 +27,7 @@ func (a commands) role() *cobra.Command {
 		a.tag(k), a.untag(k), a.policies(k), a.boundary(k))
 }
 
-func describeRole(w io.Writer, answer *kms.RoleAnswer) { describe(w, &answer.Role) }
+func describeRole(w io.Writer, answer *kms.RoleAnswer) { describeIdentity(w, &answer.Role) }
 
 func (a commands) roleCreate() *cobra.Command {
 	r := &kms.CreateRoleRequest{}
@@ -51,7 +51,7 @@ func (a commands) roleCreate() *cobra.Command {
 			if r.MaxSessionDuration, err = flagSeconds(cmd, "max-session", longest); err != nil {
 				return err
 			}
-			r.AssumeRolePolicyDocument, err = a.Document(trust)
+			r.AssumeRolePolicyDocument, err = a.ReadPolicy(trust)
 			return err
 		}, describeRole)
 }
@@ -97,7 +97,7 @@ Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAssumeRolePolicy,
 		(*client.Client).UpdateAssumeRolePolicy), r, func(args []string) (err error) {
 		r.Name = args[0]
-		r.PolicyDocument, err = a.Document(optionalArg(args, 1))
+		r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 1))
 		return err
 	}, describeRole)
 }

@@ -14,7 +14,7 @@ import (
 
 // assumeOptions holds the flags and arguments of assume-role.
 type assumeOptions struct {
-	r          kms.AssumeRoleRequest
+	request    kms.AssumeRoleRequest
 	duration   time.Duration
 	policyFile string
 	tokenFile  string
@@ -37,18 +37,20 @@ credential_process = lockstep assume-role ROLE-ARN --session-name NAME --credent
   lockstep assume-role arn:aws:iam::111122223333:role/ci --session-name build-4711 --web-identity-token-file token.jwt --export > session.env
   lockstep assume-role arn:aws:iam::111122223333:role/shop --account 111122223333 --client-cert shop.pem --client-key shop-key.pem --credential-process`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.r.RoleARN = args[0]
+			o.request.RoleARN = args[0]
 			return a.runAssumeRole(cmd, o)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.r.RoleSessionName, "session-name", "", "what the session is called in its ARN and in the audit log; needed without a client certificate")
+	f.StringVar(&o.request.RoleSessionName, "session-name", "",
+		"what the session is called in its ARN and in the audit log; needed without a client certificate")
 	f.DurationVar(&o.duration, "duration", 0, "how long it lasts, from 15m to the role's longest session (default 1h)")
 	f.StringVar(&o.policyFile, "policy-file", "", "JSON file with a session policy, - for standard input")
-	f.StringArrayVar(&o.r.PolicyARNs, "policy-arn", nil, "managed policy as session policy, repeatable")
-	tagVar(cmd, &o.r.Tags)
-	f.StringArrayVar(&o.r.TransitiveTagKeys, "transitive-tag", nil, "key of a --tag that chained sessions inherit, repeatable")
-	f.StringVar(&o.r.ExternalID, "external-id", "", "the external id that the trust policy asks for")
+	f.StringArrayVar(&o.request.PolicyARNs, "policy-arn", nil, "managed policy as session policy, repeatable")
+	tagVar(cmd, &o.request.Tags)
+	f.StringArrayVar(&o.request.TransitiveTagKeys, "transitive-tag", nil,
+		"key of a --tag that chained sessions inherit, repeatable")
+	f.StringVar(&o.request.ExternalID, "external-id", "", "the external id that the trust policy asks for")
 	f.StringVar(&o.tokenFile, "web-identity-token-file", "", "file with the token of an OpenID Connect issuer, - for standard input")
 	o.format = credentialFormatFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("web-identity-token-file", "tag")
@@ -82,26 +84,27 @@ cannot manage identities. They expire early if the access key or its user is dis
 }
 
 func (a commands) runAssumeRole(cmd *cobra.Command, o *assumeOptions) (err error) {
-	if o.r.RoleSessionName == "" && (o.tokenFile != "" || !a.ByCertificate()) {
+	if o.request.RoleSessionName == "" && (o.tokenFile != "" || !a.UsesOnlyCertificate()) {
 		return cli.UsageErrorf("--session-name is missing")
 	}
-	if o.r.DurationSeconds, err = flagSeconds(cmd, "duration", o.duration); err != nil {
+	if o.request.DurationSeconds, err = flagSeconds(cmd, "duration", o.duration); err != nil {
 		return err
 	}
 	if o.policyFile != "" {
-		if o.r.Policy, err = a.Document(o.policyFile); err != nil {
+		if o.request.Policy, err = a.ReadPolicy(o.policyFile); err != nil {
 			return err
 		}
 	}
 	if o.tokenFile == "" {
-		return printSession(cmd, a, (*client.Client).AssumeRole, &o.r, o.format)
+		return printSession(cmd, a, (*client.Client).AssumeRole, &o.request, o.format)
 	}
 	token, err := a.readOptionalFile(o.tokenFile)
 	if err != nil {
 		return err
 	}
-	r := &kms.AssumeRoleWithWebIdentityRequest{RoleARN: o.r.RoleARN, RoleSessionName: o.r.RoleSessionName,
-		WebIdentityToken: kms.SensitiveString(strings.TrimSpace(token)), DurationSeconds: o.r.DurationSeconds, Policy: o.r.Policy, PolicyARNs: o.r.PolicyARNs}
+	r := &kms.AssumeRoleWithWebIdentityRequest{RoleARN: o.request.RoleARN, RoleSessionName: o.request.RoleSessionName,
+		WebIdentityToken: kms.SensitiveString(strings.TrimSpace(token)), DurationSeconds: o.request.DurationSeconds,
+		Policy: o.request.Policy, PolicyARNs: o.request.PolicyARNs}
 	return printSession(cmd, a, (*client.Client).AssumeRoleWithWebIdentity, r, o.format)
 }
 

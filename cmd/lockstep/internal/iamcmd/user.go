@@ -11,7 +11,7 @@ import (
 )
 
 func (a commands) user() *cobra.Command {
-	k := users()
+	k := userKind()
 	return cli.Group("user", "Manage users and their policies",
 		"A user is a person or application with its own access keys ('lockstep access-key'). It may do only what\npolicies allow.",
 		a.userCreate(),
@@ -46,20 +46,20 @@ func (a commands) userCreate() *cobra.Command {
 	tagVar(cmd, &r.Tags)
 	boundaryVar(cmd, &r.PermissionsBoundary)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateUser, (*client.Client).CreateUser), r,
-		cli.Into(&r.Name),
-		func(w io.Writer, answer *kms.UserAnswer) { describe(w, &answer.User) })
+		cli.ArgsInto(&r.Name),
+		func(w io.Writer, answer *kms.UserAnswer) { describeIdentity(w, &answer.User) })
 }
 
 func (a commands) userGroups() *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "groups NAME", Short: "List the groups that a user is in", Example: "  lockstep user groups ann"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListGroupsForUser, (*client.Client).ListGroupsForUser), r,
-		cli.Into(&r.Name),
-		func(w io.Writer, answer *kms.ListGroupsAnswer) { identityTable(w, answer.Groups) })
+		cli.ArgsInto(&r.Name),
+		func(w io.Writer, answer *kms.ListGroupsAnswer) { printIdentities(w, answer.Groups) })
 }
 
 func (a commands) group() *cobra.Command {
-	k := groups()
+	k := groupKind()
 	return cli.Group("group", "Manage groups of users and their policies", "A group's policies apply to all of its users.",
 		a.groupCreate(), a.groupGet(),
 		listCommand(a, k, cli.NewOperation(kms.OpListGroups, (*client.Client).ListGroups),
@@ -79,22 +79,22 @@ func (a commands) groupCreate() *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a group", Example: "  lockstep group create payments"}
 	pathVar(cmd, &r.Path)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateGroup, (*client.Client).CreateGroup), r,
-		cli.Into(&r.Name),
-		func(w io.Writer, answer *kms.GroupAnswer) { describe(w, &answer.Group) })
+		cli.ArgsInto(&r.Name),
+		func(w io.Writer, answer *kms.GroupAnswer) { describeIdentity(w, &answer.Group) })
 }
 
 func (a commands) groupGet() *cobra.Command {
 	r := &kms.IdentityListRequest{}
 	group := &kms.IdentityEntry{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Describe a group and list its users", Example: "  lockstep group get payments"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpGetGroup, (*client.Client).GetGroup), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.Name),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpGetGroup, (*client.Client).GetGroup), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.Name),
 		func(all *kms.GetGroupAnswer) (*[]kms.IdentityEntry, *string) {
 			group = &all.Group
 			return &all.Users, &all.NextMarker
 		},
 		func(w io.Writer, members []kms.IdentityEntry) {
-			describe(w, group)
+			describeIdentity(w, group)
 			for _, user := range members {
 				cli.Row(w, "USER", user.Name)
 			}
@@ -105,5 +105,7 @@ func (a commands) membershipCommand(use, short, is string,
 	m cli.Operation[kms.GroupMemberRequest, kms.Empty]) *cobra.Command {
 	r := &kms.GroupMemberRequest{}
 	cmd := &cobra.Command{Use: use + " GROUP USER", Short: short, Example: "  lockstep group " + use + " payments ann"}
-	return cli.Command(a.App, cmd, m, r, cli.Into(&r.Name, &r.UserName), cli.Say(func() string { return r.UserName + is + r.Name + "." }))
+	return cli.Command(a.App, cmd, m, r, cli.ArgsInto(&r.Name, &r.UserName), cli.PrintSentence(func() string {
+		return r.UserName + is + r.Name + "."
+	}))
 }

@@ -19,7 +19,7 @@ func (a commands) aliasCreate() *cobra.Command {
 	r := &kms.CreateAliasRequest{}
 	cmd := &cobra.Command{Use: "create alias/NAME KEY", Short: "Create an alias", Example: "  lockstep alias create alias/app 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAlias, (*client.Client).CreateAlias), r,
-		cli.Into(&r.AliasName, &r.TargetKeyID), describeAlias)
+		cli.ArgsInto(&r.AliasName, &r.TargetKeyID), describeAlias)
 }
 
 func (a commands) aliasUpdate() *cobra.Command {
@@ -27,15 +27,15 @@ func (a commands) aliasUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update alias/NAME KEY", Short: "Move an alias to another key",
 		Example: "  lockstep alias update alias/app 6f1b7d0c-0f0a-4f4e-8a54-0d8f2c9f1e11 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAlias, (*client.Client).UpdateAlias), r,
-		cli.Into(&r.AliasName, &r.TargetKeyID), describeAlias)
+		cli.ArgsInto(&r.AliasName, &r.TargetKeyID), describeAlias)
 }
 
 func (a commands) aliasDelete() *cobra.Command {
 	r := &kms.DeleteAliasRequest{}
 	cmd := &cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias; its key stays", Example: "  lockstep alias delete alias/app"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAlias, (*client.Client).DeleteAlias), r,
-		cli.Into(&r.AliasName),
-		cli.Say(func() string { return r.AliasName + " is deleted." }))
+		cli.ArgsInto(&r.AliasName),
+		cli.PrintSentence(func() string { return r.AliasName + " is deleted." }))
 }
 
 func (a commands) aliasList() *cobra.Command {
@@ -43,8 +43,8 @@ func (a commands) aliasList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List aliases", Args: cobra.NoArgs,
 		Example: "  lockstep alias list\n  lockstep alias list --key 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"}
 	cli.KeyVar(cmd, &r.KeyID, "key", "only aliases of this key")
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListAliases, (*client.Client).ListAliases), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListAliases, (*client.Client).ListAliases), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(),
 		func(all *kms.ListAliasesAnswer) (*[]kms.AliasEntry, *string) { return &all.Aliases, &all.NextMarker },
 		func(w io.Writer, aliases []kms.AliasEntry) {
 			cli.Row(w, "ALIAS", "KEY ID", "UPDATED")

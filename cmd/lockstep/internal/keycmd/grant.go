@@ -64,11 +64,11 @@ holds a token: whoever gives it with --grant-token can use the grant at once.
 	return cli.Calls(a.WriteFlags(cmd), "CreateGrant")
 }
 
-func grantParts(all *kms.ListGrantsAnswer) (*[]kms.GrantEntry, *string) {
+func grantsAndMarker(all *kms.ListGrantsAnswer) (*[]kms.GrantEntry, *string) {
 	return &all.Grants, &all.NextMarker
 }
 
-func grantTable(w io.Writer, grants []kms.GrantEntry) {
+func printGrants(w io.Writer, grants []kms.GrantEntry) {
 	cli.Row(w, "GRANT ID", "KEY ARN", "GRANTEE", "RETIRED BY", "OPERATIONS", "CONSTRAINT", "NAME", "CREATED")
 	for _, g := range grants {
 		constraint := ""
@@ -88,8 +88,8 @@ func (a commands) grantList() *cobra.Command {
 		Example: "  lockstep grant list alias/app\n  lockstep grant list alias/app --grantee arn:aws:iam::111122223333:user/ann -o json"}
 	cmd.Flags().StringVar(&r.GrantID, "id", "", "only the grant of this id")
 	cmd.Flags().StringVar(&r.GranteePrincipal, "grantee", "", "only grants to the principal of this ARN")
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListGrants, (*client.Client).ListGrants), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID), grantParts, grantTable)
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListGrants, (*client.Client).ListGrants), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID), grantsAndMarker, printGrants)
 }
 
 func (a commands) grantListRetirable() *cobra.Command {
@@ -97,9 +97,10 @@ func (a commands) grantListRetirable() *cobra.Command {
 	cmd := &cobra.Command{Use: "list-retirable PRINCIPAL", Short: "List the grants that a principal may retire",
 		Long:    "Lists the grants that name PRINCIPAL, an ARN, as their retiring principal.",
 		Example: "  lockstep grant list-retirable arn:aws:iam::111122223333:user/ann"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListRetirableGrants, (*client.Client).ListRetirableGrants), r,
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListRetirableGrants,
+		(*client.Client).ListRetirableGrants), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker},
-		cli.Into(&r.RetiringPrincipal), grantParts, grantTable)
+		cli.ArgsInto(&r.RetiringPrincipal), grantsAndMarker, printGrants)
 }
 
 func (a commands) grantRetire() *cobra.Command {
@@ -132,6 +133,6 @@ func (a commands) grantRevoke() *cobra.Command {
 		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"}
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r,
-		cli.Into(&r.KeyID, &r.GrantID),
-		cli.Say(func() string { return "The grant is revoked." }))
+		cli.ArgsInto(&r.KeyID, &r.GrantID),
+		cli.PrintSentence(func() string { return "The grant is revoked." }))
 }

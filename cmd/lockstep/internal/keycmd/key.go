@@ -30,16 +30,16 @@ func Commands(a *cli.App) []*cobra.Command {
 func (a commands) key() *cobra.Command {
 	return cli.Group("key", "Create and manage keys", cli.KeyHelp,
 		a.create(), a.list(), a.search(),
-		a.oneKey("describe", "Describe a key", cli.NewOperation(kms.OpDescribeKey, describeOne)),
+		a.singleKeyCommand("describe", "Describe a key", cli.NewOperation(kms.OpDescribeKey, callDescribeKey)),
 		a.lastUsage(), a.updateDescription(),
-		a.oneKey("enable", "Enable a key", cli.NewOperation(kms.OpEnableKey, (*client.Client).EnableKey)),
-		a.oneKey("disable", "Disable a key: it does no cryptography until it is enabled",
+		a.singleKeyCommand("enable", "Enable a key", cli.NewOperation(kms.OpEnableKey, (*client.Client).EnableKey)),
+		a.singleKeyCommand("disable", "Disable a key: it does no cryptography until it is enabled",
 			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey)),
 		a.scheduleDeletion(),
-		a.oneKey("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
+		a.singleKeyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
 			cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
 		a.policy(), a.tags(),
-		a.oneKey("rotate", "Give a key new material now; older ciphertexts stay readable",
+		a.singleKeyCommand("rotate", "Give a key new material now; older ciphertexts stay readable",
 			cli.NewOperation(kms.OpRotateKeyOnDemand, (*client.Client).RotateKeyOnDemand)),
 		a.rotation(), a.publicKey(),
 		a.importMaterial(), a.importParameters(), a.importWrapped(), a.deleteMaterial(),
@@ -59,7 +59,7 @@ func (a commands) create() *cobra.Command {
   lockstep key create --idempotency-key order-4711   # repeating it creates nothing more`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if policyFile != "" {
-				if r.Policy, err = a.Document(policyFile); err != nil {
+				if r.Policy, err = a.ReadPolicy(policyFile); err != nil {
 					return err
 				}
 			}
@@ -72,9 +72,11 @@ func (a commands) create() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&r.AliasName, "alias", "", "alias (alias/NAME) for the key; if the alias cannot be created, the key is not created either")
 	f.StringVar(&r.Description, "description", "", "what the key is for")
-	cli.WordVar(cmd, &r.KeySpec, "key-spec", kms.KeySpecs, "type of key material (default SYMMETRIC_DEFAULT)")
-	cli.WordVar(cmd, &r.KeyUsage, "key-usage", kms.KeyUsages, "what the key is for (default ENCRYPT_DECRYPT, for symmetric keys)")
-	cli.WordVar(cmd, &r.Origin, "origin", kms.Origins, "where the material comes from (default AWS_KMS: made by the node; EXTERNAL: imported)")
+	cli.EnumVar(cmd, &r.KeySpec, "key-spec", kms.KeySpecs, "type of key material (default SYMMETRIC_DEFAULT)")
+	cli.EnumVar(cmd, &r.KeyUsage, "key-usage", kms.KeyUsages,
+		"what the key is for (default ENCRYPT_DECRYPT, for symmetric keys)")
+	cli.EnumVar(cmd, &r.Origin, "origin", kms.Origins,
+		"where the material comes from (default AWS_KMS: made by the node; EXTERNAL: imported)")
 	f.BoolVar(&r.MultiRegion, "multi-region", false, "make a multi-Region primary key")
 	f.StringToStringVar(&r.Tags, "tag", nil, "tag as NAME=VALUE, repeatable")
 	f.StringVar(&policyFile, "policy", "", "JSON file with the key policy (default: defer to the account's identity policies)")
@@ -86,16 +88,17 @@ func lockoutFlag(cmd *cobra.Command, bypass *bool) {
 	cmd.Flags().BoolVar(bypass, "bypass-policy-lockout-safety-check", false, "accept a policy that keeps you from changing it again")
 }
 
-// oneKey returns a command that runs an operation on one key and prints the key's description.
-func (a commands) oneKey(name, short string, o cli.Operation[kms.KeyRequest, kms.KeyAnswer]) *cobra.Command {
+// singleKeyCommand returns a command that runs an operation on one key and prints the key's description.
+func (a commands) singleKeyCommand(name, short string, o cli.Operation[kms.KeyRequest, kms.KeyAnswer]) *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: name + " KEY", Short: short, Long: short + ".\n\n" + cli.KeyHelp,
 		Example: fmt.Sprintf("  lockstep key %s alias/app\n  lockstep key %s 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55 -o json", name, name)}
-	return cli.Command(a.App, cmd, o, r, cli.Into(&r.KeyID), describeKey)
+	return cli.Command(a.App, cmd, o, r, cli.ArgsInto(&r.KeyID), describeKey)
 }
 
-// describeOne adapts DescribeKey to take a plain KeyRequest, like the other operations on a single key.
-func describeOne(c *client.Client, ctx context.Context, r *kms.KeyRequest, opts ...client.Option) (*kms.KeyAnswer, error) {
+// callDescribeKey adapts DescribeKey to take a plain KeyRequest, like the other operations on a single key.
+func callDescribeKey(c *client.Client, ctx context.Context, r *kms.KeyRequest, opts ...client.Option) (*kms.KeyAnswer,
+	error) {
 	return c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.KeyID}, opts...)
 }
 
@@ -187,7 +190,7 @@ func (a commands) updateDescription() *cobra.Command {
 		Long:    "Replaces a key's description.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key update-description alias/app invoices"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateKeyDescription, (*client.Client).UpdateKeyDescription),
-		r, cli.Into(&r.KeyID, &r.Description), describeKey)
+		r, cli.ArgsInto(&r.KeyID, &r.Description), describeKey)
 }
 
 func (a commands) scheduleDeletion() *cobra.Command {
@@ -224,7 +227,7 @@ and material, and a policy and tags of its own.
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID, r.ReplicaRegion = args[0], args[1]
 			if policyFile != "" {
-				if r.Policy, err = a.Document(policyFile); err != nil {
+				if r.Policy, err = a.ReadPolicy(policyFile); err != nil {
 					return err
 				}
 			}
@@ -247,5 +250,5 @@ func (a commands) updatePrimaryRegion() *cobra.Command {
 		Long:    "Makes the replica in REGION the primary key of a multi-Region key; the primary key becomes a replica.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key update-primary-region alias/app eu-west-1"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdatePrimaryRegion, (*client.Client).UpdatePrimaryRegion), r,
-		cli.Into(&r.KeyID, &r.PrimaryRegion), describeKey)
+		cli.ArgsInto(&r.KeyID, &r.PrimaryRegion), describeKey)
 }

@@ -25,16 +25,16 @@ func (a commands) list() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List keys", Args: cobra.NoArgs, Example: "  lockstep key list\n  lockstep key list --limit 10 -o json",
 		Long: `Lists keys with their aliases, state, spec and description. Where some of that cannot be read, standard error says why. With -o json
 it asks for ids and ARNs alone, which is quicker where there are many keys.`}
-	d := &keyDetails{keys: map[string]kms.KeyMetadata{}, missing: map[kms.Code]describeFailures{}}
+	d := &keyDetails{keys: map[string]kms.KeyMetadata{}, failures: map[kms.Code]describeFailures{}}
 	list := func(c *client.Client, ctx context.Context, r *kms.ListRequest, opts ...client.Option) (*kms.ListKeysAnswer, error) {
 		answer, err := c.ListKeys(ctx, r, opts...)
-		if err == nil && !a.JSON() {
+		if err == nil && !a.WantsJSON() {
 			err = d.read(ctx, c, answer.Keys)
 		}
 		return answer, err
 	}
-	cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListKeys, list), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
-		cli.Into(),
+	cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListKeys, list), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
+		cli.ArgsInto(),
 		func(all *kms.ListKeysAnswer) (*[]kms.KeyEntry, *string) { return &all.Keys, &all.NextMarker },
 		func(w io.Writer, keys []kms.KeyEntry) {
 			cli.Row(w, "KEY ID", "ARN", "ALIAS", "STATE", "SPEC", "DESCRIPTION")
@@ -48,7 +48,7 @@ it asks for ids and ARNs alone, which is quicker where there are many keys.`}
 		if err := table(cmd, args); err != nil {
 			return err
 		}
-		d.explain(a.Err) // Notes go to standard error, so that a script does not parse them as keys.
+		d.printFailures(a.Err) // Notes go to standard error, so that a script does not parse them as keys.
 		return nil
 	}
 	return cmd
@@ -60,15 +60,15 @@ type keyDetails struct {
 	aliases  map[string][]string // by key id; nil until the aliases have been read
 	aliasErr error               // the error from reading aliases, if any
 
-	mu      sync.Mutex
-	keys    map[string]kms.KeyMetadata    // guarded by mu until read returns
-	missing map[kms.Code]describeFailures // guarded by mu until read returns
+	mu       sync.Mutex
+	keys     map[string]kms.KeyMetadata    // guarded by mu until read returns
+	failures map[kms.Code]describeFailures // guarded by mu until read returns
 }
 
 // describeFailures counts the keys that could not be described because of one error code.
 type describeFailures struct {
-	keys int
-	why  error // the error for one of those keys
+	count      int
+	exampleErr error // the error for one of those keys
 }
 
 // read fetches the aliases and metadata of the keys. It records failures in d, and returns an error only if ctx ends.
@@ -88,7 +88,7 @@ func (d *keyDetails) read(ctx context.Context, c *client.Client, keys []kms.KeyE
 				d.keys[k.KeyID] = answer.Key
 			case kms.CodeNotFound: // The key was deleted after it was listed.
 			default:
-				d.missing[code] = describeFailures{d.missing[code].keys + 1, err}
+				d.failures[code] = describeFailures{d.failures[code].count + 1, err}
 			}
 			return nil
 		})
@@ -112,13 +112,13 @@ func (d *keyDetails) readAliases(ctx context.Context, c *client.Client) error {
 	}
 }
 
-// explain prints which details are missing, with one line for each reason.
-func (d *keyDetails) explain(w io.Writer) {
+// printFailures prints which details are missing, with one line for each reason.
+func (d *keyDetails) printFailures(w io.Writer) {
 	if d.aliasErr != nil {
 		fmt.Fprintf(w, "Aliases are missing: %s\n", cli.OneLine(d.aliasErr))
 	}
-	for _, code := range slices.Sorted(maps.Keys(d.missing)) {
-		m := d.missing[code]
-		fmt.Fprintf(w, "Keys without details (%d): %s\n", m.keys, cli.OneLine(m.why))
+	for _, code := range slices.Sorted(maps.Keys(d.failures)) {
+		m := d.failures[code]
+		fmt.Fprintf(w, "Keys without details (%d): %s\n", m.count, cli.OneLine(m.exampleErr))
 	}
 }

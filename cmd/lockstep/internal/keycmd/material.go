@@ -23,26 +23,28 @@ const (
 
 func wrappingFlags(cmd *cobra.Command, r *kms.GetParametersForImportRequest) {
 	r.WrappingAlgorithm, r.WrappingKeySpec = defaultWrapping, defaultWrappingKey
-	cli.WordVar(cmd, &r.WrappingAlgorithm, "wrapping-algorithm", kms.WrappingAlgorithms, "how the material is encrypted on its way")
-	cli.WordVar(cmd, &r.WrappingKeySpec, "wrapping-key-spec", kms.WrappingKeySpecs, "type of the wrapping key")
+	cli.EnumVar(cmd, &r.WrappingAlgorithm, "wrapping-algorithm", kms.WrappingAlgorithms,
+		"how the material is encrypted on its way")
+	cli.EnumVar(cmd, &r.WrappingKeySpec, "wrapping-key-spec", kms.WrappingKeySpecs, "type of the wrapping key")
 }
 
 // importFlags holds the flags of the import commands. finish copies them into the request.
 type importFlags struct {
-	expires, kind string
-	request       kms.ImportKeyMaterialRequest
+	expires, importType string
+	request             kms.ImportKeyMaterialRequest
 }
 
-func (o *importFlags) add(cmd *cobra.Command) {
+func (o *importFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.expires, "expires", "", "when the material is deleted: in 30d or 12h, or at 2027-01-31T12:00:00Z (default: never)")
-	f.StringVar(&o.kind, "type", "", "NEW for the next rotation's material, EXISTING to bring back what the key had (default: the cluster decides)")
+	f.StringVar(&o.importType, "type", "",
+		"NEW for the next rotation's material, EXISTING to bring back what the key had (default: the cluster decides)")
 	cli.Complete(cmd, "type", []string{"NEW", "EXISTING"})
 	f.StringVar(&o.request.KeyMaterialDescription, "description", "", "what the material is")
 	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: id that the material must match")
 }
 
-func (o *importFlags) finish(key string, now time.Time) error {
+func (o *importFlags) fillRequest(key string, now time.Time) error {
 	o.request.KeyID, o.request.ExpirationModel = key, kms.MaterialDoesNotExpire
 	if o.expires != "" {
 		at, err := parseExpiry(o.expires, now)
@@ -51,12 +53,12 @@ func (o *importFlags) finish(key string, now time.Time) error {
 		}
 		o.request.ExpirationModel, o.request.ValidTo = kms.MaterialExpires, &at
 	}
-	switch kind := strings.TrimSuffix(o.kind, "_KEY_MATERIAL"); kind {
+	switch kind := strings.TrimSuffix(o.importType, "_KEY_MATERIAL"); kind {
 	case "":
 	case "NEW", "EXISTING":
 		o.request.ImportType = kms.ImportType(kind + "_KEY_MATERIAL")
 	default:
-		return cli.UsageErrorf("--type is NEW or EXISTING, not %q", o.kind)
+		return cli.UsageErrorf("--type is NEW or EXISTING, not %q", o.importType)
 	}
 	return nil
 }
@@ -100,10 +102,10 @@ If the material is on an offline machine, use 'lockstep key import-parameters' a
 		Example: `  lockstep key import alias/ours --material ours.bin
   lockstep key import alias/signer --material signer.pem --expires 365d`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := o.finish(args[0], time.Now()); err != nil {
+			if err := o.fillRequest(args[0], time.Now()); err != nil {
 				return err
 			}
-			raw, err := a.Input(file)
+			raw, err := a.ReadInput(file)
 			if err != nil {
 				return err
 			}
@@ -130,7 +132,7 @@ If the material is on an offline machine, use 'lockstep key import-parameters' a
 	cmd.Flags().StringVar(&file, "material", "", "file with the material")
 	_ = cmd.MarkFlagRequired("material")
 	wrappingFlags(cmd, &parameters)
-	o.add(cmd)
+	o.register(cmd)
 	return cli.Calls(a.WriteFlags(cmd), "GetParametersForImport", "ImportKeyMaterial")
 }
 
@@ -187,13 +189,13 @@ func (a commands) importWrapped() *cobra.Command {
 		Long:    "Imports material that was wrapped with the key that 'lockstep key import-parameters' wrote.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key import-material alias/ours --wrapped ours.wrapped --token token --expires 365d",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if err := o.finish(args[0], time.Now()); err != nil {
+			if err := o.fillRequest(args[0], time.Now()); err != nil {
 				return err
 			}
-			if o.request.EncryptedKeyMaterial, err = a.Input(wrapped); err != nil {
+			if o.request.EncryptedKeyMaterial, err = a.ReadInput(wrapped); err != nil {
 				return err
 			}
-			if o.request.ImportToken, err = a.Input(token); err != nil {
+			if o.request.ImportToken, err = a.ReadInput(token); err != nil {
 				return err
 			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).ImportKeyMaterial, &o.request, describeMaterial)
@@ -203,7 +205,7 @@ func (a commands) importWrapped() *cobra.Command {
 	cmd.Flags().StringVar(&token, "token", "", "file with the import token")
 	_ = cmd.MarkFlagRequired("wrapped")
 	_ = cmd.MarkFlagRequired("token")
-	o.add(cmd)
+	o.register(cmd)
 	return cli.Calls(a.WriteFlags(cmd), "ImportKeyMaterial")
 }
 
@@ -214,7 +216,7 @@ func (a commands) deleteMaterial() *cobra.Command {
 		Example: "  lockstep key delete-material alias/ours --wait all"}
 	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "id of the material (default: the current one)")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeleteImportedKeyMaterial,
-		(*client.Client).DeleteImportedKeyMaterial), r, cli.Into(&r.KeyID), describeMaterial)
+		(*client.Client).DeleteImportedKeyMaterial), r, cli.ArgsInto(&r.KeyID), describeMaterial)
 }
 
 func (a commands) publicKey() *cobra.Command {
@@ -239,7 +241,7 @@ func (a commands) publicKey() *cobra.Command {
 				return err
 			}
 			encoded := encodePublicKey(format, answer.PublicKey)
-			if file == "" && !a.JSON() {
+			if file == "" && !a.WantsJSON() {
 				_, err = a.Out.Write(encoded) // Write the raw bytes, because table formatting would corrupt DER.
 				return err
 			}

@@ -52,7 +52,7 @@ func (a commands) policyPut() *cobra.Command {
 				file = args[1]
 			}
 			r.KeyID = args[0]
-			if r.Policy, err = a.Document(file); err != nil {
+			if r.Policy, err = a.ReadPolicy(file); err != nil {
 				return err
 			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).PutKeyPolicy, r, showPolicy)
@@ -67,8 +67,8 @@ func (a commands) policyList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list KEY", Short: "List the names of a key's policies",
 		Long:    "Lists the names of a key's policies. There is one: default.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key policy list alias/app"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListKeyPolicies, (*client.Client).ListKeyPolicies), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListKeyPolicies, (*client.Client).ListKeyPolicies), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID),
 		func(all *kms.ListKeyPoliciesAnswer) (*[]string, *string) { return &all.PolicyNames, &all.NextMarker },
 		func(w io.Writer, names []string) {
 			cli.Row(w, "POLICY")
@@ -133,8 +133,8 @@ func tagFilters(args []string) (all []kms.TagFilter) {
 func (a commands) tagsList() *cobra.Command {
 	r := &kms.KeyListRequest{}
 	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's tags", Example: "  lockstep key tags list alias/app"}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListResourceTags, (*client.Client).ListResourceTags), r,
-		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID),
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListResourceTags, (*client.Client).ListResourceTags), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID),
 		func(all *kms.ListResourceTagsAnswer) (*[]kms.Tag, *string) { return &all.Tags, &all.NextMarker },
 		func(w io.Writer, tags []kms.Tag) {
 			cli.Row(w, "NAME", "VALUE")
@@ -154,7 +154,7 @@ func (a commands) tagsAdd() *cobra.Command {
 			r.KeyID = args[0]
 			r.Tags, err = cli.ParseTags(args[1:])
 			return err
-		}, cli.Say(func() string { return r.KeyID + " is tagged." }))
+		}, cli.PrintSentence(func() string { return r.KeyID + " is tagged." }))
 }
 
 func (a commands) tagsRemove() *cobra.Command {
@@ -166,5 +166,5 @@ func (a commands) tagsRemove() *cobra.Command {
 		func(args []string) error {
 			r.KeyID, r.TagKeys = args[0], args[1:]
 			return nil
-		}, cli.Say(func() string { return r.KeyID + " does not have these tags." }))
+		}, cli.PrintSentence(func() string { return r.KeyID + " does not have these tags." }))
 }

@@ -42,14 +42,14 @@ func (a commands) rotationDisable() *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: "disable KEY", Short: "Turn automatic rotation off", Example: "  lockstep key rotation disable alias/app"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableKeyRotation, (*client.Client).DisableKeyRotation), r,
-		cli.Into(&r.KeyID), describeRotation)
+		cli.ArgsInto(&r.KeyID), describeRotation)
 }
 
 func (a commands) rotationStatus() *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: "status KEY", Short: "Show a key's rotation settings", Example: "  lockstep key rotation status alias/app"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetKeyRotationStatus, (*client.Client).GetKeyRotationStatus),
-		r, cli.Into(&r.KeyID), describeRotation)
+		r, cli.ArgsInto(&r.KeyID), describeRotation)
 }
 
 func (a commands) rotationList() *cobra.Command {
@@ -58,7 +58,7 @@ func (a commands) rotationList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's rotations",
 		Example: "  lockstep key rotation list alias/app\n  lockstep key rotation list alias/app --all-material -o json"}
 	cmd.Flags().BoolVar(&all, "all-material", false, "also list the initial material and material pending rotation")
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListKeyRotations, (*client.Client).ListKeyRotations), r,
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListKeyRotations, (*client.Client).ListKeyRotations), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker},
 		func(args []string) error {
 			r.KeyID = args[0]

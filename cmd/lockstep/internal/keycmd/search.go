@@ -21,7 +21,7 @@ or the id. Parts of words count, and case does not.`,
 	cmd.Flags().StringVar(&r.KeySpec, "key-spec", "", "only keys of this spec, such as RSA_2048")
 	cli.Complete(cmd, "state", kms.KeyStates)
 	cli.Complete(cmd, "key-spec", kms.KeySpecs)
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpSearchKeys, (*client.Client).SearchKeys), r,
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpSearchKeys, (*client.Client).SearchKeys), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker},
 		func(words []string) error { r.Query = strings.Join(words, " "); return nil },
 		func(all *kms.SearchKeysAnswer) (*[]kms.FoundKey, *string) { return &all.Keys, &all.NextMarker },

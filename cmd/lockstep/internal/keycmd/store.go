@@ -19,39 +19,43 @@ validates and authorizes the request, then returns unsupported_operation. The li
 func (a commands) store() *cobra.Command {
 	return cli.Group("custom-key-store", "Custom key stores (not supported)", storeHelp,
 		a.storeCreate(), a.storeUpdate(),
-		a.oneStore("delete", "Delete a key store", "deleted", (*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore"),
+		a.singleStoreCommand("delete", "Delete a key store", "deleted", (*client.Client).DeleteCustomKeyStore,
+			"DeleteCustomKeyStore"),
 		a.storeList(),
-		a.oneStore("connect", "Connect a key store", "being connected", (*client.Client).ConnectCustomKeyStore, "ConnectCustomKeyStore"),
-		a.oneStore("disconnect", "Disconnect a key store", "disconnected", (*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore"))
+		a.singleStoreCommand("connect", "Connect a key store", "being connected",
+			(*client.Client).ConnectCustomKeyStore, "ConnectCustomKeyStore"),
+		a.singleStoreCommand("disconnect", "Disconnect a key store", "disconnected",
+			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore"))
 }
 
 // storeBackend holds the flags that say where a key store keeps its keys. Secrets are read from files, so that they do
 // not appear in process listings.
 type storeBackend struct {
-	r                        kms.CreateCustomKeyStoreRequest
+	request                  kms.CreateCustomKeyStoreRequest
 	accessKeyID              string
 	passwordFile, secretFile string
 }
 
-func (b *storeBackend) flags(cmd *cobra.Command) {
+func (b *storeBackend) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&b.r.CloudHsmClusterID, "cloud-hsm-cluster-id", "", "id of a CloudHSM cluster")
+	f.StringVar(&b.request.CloudHsmClusterID, "cloud-hsm-cluster-id", "", "id of a CloudHSM cluster")
 	f.StringVar(&b.passwordFile, "password-file", "", "file with the password of its kmsuser, - for standard input")
-	f.StringVar(&b.r.XksProxyUriEndpoint, "xks-endpoint", "", "https://HOST of an external key store proxy")
-	f.StringVar(&b.r.XksProxyUriPath, "xks-path", "", "path of its API: [/PREFIX]/kms/xks/v1")
-	cli.WordVar(cmd, &b.r.XksProxyConnectivity, "xks-connectivity", kms.XksProxyConnectivities, "how it is reached: PUBLIC_ENDPOINT or VPC_ENDPOINT_SERVICE")
-	f.StringVar(&b.r.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "name of its VPC endpoint service")
-	f.StringVar(&b.r.XksProxyVpcEndpointServiceOwner, "xks-vpc-owner", "", "account of its VPC endpoint service")
+	f.StringVar(&b.request.XksProxyUriEndpoint, "xks-endpoint", "", "https://HOST of an external key store proxy")
+	f.StringVar(&b.request.XksProxyUriPath, "xks-path", "", "path of its API: [/PREFIX]/kms/xks/v1")
+	cli.EnumVar(cmd, &b.request.XksProxyConnectivity, "xks-connectivity", kms.XksProxyConnectivities,
+		"how it is reached: PUBLIC_ENDPOINT or VPC_ENDPOINT_SERVICE")
+	f.StringVar(&b.request.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "name of its VPC endpoint service")
+	f.StringVar(&b.request.XksProxyVpcEndpointServiceOwner, "xks-vpc-owner", "", "account of its VPC endpoint service")
 	f.StringVar(&b.accessKeyID, "xks-access-key-id", "", "access key id of its credential, with --xks-secret-file")
 	f.StringVar(&b.secretFile, "xks-secret-file", "", "file with the secret of its credential, - for standard input")
 	cmd.MarkFlagsRequiredTogether("xks-access-key-id", "xks-secret-file")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "xks-secret-file")
 }
 
-// read loads the secrets from the files that the flags name.
-func (b *storeBackend) read(a commands) (err error) {
+// readSecrets loads the secrets from the files that the flags name.
+func (b *storeBackend) readSecrets(a commands) (err error) {
 	if b.passwordFile != "" {
-		if b.r.KeyStorePassword, err = a.readSecret(b.passwordFile); err != nil {
+		if b.request.KeyStorePassword, err = a.readSecret(b.passwordFile); err != nil {
 			return err
 		}
 	}
@@ -60,14 +64,16 @@ func (b *storeBackend) read(a commands) (err error) {
 		if err != nil {
 			return err
 		}
-		b.r.XksProxyAuthenticationCredential = &kms.XksProxyAuthenticationCredential{AccessKeyID: kms.SensitiveString(b.accessKeyID), RawSecretAccessKey: secret}
+		b.request.XksProxyAuthenticationCredential = &kms.XksProxyAuthenticationCredential{
+			AccessKeyID: kms.SensitiveString(b.accessKeyID), RawSecretAccessKey: secret,
+		}
 	}
 	return nil
 }
 
 // readSecret returns the secret in a file, without the trailing newline that editors add.
 func (a commands) readSecret(file string) (kms.SensitiveString, error) {
-	b, err := a.Text(file)
+	b, err := a.ReadText(file)
 	return kms.SensitiveString(strings.TrimRight(string(b), "\r\n")), err
 }
 
@@ -79,24 +85,26 @@ func (a commands) storeCreate() *cobra.Command {
 		Example: `  lockstep custom-key-store create hsm --cloud-hsm-cluster-id cluster-1a23b4cdefg --trust-anchor-file customerCA.crt --password-file kmsuser.txt
   lockstep custom-key-store create elsewhere --type EXTERNAL_KEY_STORE --xks-endpoint https://xks.example --xks-path /kms/xks/v1 --xks-connectivity PUBLIC_ENDPOINT --xks-access-key-id ABCDEFGHIJKLMNOPQRST --xks-secret-file xks.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := b.read(a); err != nil {
+			if err := b.readSecrets(a); err != nil {
 				return err
 			}
 			if anchorFile != "" {
-				pem, err := a.PEM(anchorFile)
+				pem, err := a.ReadPEM(anchorFile)
 				if err != nil {
 					return err
 				}
-				b.r.TrustAnchorCertificate = string(pem)
+				b.request.TrustAnchorCertificate = string(pem)
 			}
-			b.r.CustomKeyStoreName = args[0]
-			return cli.Run(cmd.Context(), a.App, (*client.Client).CreateCustomKeyStore, &b.r, func(w io.Writer, answer *kms.CreateCustomKeyStoreAnswer) {
-				cli.Pairs(w, "KEY STORE ID", answer.CustomKeyStoreID)
-			})
+			b.request.CustomKeyStoreName = args[0]
+			return cli.Run(cmd.Context(), a.App, (*client.Client).CreateCustomKeyStore, &b.request,
+				func(w io.Writer, answer *kms.CreateCustomKeyStoreAnswer) {
+					cli.Pairs(w, "KEY STORE ID", answer.CustomKeyStoreID)
+				})
 		},
 	}
-	cli.WordVar(cmd, &b.r.CustomKeyStoreType, "type", kms.CustomKeyStoreTypes, "AWS_CLOUDHSM (default) or EXTERNAL_KEY_STORE")
-	b.flags(cmd)
+	cli.EnumVar(cmd, &b.request.CustomKeyStoreType, "type", kms.CustomKeyStoreTypes,
+		"AWS_CLOUDHSM (default) or EXTERNAL_KEY_STORE")
+	b.addFlags(cmd)
 	cmd.Flags().StringVar(&anchorFile, "trust-anchor-file", "", "PEM file with the certificate that the CloudHSM cluster was initialized with")
 	return cli.Calls(a.WriteFlags(cmd), "CreateCustomKeyStore")
 }
@@ -108,21 +116,23 @@ func (a commands) storeUpdate() *cobra.Command {
 		Use: "update KEY-STORE-ID", Short: "Change a key store", Args: cli.Exactly("KEY-STORE-ID"), Long: storeHelp,
 		Example: "  lockstep custom-key-store update cks-1234567890abcdef0 --name other",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := b.read(a); err != nil {
+			if err := b.readSecrets(a); err != nil {
 				return err
 			}
 			r := &kms.UpdateCustomKeyStoreRequest{
 				CustomKeyStoreID: args[0], NewCustomKeyStoreName: name,
-				CloudHsmClusterID: b.r.CloudHsmClusterID, KeyStorePassword: b.r.KeyStorePassword,
-				XksProxyUriEndpoint: b.r.XksProxyUriEndpoint, XksProxyUriPath: b.r.XksProxyUriPath, XksProxyConnectivity: b.r.XksProxyConnectivity,
-				XksProxyVpcEndpointServiceName: b.r.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: b.r.XksProxyVpcEndpointServiceOwner,
-				XksProxyAuthenticationCredential: b.r.XksProxyAuthenticationCredential,
+				CloudHsmClusterID: b.request.CloudHsmClusterID, KeyStorePassword: b.request.KeyStorePassword,
+				XksProxyUriEndpoint: b.request.XksProxyUriEndpoint, XksProxyUriPath: b.request.XksProxyUriPath,
+				XksProxyConnectivity:             b.request.XksProxyConnectivity,
+				XksProxyVpcEndpointServiceName:   b.request.XksProxyVpcEndpointServiceName,
+				XksProxyVpcEndpointServiceOwner:  b.request.XksProxyVpcEndpointServiceOwner,
+				XksProxyAuthenticationCredential: b.request.XksProxyAuthenticationCredential,
 			}
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).UpdateCustomKeyStore), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintf(w, "%s is changed.\n", args[0]) })
 		},
 	}
-	b.flags(cmd)
+	b.addFlags(cmd)
 	cmd.Flags().StringVar(&name, "name", "", "its new name")
 	return cli.Calls(a.WriteFlags(cmd), "UpdateCustomKeyStore")
 }
@@ -130,9 +140,9 @@ func (a commands) storeUpdate() *cobra.Command {
 // storeMethod is a client method that operates on one key store.
 type storeMethod = func(*client.Client, context.Context, *kms.CustomKeyStoreRequest, ...client.Option) error
 
-// oneStore returns a command that runs one operation on a key store. done describes the store's resulting state in the
-// output.
-func (a commands) oneStore(verb, short, done string, method storeMethod, operation string) *cobra.Command {
+// singleStoreCommand returns a command that runs one operation on a key store. done describes the store's resulting
+// state in the output.
+func (a commands) singleStoreCommand(verb, short, done string, method storeMethod, operation string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: verb + " KEY-STORE-ID", Short: short, Args: cli.Exactly("KEY-STORE-ID"), Long: storeHelp,
 		Example: "  lockstep custom-key-store " + verb + " cks-1234567890abcdef0",

@@ -79,7 +79,7 @@ func ParseMaterial(file []byte) (kms.Sensitive, error) {
 		if key, ok := toPKCS8(file); ok {
 			return key, nil
 		}
-		return file, refuseOtherDER(file)
+		return file, rejectNonKeyDER(file)
 	}
 	missing := errors.New("the file holds no private key")
 	for block, rest := pem.Decode(blocks); block != nil; block, rest = pem.Decode(rest) {
@@ -98,7 +98,7 @@ func ParseMaterial(file []byte) (kms.Sensitive, error) {
 			return nil, fmt.Errorf("the file holds a %s, not a private key that is not encrypted", strings.ToLower(block.Type))
 		}
 	}
-	if _, err := text.WholePEM(file); err != nil {
+	if _, err := text.StrictPEM(file); err != nil {
 		return nil, fmt.Errorf("the file %w", err)
 	}
 	return nil, missing
@@ -137,8 +137,8 @@ func toPKCS8(der []byte) ([]byte, bool) {
 	return pkcs8, err == nil
 }
 
-// refuseOtherDER returns a descriptive error for DER files that are often mistaken for a private key.
-func refuseOtherDER(der []byte) error {
+// rejectNonKeyDER returns a descriptive error for DER files that are often mistaken for a private key.
+func rejectNonKeyDER(der []byte) error {
 	if _, err := x509.ParseCertificate(der); err == nil {
 		return errCertificate
 	}

@@ -30,9 +30,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxRequest is the size limit of a gRPC request, in bytes. It leaves room for the 32 KiB of annotations that the
+// maxRequestBytes is the size limit of a gRPC request, in bytes. It leaves room for the 32 KiB of annotations that the
 // Kubernetes KMS API allows.
-const maxRequest = 64 << 10
+const maxRequestBytes = 64 << 10
 
 // Command returns 'lockstep kubernetes'.
 func Command(a *cli.App) *cobra.Command {
@@ -60,8 +60,8 @@ be replaced without a restart. The log goes to standard error.
 			// The writer never blocks, because an unread log must not stall the API server.
 			out := nonblock.New(a.Err, nil)
 			defer out.Close()
-			log := logger(out, a.JSON())
-			cluster, err := newNodes(func() (client.Config, error) { return configure(a, credentials) }, log)
+			log := logger(out, a.WantsJSON())
+			cluster, err := newNodePool(func() (client.Config, error) { return loadClientConfig(a, credentials) }, log)
 			if err != nil {
 				return err
 			}
@@ -72,7 +72,7 @@ be replaced without a restart. The log goes to standard error.
 				return err
 			}
 			log.Info("listening", "socket", listener.Addr().String(), "key", key)
-			return serve(ctx, listener, &plugin{key: key, nodes: cluster, log: log, remedy: a.WithRemedy})
+			return serve(ctx, listener, &plugin{key: key, nodes: cluster, log: log, addAdvice: a.WithAdvice})
 		},
 	}
 	cmd.Flags().StringVar(&socket, "socket", "", "`path` of the Unix socket; only this user and root can connect")
@@ -88,8 +88,8 @@ func logger(out io.Writer, asJSON bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, nil))
 }
 
-// configure loads the current client configuration, rereading the credentials.
-func configure(a *cli.App, credentials string) (client.Config, error) {
+// loadClientConfig loads the current client configuration, rereading the credentials.
+func loadClientConfig(a *cli.App, credentials string) (client.Config, error) {
 	a, err := a.WithCredentials(credentials)
 	if err != nil {
 		return client.Config{}, err
@@ -108,7 +108,7 @@ func configure(a *cli.App, credentials string) (client.Config, error) {
 // serve handles gRPC calls until ctx ends. It starts even if the cluster is down, because after a power cut the plugin
 // may come up before the cluster.
 func serve(ctx context.Context, listener net.Listener, p *plugin) error {
-	server := grpc.NewServer(grpc.MaxRecvMsgSize(maxRequest), grpc.MaxConcurrentStreams(64),
+	server := grpc.NewServer(grpc.MaxRecvMsgSize(maxRequestBytes), grpc.MaxConcurrentStreams(64),
 		grpc.ConnectionTimeout(defaultTimeout))
 	kmsv2.RegisterKeyManagementServiceServer(server, p)
 	failed := make(chan error, 1)

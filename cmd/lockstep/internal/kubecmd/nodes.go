@@ -15,50 +15,51 @@ import (
 
 const (
 	defaultTimeout = 3 * time.Second        // the API server's default timeout, used for calls without a deadline
-	headStart      = 300 * time.Millisecond // how long to wait for a node before also trying the next
+	hedgeDelay     = 300 * time.Millisecond // how long to wait for a node before also trying the next
 
 	// range of the backoff between rounds in which every node failed
 	minPause, maxPause = 100 * time.Millisecond, 400 * time.Millisecond
 )
 
-// nodes sends each call to the cluster's nodes until one responds. If a node is slow, its request keeps running while
-// the next node is tried.
+// nodePool sends each call to the cluster's nodes until one responds. If a node is slow, its request keeps running
+// while the next node is tried.
 //
 // The failover in package client does not suit the API server's timeout of three seconds, because it tries one node
 // at a time. It would have to cut slow nodes short, or it would never reach the last nodes.
-type nodes struct {
-	load func() (client.Config, error)
-	log  *slog.Logger
+type nodePool struct {
+	loadConfig func() (client.Config, error)
+	log        *slog.Logger
 
-	lastGood  atomic.Pointer[client.Config] // the last configuration that loaded successfully
-	preferred atomic.Int64                  // index of the node that responded last
+	lastGoodConfig atomic.Pointer[client.Config] // the last configuration that loaded successfully
+	preferredNode  atomic.Int64                  // index of the node that responded last
 }
 
-func newNodes(load func() (client.Config, error), log *slog.Logger) (*nodes, error) {
+func newNodePool(load func() (client.Config, error), log *slog.Logger) (*nodePool, error) {
 	cfg, err := load()
 	if err != nil {
 		return nil, err
 	}
-	n := &nodes{load: load, log: log}
-	n.lastGood.Store(&cfg)
+	n := &nodePool{loadConfig: load, log: log}
+	n.lastGoodConfig.Store(&cfg)
 	return n, nil
 }
 
 // config reloads the client configuration. If that fails, it returns the last good configuration, because a file may
 // have been read while it was being replaced.
-func (n *nodes) config() client.Config {
-	cfg, err := n.load()
+func (n *nodePool) config() client.Config {
+	cfg, err := n.loadConfig()
 	if err != nil {
 		n.log.Warn("keeping the previous credentials", "error", err)
-		return *n.lastGood.Load()
+		return *n.lastGoodConfig.Load()
 	}
-	n.lastGood.Store(&cfg)
+	n.lastGoodConfig.Store(&cfg)
 	return cfg
 }
 
-// ask runs f against the nodes until one of them succeeds, or refuses the call as every node would. If key is an ARN,
-// the requests go to its region. label is added to the user agent, so that it appears in the audit trail.
-func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context.Context, *client.Client) (T, error)) (T, error) {
+// callCluster runs f against the nodes until one of them succeeds, or refuses the call as every node would. If key is
+// an ARN, the requests go to its region. label is added to the user agent, so that it appears in the audit trail.
+func callCluster[T any](ctx context.Context, n *nodePool, key, label string,
+	f func(context.Context, *client.Client) (T, error)) (T, error) {
 	timeout := defaultTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = time.Until(deadline)
@@ -72,7 +73,7 @@ func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context
 		cfg.Region = ref.Scope.Region
 	}
 	for pause := minPause; ; pause *= 2 {
-		answer, err := race(ctx, n, cfg, timeout, f)
+		answer, err := raceNodes(ctx, n, cfg, timeout, f)
 		if err == nil || isFinalRefusal(err) || pause > maxPause {
 			return answer, err
 		}
@@ -84,9 +85,9 @@ func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context
 	}
 }
 
-// race runs f against one node after another, and starts the next attempt after a short delay even if the previous
+// raceNodes runs f against one node after another, and starts the next attempt after a short delay even if the previous
 // one is still running. It returns the first success or the first refusal that no other node would change.
-func race[T any](ctx context.Context, n *nodes, cfg client.Config, timeout time.Duration,
+func raceNodes[T any](ctx context.Context, n *nodePool, cfg client.Config, timeout time.Duration,
 	f func(context.Context, *client.Client) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -100,7 +101,7 @@ func race[T any](ctx context.Context, n *nodes, cfg client.Config, timeout time.
 		answer T
 		err    error
 	}
-	first := int(n.preferred.Load())
+	first := int(n.preferredNode.Load())
 	attempts := max(len(cfg.Addrs), 2) // Try at least twice, because a single address may be a load balancer.
 	results := make(chan result, attempts)
 	var failed client.Unanswered
@@ -109,17 +110,17 @@ func race[T any](ctx context.Context, n *nodes, cfg client.Config, timeout time.
 		if started < attempts {
 			node := (first + started) % len(cfg.Addrs)
 			running.Go(func() {
-				answer, err := askOne(ctx, cfg, node, f)
+				answer, err := callNode(ctx, cfg, node, f)
 				results <- result{node, answer, err}
 			})
 			started++
-			next = time.After(min(headStart, timeout/time.Duration(attempts+1)))
+			next = time.After(min(hedgeDelay, timeout/time.Duration(attempts+1)))
 		}
 		select {
 		case <-next:
 		case r := <-results:
 			if r.err == nil || isFinalRefusal(r.err) {
-				n.preferred.Store(int64(r.node))
+				n.preferredNode.Store(int64(r.node))
 				return r.answer, r.err
 			}
 			failed.Nodes = append(failed.Nodes, client.NodeError{Addr: cfg.Addrs[r.node], Err: r.err})
@@ -129,9 +130,10 @@ func race[T any](ctx context.Context, n *nodes, cfg client.Config, timeout time.
 	return none, &failed
 }
 
-// askOne runs f against one node on a new connection. Calls are rare, and a reused connection could have died silently
-// or still use a replaced certificate.
-func askOne[T any](ctx context.Context, cfg client.Config, node int, f func(context.Context, *client.Client) (T, error)) (answer T, err error) {
+// callNode runs f against one node on a new connection. Calls are rare, and a reused connection could have died
+// silently or still use a replaced certificate.
+func callNode[T any](ctx context.Context, cfg client.Config, node int,
+	f func(context.Context, *client.Client) (T, error)) (answer T, err error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.Timeout}
 	defer transport.CloseIdleConnections()
 	cfg.HTTP = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
@@ -151,6 +153,6 @@ func isFinalRefusal(err error) bool {
 	if !ok || e.RequestID == "" {
 		return false
 	}
-	_, final := refusals[kms.CodeOf(e).Class()]
+	_, final := finalRefusalCodes[kms.CodeOf(e).Class()]
 	return final
 }

@@ -16,17 +16,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxCiphertext is the largest ciphertext, in bytes, that the API server accepts.
-const maxCiphertext = 1024
+// maxCiphertextBytes is the largest ciphertext, in bytes, that the API server accepts.
+const maxCiphertextBytes = 1024
 
 // encryptionContext is sent with every encryption and decryption. It prevents a user of the plugin's socket from
 // decrypting data that other clients encrypted under the same key. It must not change, because the objects that
 // Kubernetes has stored could not be decrypted any more.
 var encryptionContext = map[string]string{"lockstep:purpose": "kubernetes"}
 
-// refusals maps the error classes that are not retried on another node to gRPC codes. All other errors become
+// finalRefusalCodes maps the error classes that are not retried on another node to gRPC codes. All other errors become
 // Unavailable.
-var refusals = map[kms.Class]codes.Code{
+var finalRefusalCodes = map[kms.Class]codes.Code{
 	kms.ClassInvalid:         codes.InvalidArgument,
 	kms.ClassTooLarge:        codes.InvalidArgument,
 	kms.ClassUnauthenticated: codes.Unauthenticated,
@@ -39,20 +39,20 @@ var refusals = map[kms.Class]codes.Code{
 type plugin struct {
 	kmsv2.UnimplementedKeyManagementServiceServer
 
-	key    string
-	nodes  *nodes
-	log    *slog.Logger
-	remedy func(error) error
+	key       string
+	nodes     *nodePool
+	log       *slog.Logger
+	addAdvice func(error) error
 
-	state  keyState
-	logged atomic.Value // the key_id last logged as ready; "" after a failure
+	state           keyState
+	lastLoggedKeyID atomic.Value // the key_id last logged as ready; "" after a failure
 }
 
 // Status checks that the key works, and returns the current key_id. It reports a failure as a gRPC error, not in the
 // response's Healthz field. Given an unhealthy Healthz and a valid key_id, the API server would keep writing
 // indefinitely.
 func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.StatusResponse, error) {
-	_, err := ask(ctx, p.nodes, p.key, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
+	_, err := callCluster(ctx, p.nodes, p.key, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
 		_, seen, err := roundTrip(ctx, c, p.key, []byte("status"))
 		if err == nil {
 			err = p.state.advance(seen)
@@ -60,11 +60,11 @@ func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.Sta
 		return struct{}{}, err
 	})
 	if err != nil {
-		p.logged.Store("")
-		return nil, p.failure("Status", err)
+		p.lastLoggedKeyID.Store("")
+		return nil, p.logAndConvertError("Status", err)
 	}
 	keyID, _ := p.state.current()
-	if p.logged.Swap(keyID) != keyID {
+	if p.lastLoggedKeyID.Swap(keyID) != keyID {
 		p.log.Info("ready", "key_id", keyID)
 	}
 	return &kmsv2.StatusResponse{Version: "v2", Healthz: "ok", KeyId: keyID}, nil
@@ -83,20 +83,22 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 		}
 	}
 	keyID, known := p.state.current()
-	call := label("Encrypt", r.Uid)
-	ciphertext, err := ask(ctx, p.nodes, known.arn, call, func(ctx context.Context, c *client.Client) ([]byte, error) {
-		ciphertext, seen, err := roundTrip(ctx, c, known.arn, r.Plaintext)
-		if err == nil && seen.behind(known) {
-			return nil, errBehind
-		}
-		return ciphertext, err
-	})
+	call := callLabel("Encrypt", r.Uid)
+	ciphertext, err := callCluster(ctx, p.nodes, known.arn, call,
+		func(ctx context.Context, c *client.Client) ([]byte, error) {
+			ciphertext, seen, err := roundTrip(ctx, c, known.arn, r.Plaintext)
+			if err == nil && seen.isOlderThan(known) {
+				return nil, errStaleNode
+			}
+			return ciphertext, err
+		})
 	clear(r.Plaintext)
 	if err != nil {
-		return nil, p.failure(call, err)
+		return nil, p.logAndConvertError(call, err)
 	}
-	if len(ciphertext) > maxCiphertext {
-		return nil, status.Errorf(codes.InvalidArgument, "the plaintext is too long: Kubernetes accepts ciphertexts of up to %d bytes", maxCiphertext)
+	if len(ciphertext) > maxCiphertextBytes {
+		return nil, status.Errorf(codes.InvalidArgument,
+			"the plaintext is too long: Kubernetes accepts ciphertexts of up to %d bytes", maxCiphertextBytes)
 	}
 	return &kmsv2.EncryptResponse{Ciphertext: ciphertext, KeyId: keyID}, nil
 }
@@ -108,13 +110,14 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 	if ref, err := kms.ParseKeyRef(arn); !found || err != nil || ref.ID == "" {
 		return nil, status.Error(codes.InvalidArgument, "the key_id was not made by this plugin: only the plugin that wrote the object can read it")
 	}
-	call := label("Decrypt", r.Uid)
-	answer, err := ask(ctx, p.nodes, arn, call, func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
-		return c.Decrypt(ctx, &kms.DecryptRequest{KeyID: arn, CiphertextBlob: r.Ciphertext,
-			EncryptionContext: encryptionContext})
-	})
+	call := callLabel("Decrypt", r.Uid)
+	answer, err := callCluster(ctx, p.nodes, arn, call,
+		func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
+			return c.Decrypt(ctx, &kms.DecryptRequest{KeyID: arn, CiphertextBlob: r.Ciphertext,
+				EncryptionContext: encryptionContext})
+		})
 	if err != nil {
-		return nil, p.failure(call, err)
+		return nil, p.logAndConvertError(call, err)
 	}
 	return &kmsv2.DecryptResponse{Plaintext: answer.Plaintext}, nil
 }
@@ -122,39 +125,40 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 // roundTrip encrypts the plaintext and then decrypts the result. It decrypts for two reasons. The response to Decrypt
 // names the key material that was used. It also detects a missing kms:Decrypt permission early: the API server caches
 // what it has decrypted, and would notice the missing permission only after its next restart.
-func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, observation, error) {
+func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, materialObservation,
+	error) {
 	var meta client.Meta
 	encrypted, err := c.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext,
 		EncryptionContext: encryptionContext}, client.WithMeta(&meta))
 	if err != nil {
-		return nil, observation{}, err
+		return nil, materialObservation{}, err
 	}
 	decrypted, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: encrypted.KeyID,
 		CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: encryptionContext})
 	if err != nil {
-		return nil, observation{}, err
+		return nil, materialObservation{}, err
 	}
 	clear(decrypted.Plaintext)
 	at, err := parsePosition(meta.Index)
-	return encrypted.CiphertextBlob, observation{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
+	return encrypted.CiphertextBlob, materialObservation{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
 }
 
-var plainUID = regexp.MustCompile(`^[\w-]{1,64}$`)
+var safeUIDPattern = regexp.MustCompile(`^[\w-]{1,64}$`)
 
-// label returns a call's name for the log and the audit trail. It includes the uid under which the API server logs the
-// call.
-func label(method, uid string) string {
-	if plainUID.MatchString(uid) {
+// callLabel returns a call's name for the log and the audit trail. It includes the uid under which the API server logs
+// the call.
+func callLabel(method, uid string) string {
+	if safeUIDPattern.MatchString(uid) {
 		return method + " " + uid
 	}
 	return method
 }
 
-// failure logs err and returns it as a gRPC error.
-func (p *plugin) failure(call string, err error) error {
-	code, message := codes.Unavailable, cli.OneLine(p.remedy(err))
+// logAndConvertError logs err and returns it as a gRPC error.
+func (p *plugin) logAndConvertError(call string, err error) error {
+	code, message := codes.Unavailable, cli.OneLine(p.addAdvice(err))
 	if isFinalRefusal(err) {
-		code = refusals[kms.CodeOf(err).Class()]
+		code = finalRefusalCodes[kms.CodeOf(err).Class()]
 	}
 	p.log.Error("a call failed", "call", call, "error", message)
 	return status.Error(code, message)

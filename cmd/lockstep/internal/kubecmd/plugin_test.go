@@ -50,11 +50,11 @@ func newRig(t *testing.T) *rig {
 	r.keyID = r.members[0].CreateKey(r.root)
 	r.do(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/k8s", TargetKeyID: r.keyID})
 	log := slog.New(slog.DiscardHandler)
-	nodes, err := newNodes(func() (client.Config, error) {
+	nodes, err := newNodePool(func() (client.Config, error) {
 		return client.Config{Addrs: r.addrs, AccessKeyID: r.root.AccessKeyID, SecretAccessKey: r.root.Secret, Timeout: time.Hour}, nil
 	}, log)
 	check(t, err)
-	r.plugin = &plugin{key: "alias/k8s", nodes: nodes, log: log, remedy: func(err error) error { return err }}
+	r.plugin = &plugin{key: "alias/k8s", nodes: nodes, log: log, addAdvice: func(err error) error { return err }}
 	return r
 }
 
@@ -156,12 +156,12 @@ func TestSilentNodesArePassedOver(t *testing.T) {
 
 func TestFailuresAreErrors(t *testing.T) {
 	r := newRig(t)
-	r.members[0].Break(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "Cut off.") }})
+	r.members[0].SetFaults(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "Cut off.") }})
 	r.encrypt()
 	r.addrs = r.addrs[:1]
 	r.fails(codes.Unavailable)
 	var asked atomic.Int32
-	r.members[0].Break(servicetest.Faults{Lease: func() error {
+	r.members[0].SetFaults(servicetest.Faults{Lease: func() error {
 		if asked.Add(1) <= 3 { // more than one round
 			return kms.Errorf(kms.CodeNoLease, "Cut off.")
 		}

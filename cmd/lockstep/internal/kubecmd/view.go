@@ -6,77 +6,78 @@ import (
 	"sync"
 )
 
-// position is a point in the cluster's history, as given by the Lockstep-Index response header. index is a Raft log
+// logPosition is a point in the cluster's history, as given by the Lockstep-Index response header. index is a Raft log
 // index, and epoch increases with every restore or recovery.
-type position struct{ epoch, index uint64 }
+type logPosition struct{ epoch, index uint64 }
 
-func parsePosition(s string) (p position, err error) {
+func parsePosition(s string) (p logPosition, err error) {
 	if _, err := fmt.Sscanf(s, "%d.%d", &p.epoch, &p.index); err != nil {
 		return p, errors.New("the answer has no Lockstep-Index header: a proxy must pass it on")
 	}
 	return p, nil
 }
 
-func (p position) after(q position) bool {
+func (p logPosition) after(q logPosition) bool {
 	return p.epoch > q.epoch || p.epoch == q.epoch && p.index > q.index
 }
 
-// observation records which key material a node encrypted with, and how far the node had applied the Raft log at that
-// time. It identifies the material by id rather than by version number, because a restored cluster would reuse
+// materialObservation records which key material a node encrypted with, and how far the node had applied the Raft log
+// at that time. It identifies the material by id rather than by version number, because a restored cluster would reuse
 // version numbers.
-type observation struct {
-	arn, material string
-	at            position
+type materialObservation struct {
+	arn, materialID string
+	position        logPosition
 }
 
 // idSeparator separates the key's ARN from the material's id in the key_id that Kubernetes is given. It must not
 // change, because Kubernetes stores the key_id with every object.
 const idSeparator = "#"
 
-func (s observation) name() string { return s.arn + idSeparator + s.material }
+func (s materialObservation) baseKeyID() string { return s.arn + idSeparator + s.materialID }
 
-// behind reports whether s is outdated: it names other key material than known does, and it does not come from a
+// isOlderThan reports whether s is outdated: it names other key material than known does, and it does not come from a
 // later point in the cluster's history.
-func (s observation) behind(known observation) bool {
-	return s.name() != known.name() && !s.at.after(known.at)
+func (s materialObservation) isOlderThan(known materialObservation) bool {
+	return s.baseKeyID() != known.baseKeyID() && !s.position.after(known.position)
 }
 
-var errBehind = errors.New("it has not seen the latest change of the key; if the cluster was replaced, restart the plugin")
+var errStaleNode = errors.New("it has not seen the latest change of the key; if the cluster was replaced, " +
+	"restart the plugin")
 
 // keyState is the plugin's single record of which key material is current.
 type keyState struct {
-	mu       sync.Mutex
-	latest   observation
-	keyID    string          // "" before the first observation
-	reported map[string]bool // the observation names that have been reported as a key_id
+	mu             sync.Mutex
+	latest         materialObservation
+	keyID          string          // "" before the first observation
+	reportedKeyIDs map[string]bool // the observation names that have been reported as a key_id
 }
 
-func (v *keyState) current() (keyID string, latest observation) {
+func (v *keyState) current() (keyID string, latest materialObservation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.keyID, v.latest
 }
 
-// advance updates the state from an observation, or returns errBehind if the observation is outdated.
-func (v *keyState) advance(s observation) error {
+// advance updates the state from an observation, or returns errStaleNode if the observation is outdated.
+func (v *keyState) advance(s materialObservation) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if s.behind(v.latest) {
-		return errBehind
+	if s.isOlderThan(v.latest) {
+		return errStaleNode
 	}
-	if name := s.name(); name != v.latest.name() {
+	if name := s.baseKeyID(); name != v.latest.baseKeyID() {
 		v.keyID = name
 		// Material that was current before can become current again, if an alias is moved back or a backup is
 		// restored. Kubernetes forbids reusing a key_id, so add a suffix in that case.
-		if v.reported[name] {
-			v.keyID += fmt.Sprintf("%s%d.%d", idSeparator, s.at.epoch, s.at.index)
+		if v.reportedKeyIDs[name] {
+			v.keyID += fmt.Sprintf("%s%d.%d", idSeparator, s.position.epoch, s.position.index)
 		}
-		if v.reported == nil {
-			v.reported = map[string]bool{}
+		if v.reportedKeyIDs == nil {
+			v.reportedKeyIDs = map[string]bool{}
 		}
-		v.reported[name] = true
+		v.reportedKeyIDs[name] = true
 	}
-	if s.at.after(v.latest.at) {
+	if s.position.after(v.latest.position) {
 		v.latest = s
 	}
 	return nil

@@ -35,15 +35,16 @@ if they are set, AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and AWS_CA_BUNDLE.`,
 	}
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "only this key of AWS, by id, ARN or alias; repeatable")
 	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "read and report, but create nothing")
-	cmd.Flags().BoolVar(&m.defaultPolicy, "default-policy", false, "with --key: drop the key's policy, Deny statements included")
+	cmd.Flags().BoolVar(&m.useDefaultPolicy, "default-policy", false,
+		"with --key: drop the key's policy, Deny statements included")
 	cmd.AddCommand(a.awsReEncrypt())
 	return cli.Calls(cmd, kms.OpGetCallerIdentity.Name, kms.OpGetResources.Name, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpReplicateKey.Name,
 		kms.OpGetKeyRotationStatus.Name, kms.OpEnableKeyRotation.Name, kms.OpCreateGrant.Name, kms.OpDisableKey.Name,
 		kms.OpCreateAlias.Name, kms.OpTagResource.Name)
 }
 
-// awsFatal reports whether err would recur for every remaining key or ciphertext.
-func awsFatal(err error) bool {
+// isFatalAWSError reports whether err would recur for every remaining key or ciphertext.
+func isFatalAWSError(err error) bool {
 	return errors.As(err, new(awsFatalError)) || cli.IsTransient(err) || kms.CodeOf(err) == kms.CodeUnauthenticated
 }
 
@@ -61,9 +62,9 @@ func (m *awsMigration) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseSelf returns an error if the AWS environment variables point at this cluster. Otherwise every run would
-// duplicate the cluster's keys.
-func (m *awsMigration) refuseSelf(ctx context.Context, key string) error {
+// checkSourceIsNotThisCluster returns an error if the AWS environment variables point at this cluster. Otherwise every
+// run would duplicate the cluster's keys.
+func (m *awsMigration) checkSourceIsNotThisCluster(ctx context.Context, key string) error {
 	there, err := m.source.describe(ctx, key)
 	if err != nil {
 		return nil // The error is reported later, when the key is migrated.
@@ -77,7 +78,7 @@ func (m *awsMigration) refuseSelf(ctx context.Context, key string) error {
 }
 
 func (m *awsMigration) run(ctx context.Context, keys []string) error {
-	if m.defaultPolicy && len(keys) == 0 {
+	if m.useDefaultPolicy && len(keys) == 0 {
 		return cli.UsageErrorf("--default-policy drops a key's policy with its Deny statements: name the keys with " +
 			"--key")
 	}
@@ -86,7 +87,7 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 		keys, err = m.source.keys(ctx)
 	}
 	if err == nil && len(keys) > 0 {
-		err = m.refuseSelf(ctx, keys[0])
+		err = m.checkSourceIsNotThisCluster(ctx, keys[0])
 	}
 	if err != nil {
 		return err
@@ -100,12 +101,12 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 			err = fmt.Errorf("%w; to migrate it without its policy, give --key and --default-policy", err)
 		}
 		o.addProblem("not migrated", err)
-		if !m.app.JSON() { // Print each outcome immediately, to show progress.
+		if !m.app.WantsJSON() { // Print each outcome immediately, to show progress.
 			if err := m.app.Print(nil, func(w io.Writer) { o.print(w, i+1, len(keys)) }); err != nil {
 				return err
 			}
 		}
-		if awsFatal(err) {
+		if isFatalAWSError(err) {
 			_ = m.summarize(outcomes) // err is more informative than the summary's error.
 			return fmt.Errorf("stopped at key %d of %d; run it again to continue: %w", i+1, len(keys), err)
 		}

@@ -13,14 +13,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// awsAccess translates the policy and grants of one key, so that they mean the same in this cluster as they did at AWS.
-type awsAccess struct {
+// awsAccessTranslator translates the policy and grants of one key, so that they mean the same in this cluster as they
+// did at AWS.
+type awsAccessTranslator struct {
 	keyARN, sourceAccount string // the key's ARN and account at AWS
 	partition, account    string // the partition and account in this cluster
 	note                  func(format string, args ...any)
 
-	changed        bool   // whether anything was translated
-	untranslatable string // a value that could not be translated
+	changed             bool   // whether anything was translated
+	untranslatableValue string // a value that could not be translated
 }
 
 var (
@@ -30,9 +31,9 @@ var (
 	awsAccountID = regexp.MustCompile(`^\d{12}$`)
 )
 
-// principal maps an identity of the AWS account to the same identity in this cluster's account. It returns any other
-// text unchanged.
-func (t *awsAccess) principal(s string) string {
+// translatePrincipal maps an identity of the AWS account to the same identity in this cluster's account. It returns any
+// other text unchanged.
+func (t *awsAccessTranslator) translatePrincipal(s string) string {
 	account, moved := s, t.account
 	if m := awsIdentityARN.FindStringSubmatch(s); m != nil {
 		account, moved = m[2], fmt.Sprintf("arn:%s:%s::%s:%s", t.partition, m[1], t.account, m[3])
@@ -46,10 +47,10 @@ func (t *awsAccess) principal(s string) string {
 	return s
 }
 
-// resource translates a Resource or NotResource pattern of a key policy. A pattern that matches the key's ARN at AWS
-// becomes "*", which in a key policy means the key itself. The copy of the key has a different ARN, so a Deny with
-// the original pattern would stop applying.
-func (t *awsAccess) resource(s string) string {
+// translateResource translates a Resource or NotResource pattern of a key policy. A pattern that matches the key's ARN
+// at AWS becomes "*", which in a key policy means the key itself. The copy of the key has a different ARN, so a Deny
+// with the original pattern would stop applying.
+func (t *awsAccessTranslator) translateResource(s string) string {
 	pattern := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(s))
 	if matches, _ := regexp.MatchString("^"+pattern+"$", t.keyARN); matches {
 		return "*"
@@ -57,33 +58,33 @@ func (t *awsAccess) resource(s string) string {
 	return s
 }
 
-// walk recursively translates the value of the JSON field with the given name.
-func (t *awsAccess) walk(name string, value any) any {
+// translateValue recursively translates the value of the JSON field with the given name.
+func (t *awsAccessTranslator) translateValue(name string, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
 		for member := range v {
-			v[member] = t.walk(strings.ToLower(member), v[member])
+			v[member] = t.translateValue(strings.ToLower(member), v[member])
 		}
 	case []any:
 		for i := range v {
-			v[i] = t.walk(name, v[i])
+			v[i] = t.translateValue(name, v[i])
 		}
 	case json.Number: // An account id may be written without quotes.
-		if moved := t.walk(name, v.String()); moved != v.String() {
+		if moved := t.translateValue(name, v.String()); moved != v.String() {
 			return moved
 		}
 	case string:
 		switch {
 		case name == "resource" || name == "notresource":
-			value = t.resource(v)
+			value = t.translateResource(v)
 		case strings.HasPrefix(name, "kms:encryptioncontext") || strings.Contains(name, "tag/"):
 			// These values are the user's own data, so they are copied unchanged.
 		default:
-			value = t.principal(v)
+			value = t.translatePrincipal(v)
 			missed := value == v && t.sourceAccount != t.account && strings.Contains(v, t.sourceAccount) &&
 				(name == "aws" || strings.HasPrefix(name, "aws:principal"))
 			if missed || name == "aws:userid" && awsUniqueID.MatchString(v) {
-				t.untranslatable = v
+				t.untranslatableValue = v
 			}
 		}
 		t.changed = t.changed || value != v
@@ -91,8 +92,8 @@ func (t *awsAccess) walk(name string, value any) any {
 	return value
 }
 
-// policy translates a key policy. It keeps the original text unless something in it has to change.
-func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
+// translatePolicy translates a key policy. It keeps the original text unless something in it has to change.
+func (t *awsAccessTranslator) translatePolicy(text string) (kms.PolicyDocument, error) {
 	parsed, err := policy.Parse(policy.KeyPolicy, text)
 	if err != nil {
 		return "", kms.Errorf(kms.CodeMalformedPolicy, "%v", err)
@@ -108,33 +109,35 @@ func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
 	}
 	// Refuse a policy that names a principal which could not be translated. A Deny for that principal would silently
 	// stop applying.
-	if t.walk("", document); t.untranslatable != "" {
+	if t.translateValue("", document); t.untranslatableValue != "" {
 		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches nobody here",
-			t.untranslatable)
+			t.untranslatableValue)
 	}
 	if !t.changed {
 		return kms.PolicyDocument(text), nil
 	}
 	translated, err := json.MarshalIndent(document, "", "  ")
-	if len(translated) > awsMaxPolicy {
+	if len(translated) > awsMaxPolicyBytes {
 		translated, err = json.Marshal(document)
 	}
 	return kms.PolicyDocument(translated), err
 }
 
-const awsMaxPolicy = 32 << 10
+const awsMaxPolicyBytes = 32 << 10
 
-// grant returns the request that recreates g in this cluster, or an error that says why it cannot be recreated. It
-// never drops a constraint.
-func (t *awsAccess) grant(g awsGrant) (*kms.CreateGrantRequest, error) {
+// translateGrant returns the request that recreates g in this cluster, or an error that says why it cannot be
+// recreated. It never drops a constraint.
+func (t *awsAccessTranslator) translateGrant(g awsGrant) (*kms.CreateGrantRequest, error) {
 	if !awsIdentityARN.MatchString(g.GranteePrincipal) && !awsAccountID.MatchString(g.GranteePrincipal) {
 		return nil, fmt.Errorf("its grantee %s is an AWS service or a deleted identity", cmp.Or(g.GranteeServicePrincipal, g.GranteePrincipal))
 	}
 	// Always name the grant. Creating a named grant is idempotent, so a second run of the migration adds no
 	// duplicate.
-	r := &kms.CreateGrantRequest{Name: cmp.Or(g.Name, g.GrantID), GranteePrincipal: t.grantee(g.GranteePrincipal), Operations: slices.Sorted(slices.Values(g.Operations))}
+	r := &kms.CreateGrantRequest{Name: cmp.Or(g.Name, g.GrantID),
+		GranteePrincipal: t.translateGrantee(g.GranteePrincipal),
+		Operations:       slices.Sorted(slices.Values(g.Operations))}
 	if awsIdentityARN.MatchString(g.RetiringPrincipal) || awsAccountID.MatchString(g.RetiringPrincipal) {
-		r.RetiringPrincipal = t.grantee(g.RetiringPrincipal)
+		r.RetiringPrincipal = t.translateGrantee(g.RetiringPrincipal)
 	}
 	if len(g.Constraints) == 0 {
 		return r, nil
@@ -152,9 +155,9 @@ func (t *awsAccess) grant(g awsGrant) (*kms.CreateGrantRequest, error) {
 	return r, nil
 }
 
-// grantee is like principal, but converts a bare account id to an ARN.
-func (t *awsAccess) grantee(s string) string {
-	if s = t.principal(s); awsAccountID.MatchString(s) {
+// translateGrantee is like principal, but converts a bare account id to an ARN.
+func (t *awsAccessTranslator) translateGrantee(s string) string {
+	if s = t.translatePrincipal(s); awsAccountID.MatchString(s) {
 		return fmt.Sprintf("arn:%s:iam::%s:root", t.partition, s)
 	}
 	return s

@@ -9,20 +9,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// awsTag names the tag that the migration puts on each key that it creates. The tag's value is the ARN of the
+// migratedFromTag names the tag that the migration puts on each key that it creates. The tag's value is the ARN of the
 // original key at AWS. The migration keeps no other state, so there is no progress file to lose.
-const awsTag = "lockstep:migrated-from"
+const migratedFromTag = "lockstep:migrated-from"
 
-// These are the stages of a key's migration. The value of awsTag is the original's ARN, followed by a space and the
-// stage.
+// These are the stages of a key's migration. The value of migratedFromTag is the original's ARN, followed by a space
+// and the stage.
 const (
-	awsCreated = "unfinished"
-	// awsCreatedDisabled is like awsCreated, but the original was disabled when the copy was created. Only in this
+	stageCreated = "unfinished"
+	// stageCreatedDisabled is like stageCreated, but the original was disabled when the copy was created. Only in this
 	// stage does the migration disable the copy. Disabling the original later has no effect on the copy.
-	awsCreatedDisabled = "unfinished-disabled"
+	stageCreatedDisabled = "unfinished-disabled"
 	// Only aliases are missing. The copy may be in use, so its grants and state are left alone.
-	awsNeedsAliases = "needs-aliases"
-	awsFinished     = ""
+	stageNeedsAliases = "needs-aliases"
+	stageFinished     = ""
 )
 
 func awsTagValue(original, stage string) string { return strings.TrimSpace(original + " " + stage) }
@@ -38,14 +38,14 @@ type awsCopies map[string][]awsCopy
 
 func findAWSCopies(ctx context.Context, c *client.Client) (awsCopies, error) {
 	copies := awsCopies{}
-	for r := (&kms.GetResourcesRequest{ResourcesPerPage: 100, TagFilters: []kms.TagFilter{{Key: awsTag}}}); ; {
+	for r := (&kms.GetResourcesRequest{ResourcesPerPage: 100, TagFilters: []kms.TagFilter{{Key: migratedFromTag}}}); ; {
 		page, err := c.GetResources(ctx, r)
 		if err != nil {
 			return nil, err
 		}
 		for _, key := range page.ResourceTagMappingList {
 			for _, tag := range key.Tags {
-				if original, stage, _ := strings.Cut(tag.Value, " "); tag.Key == awsTag {
+				if original, stage, _ := strings.Cut(tag.Value, " "); tag.Key == migratedFromTag {
 					copies[original] = append(copies[original], awsCopy{key.ResourceARN, stage})
 				}
 			}
@@ -56,13 +56,14 @@ func findAWSCopies(ctx context.Context, c *client.Client) (awsCopies, error) {
 	}
 }
 
-func (c awsCopies) of(original string) (awsCopy, error) {
+func (c awsCopies) lookup(original string) (awsCopy, error) {
 	switch found := c[original]; len(found) {
 	case 0:
 		return awsCopy{}, nil
 	case 1:
 		return found[0], nil
 	default:
-		return awsCopy{}, fmt.Errorf("both %s and %s claim to come from %s: remove the tag %s from the wrong one", found[0].arn, found[1].arn, original, awsTag)
+		return awsCopy{}, fmt.Errorf("both %s and %s claim to come from %s: remove the tag %s from the wrong one",
+			found[0].arn, found[1].arn, original, migratedFromTag)
 	}
 }

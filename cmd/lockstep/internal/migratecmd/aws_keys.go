@@ -24,7 +24,7 @@ type awsOutcome struct {
 	Problems []string `json:"problems,omitempty"` // failures that another run can fix
 }
 
-func (o *awsOutcome) note(format string, args ...any) {
+func (o *awsOutcome) addNote(format string, args ...any) {
 	if note := fmt.Sprintf(format, args...); !slices.Contains(o.Notes, note) {
 		o.Notes = append(o.Notes, note)
 	}
@@ -42,8 +42,8 @@ func (o *awsOutcome) addProblem(what string, err error) {
 
 // awsMigration creates equivalents of AWS KMS keys in the cluster.
 type awsMigration struct {
-	app                   *cli.App
-	dryRun, defaultPolicy bool
+	app                      *cli.App
+	dryRun, useDefaultPolicy bool
 
 	source  *awsSource
 	cluster *client.Client
@@ -63,7 +63,7 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 		o.Result, o.Notes = "skipped", []string{why}
 		return nil
 	}
-	known, err := m.copies.of(k.ARN)
+	known, err := m.copies.lookup(k.ARN)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 		return err
 	}
 	o.KeyID, o.Aliases = known.arn, k.aliases
-	if known.arn != "" && known.stage == awsFinished {
+	if known.arn != "" && known.stage == stageFinished {
 		o.Result = "already migrated"
 		return nil
 	}
@@ -89,10 +89,10 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 			len(m.missingAliases(ctx, o)) < len(o.Aliases) {
 			return errors.New("its policy depends on its aliases")
 		}
-		if known.stage = awsCreated; k.KeyState == kms.StateDisabled {
-			known.stage = awsCreatedDisabled
+		if known.stage = stageCreated; k.KeyState == kms.StateDisabled {
+			known.stage = stageCreatedDisabled
 		}
-		request.Tags[awsTag] = awsTagValue(k.ARN, known.stage)
+		request.Tags[migratedFromTag] = awsTagValue(k.ARN, known.stage)
 		if o.KeyID, err = m.create(ctx, k, request); err != nil {
 			return err
 		}
@@ -118,39 +118,41 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	switch {
 	case k.Origin == kms.OriginExternal:
 		r.Origin = k.Origin
-		o.note("its material was imported into AWS: import it here too, with 'lockstep key import'")
+		o.addNote("its material was imported into AWS: import it here too, with 'lockstep key import'")
 		if k.ValidTo != 0 {
-			o.note("its material expires at AWS on %s: set that again when you import it", time.Unix(int64(k.ValidTo), 0).UTC().Format(time.RFC3339))
+			o.addNote("its material expires at AWS on %s: set that again when you import it",
+				time.Unix(int64(k.ValidTo), 0).UTC().Format(time.RFC3339))
 		}
 	case k.KeySpec != kms.SymmetricDefault:
-		o.note("it has new material: signatures, MACs and public keys from AWS do not match it")
+		o.addNote("it has new material: signatures, MACs and public keys from AWS do not match it")
 	case k.Origin != kms.OriginAWSKMS:
-		o.note("its origin was %s: here the cluster holds the material", k.Origin)
+		o.addNote("its origin was %s: here the cluster holds the material", k.Origin)
 	}
 	for name, value := range k.tags {
 		if strings.HasPrefix(name, "aws:") {
-			o.note("tag %s is left out: the prefix is reserved", name)
+			o.addNote("tag %s is left out: the prefix is reserved", name)
 		} else {
 			r.Tags[name] = value
 		}
 	}
 
 	partition, _, _ := strings.Cut(strings.TrimPrefix(m.caller.ARN, "arn:"), ":")
-	access := &awsAccess{keyARN: k.ARN, sourceAccount: k.AWSAccountID, partition: partition, account: m.caller.Account,
-		note: o.note}
+	access := &awsAccessTranslator{keyARN: k.ARN, sourceAccount: k.AWSAccountID, partition: partition,
+		account: m.caller.Account,
+		note:    o.addNote}
 	for _, g := range k.grants {
-		if grant, err := access.grant(g); err != nil {
-			o.note("grant %s is left out: %v", cmp.Or(g.Name, g.GrantID), err)
+		if grant, err := access.translateGrant(g); err != nil {
+			o.addNote("grant %s is left out: %v", cmp.Or(g.Name, g.GrantID), err)
 		} else {
 			grants = append(grants, grant)
 		}
 	}
 	switch {
 	case o.KeyID != "": // The existing copy got its policy when it was created.
-	case m.defaultPolicy:
-		o.note("it has the default key policy instead of its own, whose Deny statements no longer apply")
+	case m.useDefaultPolicy:
+		o.addNote("it has the default key policy instead of its own, whose Deny statements no longer apply")
 	default:
-		r.Policy, err = access.policy(k.policy)
+		r.Policy, err = access.translatePolicy(k.policy)
 	}
 	slices.Sort(o.Notes)
 	return r, grants, err
@@ -184,7 +186,7 @@ func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKe
 	if err != nil {
 		return "", fmt.Errorf("looking for its primary key in %s: %w", original.Region, err)
 	}
-	primary, err := copies.of(original.ARN)
+	primary, err := copies.lookup(original.ARN)
 	if err != nil {
 		return "", err
 	}
@@ -206,17 +208,17 @@ func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.Crea
 		o.addProblem(alias, err)
 	}
 	ofAliases := len(o.Problems)
-	if stage != awsNeedsAliases {
-		m.configure(ctx, k, grants, stage == awsCreatedDisabled && k.KeyState == kms.StateDisabled, o)
+	if stage != stageNeedsAliases {
+		m.configure(ctx, k, grants, stage == stageCreatedDisabled && k.KeyState == kms.StateDisabled, o)
 	}
 	switch len(o.Problems) {
 	case 0:
-		stage = awsFinished
+		stage = stageFinished
 	case ofAliases:
-		stage = awsNeedsAliases
+		stage = stageNeedsAliases
 	}
 	o.addProblem("recording its progress", m.cluster.TagResource(ctx,
-		&kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{awsTag: awsTagValue(k.ARN, stage)}}))
+		&kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{migratedFromTag: awsTagValue(k.ARN, stage)}}))
 	if o.Result = "migrated"; len(o.Problems) > 0 {
 		o.Result = "unfinished"
 	}

@@ -17,7 +17,7 @@ import (
 
 const (
 	awsMaxInputBytes = 128 << 20 // bytes of input
-	awsParallel      = 8
+	awsConcurrency   = 8
 )
 
 // awsRow is one line of input, such as a row of a database table. Unknown JSON fields are passed through.
@@ -57,13 +57,13 @@ func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
 	return rows, nil
 }
 
-// record writes the result of a re-encryption into the row's JSON line. An error normally removes the new_ciphertext
+// setResult writes the result of a re-encryption into the row's JSON line. An error normally removes the new_ciphertext
 // that an earlier run wrote. A fatal error, such as an outage, keeps it, because such an error says nothing about
 // that ciphertext.
-func (r *awsRow) record(moved []byte, key string, err error) {
+func (r *awsRow) setResult(moved []byte, key string, err error) {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(r.line, &members) // parseAWSRows has already parsed the line as an object.
-	if !awsFatal(err) {
+	if !isFatalAWSError(err) {
 		delete(members, "new_ciphertext")
 		delete(members, "new_key_id")
 	}
@@ -109,17 +109,17 @@ func (e *awsReEncryption) reEncryptLines(ctx context.Context, name string) error
 	}
 	var fatal error
 	done, failed := 0, 0
-	for batch := range slices.Chunk(rows, awsParallel) {
+	for batch := range slices.Chunk(rows, awsConcurrency) {
 		var running sync.WaitGroup
 		for _, row := range batch {
 			if row.Context == nil {
 				row.Context = e.context
 			}
 			if fatal != nil {
-				row.record(nil, "", fatal)
+				row.setResult(nil, "", fatal)
 				continue
 			}
-			running.Go(func() { row.record(e.reEncrypt(ctx, row.Ciphertext, row.Context, row.Earlier)) })
+			running.Go(func() { row.setResult(e.reEncrypt(ctx, row.Ciphertext, row.Context, row.Earlier)) })
 		}
 		running.Wait()
 		for _, row := range batch {
@@ -129,7 +129,7 @@ func (e *awsReEncryption) reEncryptLines(ctx context.Context, name string) error
 			if row.err != nil {
 				failed++
 			}
-			if awsFatal(row.err) {
+			if isFatalAWSError(row.err) {
 				fatal = row.err
 			}
 			if done++; done%1000 == 0 && fatal == nil {

@@ -20,14 +20,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const awsMaxCiphertext = 6144
+const awsMaxCiphertextBytes = 6144
 
 // awsReEncryption decrypts ciphertexts at AWS and encrypts them again in the cluster.
 type awsReEncryption struct {
-	app       *cli.App
-	from, to  string
-	algorithm kms.EncryptionAlgorithm
-	context   map[string]string
+	app                       *cli.App
+	sourceKey, destinationKey string
+	algorithm                 kms.EncryptionAlgorithm
+	context                   map[string]string
 
 	source  *awsSource
 	cluster *client.Client
@@ -69,9 +69,9 @@ added, or with "migration_error". Feed the output back in to retry the failures.
 	f := cmd.Flags()
 	f.StringArrayVar(&pairs, "context", nil, "encryption context NAME=VALUE, repeatable")
 	f.StringVar(&lines, "lines", "", "`file` of JSON lines, or - for standard input")
-	f.StringVar(&e.to, "key", "", "the key here (default: the one migrated from the ciphertext's key)")
-	f.StringVar(&e.from, "source-key", "", "the key at AWS; needed for RSA")
-	cli.WordVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "of both keys; needed for RSA")
+	f.StringVar(&e.destinationKey, "key", "", "the key here (default: the one migrated from the ciphertext's key)")
+	f.StringVar(&e.sourceKey, "source-key", "", "the key at AWS; needed for RSA")
+	cli.EnumVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "of both keys; needed for RSA")
 	return cli.Calls(cmd, kms.OpGetResources.Name, kms.OpEncrypt.Name, kms.OpDecrypt.Name)
 }
 
@@ -82,7 +82,7 @@ func (e *awsReEncryption) connect(ctx context.Context) (err error) {
 	if e.cluster, err = e.app.Connect(); err != nil {
 		return err
 	}
-	if e.source, err = newAWSSource(e.app.Env); err == nil && e.to == "" {
+	if e.source, err = newAWSSource(e.app.Env); err == nil && e.destinationKey == "" {
 		e.copies, err = findAWSCopies(ctx, e.cluster)
 	}
 	return err
@@ -93,8 +93,9 @@ func (e *awsReEncryption) connect(ctx context.Context) (err error) {
 // verified and returned instead.
 func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pairs map[string]string, earlier []byte) (
 	moved []byte, key string, err error) {
-	if len(ciphertext) == 0 || len(ciphertext) > awsMaxCiphertext {
-		return nil, "", fmt.Errorf("a ciphertext of AWS KMS has 1 to %d bytes, not %d", awsMaxCiphertext, len(ciphertext))
+	if len(ciphertext) == 0 || len(ciphertext) > awsMaxCiphertextBytes {
+		return nil, "", fmt.Errorf("a ciphertext of AWS KMS has 1 to %d bytes, not %d", awsMaxCiphertextBytes,
+			len(ciphertext))
 	}
 	var opened struct {
 		KeyID     string
@@ -105,14 +106,14 @@ func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pair
 		CiphertextBlob      []byte
 		EncryptionContext   map[string]string       `json:",omitempty"`
 		EncryptionAlgorithm kms.EncryptionAlgorithm `json:",omitempty"`
-	}{awsRequest{KeyID: e.from}, ciphertext, pairs, e.algorithm}, &opened)
-	if r, ok := errors.AsType[*awsenv.Refusal](err); ok && r.Type == "InvalidCiphertextException" {
+	}{awsRequest{KeyID: e.sourceKey}, ciphertext, pairs, e.algorithm}, &opened)
+	if r, ok := errors.AsType[*awsenv.ServiceError](err); ok && r.Type == "InvalidCiphertextException" {
 		return nil, "", errors.New("AWS cannot decrypt it (InvalidCiphertextException): check the encryption context")
 	} else if err != nil {
 		return nil, "", err
 	}
 	defer clear(opened.Plaintext)
-	if key, err = e.target(opened.KeyID); err != nil {
+	if key, err = e.destinationFor(opened.KeyID); err != nil {
 		return nil, "", err
 	}
 	if moved = earlier; moved == nil {
@@ -135,11 +136,11 @@ func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pair
 	return moved, back.KeyID, nil
 }
 
-func (e *awsReEncryption) target(original string) (string, error) {
-	if e.to != "" {
-		return e.to, nil
+func (e *awsReEncryption) destinationFor(original string) (string, error) {
+	if e.destinationKey != "" {
+		return e.destinationKey, nil
 	}
-	found, err := e.copies.of(original)
+	found, err := e.copies.lookup(original)
 	if err == nil && found.arn == "" {
 		err = fmt.Errorf("its key %s has not been migrated: run 'lockstep migrate aws', or give --key", original)
 	}
@@ -166,10 +167,10 @@ func (e *awsReEncryption) reEncryptFiles(ctx context.Context, names []string) er
 		} else {
 			left--
 		}
-		if all = append(all, f); !e.app.JSON() {
+		if all = append(all, f); !e.app.WantsJSON() {
 			fmt.Fprintln(e.app.Out, cli.Cell(name+said))
 		}
-		if awsFatal(err) {
+		if isFatalAWSError(err) {
 			fatal = err
 			break
 		}
@@ -182,7 +183,7 @@ func (e *awsReEncryption) reEncryptFiles(ctx context.Context, names []string) er
 
 // readCiphertext returns the ciphertext in a file, and whether the file held raw bytes rather than base64.
 func (e *awsReEncryption) readCiphertext(name string) (ciphertext []byte, raw bool, err error) {
-	content, err := e.app.Input(name)
+	content, err := e.app.ReadInput(name)
 	if err != nil {
 		return nil, false, err
 	}

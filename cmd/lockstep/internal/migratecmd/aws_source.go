@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	awsMaxResponse = 4 << 20
-	awsMaxPages    = 10_000 // far above AWS's quotas
-	awsAttempts    = 6
+	awsMaxResponseBytes = 4 << 20
+	awsMaxPages         = 10_000 // far above AWS's quotas
+	awsMaxAttempts      = 6
 )
 
 // awsSource reads one region of an AWS account.
 type awsSource struct{ service *awsenv.KMS }
 
 func newAWSSource(env awsenv.Env) (*awsSource, error) {
-	service, err := env.KMS(env.Region(), awsMaxResponse)
+	service, err := env.KMS(env.Region(), awsMaxResponseBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,8 @@ func newAWSSource(env awsenv.Env) (*awsSource, error) {
 // awsFatalError is a failure that would also affect the next key or ciphertext.
 type awsFatalError struct{ error }
 
-var awsBadCredentials = []string{"UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException"}
+var awsCredentialErrorTypes = []string{"UnrecognizedClientException", "InvalidSignatureException",
+	"ExpiredTokenException"}
 
 // call sends a request, and retries while AWS throttles or fails. Retrying is safe because all requests are read-only.
 func (s *awsSource) call(ctx context.Context, operation string, request, answer any) error {
@@ -51,13 +52,14 @@ func (s *awsSource) call(ctx context.Context, operation string, request, answer 
 			return nil
 		}
 		again := errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		if r, ok := errors.AsType[*awsenv.Refusal](err); ok {
+		if r, ok := errors.AsType[*awsenv.ServiceError](err); ok {
 			again = r.Type == "ThrottlingException" || r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError
-			if r.Type == "KeyUnavailableException" && attempt == awsAttempts || !again && !slices.Contains(awsBadCredentials, r.Type) {
+			if r.Type == "KeyUnavailableException" && attempt == awsMaxAttempts || !again &&
+				!slices.Contains(awsCredentialErrorTypes, r.Type) {
 				return err // The error concerns only this key or ciphertext.
 			}
 		}
-		if !again || attempt == awsAttempts {
+		if !again || attempt == awsMaxAttempts {
 			return awsFatalError{err}
 		}
 		pause := 50 * time.Millisecond << attempt

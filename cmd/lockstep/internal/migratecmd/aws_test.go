@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-func awsTestAccess() *awsAccess {
-	return &awsAccess{keyARN: "arn:aws:kms:eu-west-1:111122223333:key/k", sourceAccount: "111122223333",
+func awsTestAccess() *awsAccessTranslator {
+	return &awsAccessTranslator{keyARN: "arn:aws:kms:eu-west-1:111122223333:key/k", sourceAccount: "111122223333",
 		partition: "aws", account: "000000000000", note: func(string, ...any) {}}
 }
 
@@ -23,18 +23,20 @@ const awsTestPolicy = `{"Statement":{"Action":"kms:*","Condition":{"StringEquals
 
 func TestAWSPolicyKeepsItsMeaning(t *testing.T) {
 	want := fmt.Sprintf(awsTestPolicy, "000000000000", "*")
-	got, err := awsTestAccess().policy(fmt.Sprintf(awsTestPolicy, "111122223333", "arn:aws:kms:*:111122223333:key/*"))
+	got, err := awsTestAccess().translatePolicy(fmt.Sprintf(awsTestPolicy, "111122223333",
+		"arn:aws:kms:*:111122223333:key/*"))
 	if err != nil || strings.Join(strings.Fields(string(got)), "") != want {
 		t.Error(got, err)
 	}
-	if got, err := awsTestAccess().policy(want); err != nil || string(got) != want {
+	if got, err := awsTestAccess().translatePolicy(want); err != nil || string(got) != want {
 		t.Error("a policy that needs no change became", got, err)
 	}
 }
 
 func TestAWSPolicyThatWouldLoseADenyIsRefused(t *testing.T) {
 	for _, condition := range []string{`"aws:userid": "AROAEXAMPLE:*"`, `"aws:PrincipalArn": "arn:aws:*::111122223333:*"`} {
-		_, err := awsTestAccess().policy(`{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": "*", "Action": "kms:*", "Resource": "*",
+		_, err := awsTestAccess().translatePolicy(`{"Version": "2012-10-17",
+			"Statement": {"Effect": "Deny", "Principal": "*", "Action": "kms:*", "Resource": "*",
 			"Condition": {"StringLike": {` + condition + `}}}}`)
 		if err == nil || !strings.Contains(err.Error(), "matches nobody") {
 			t.Errorf("%s: %v", condition, err)
@@ -53,7 +55,7 @@ func TestAWSGrantsAreNeverWidened(t *testing.T) {
 		if err := json.Unmarshal([]byte(listed), &g); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := awsTestAccess().grant(g); err == nil {
+		if r, err := awsTestAccess().translateGrant(g); err == nil {
 			t.Errorf("%s became %+v", listed, r)
 		}
 	}
@@ -80,7 +82,8 @@ func TestAWSPagesAndThrottling(t *testing.T) {
 		t.Error(keys, err)
 	}
 	for _, want := range []string{"AccessDenied", "ExpiredToken", "do not end"} {
-		if _, err := source.keys(t.Context()); err == nil || !strings.Contains(err.Error(), want) || awsFatal(err) != (want == "ExpiredToken") {
+		if _, err := source.keys(t.Context()); err == nil || !strings.Contains(err.Error(), want) ||
+			isFatalAWSError(err) != (want == "ExpiredToken") {
 			t.Errorf("want %s: %v", want, err)
 		}
 	}
@@ -90,12 +93,12 @@ func FuzzAWSInput(f *testing.F) {
 	f.Add(`{"id": 7, "ciphertext": "AQID", "encryption_context": {"a": "b"}}`)
 	f.Add(fmt.Sprintf(awsTestPolicy, "111122223333", "*"))
 	f.Fuzz(func(t *testing.T, input string) {
-		if translated, err := awsTestAccess().policy(input); err == nil && !json.Valid([]byte(translated)) {
+		if translated, err := awsTestAccess().translatePolicy(input); err == nil && !json.Valid([]byte(translated)) {
 			t.Errorf("the policy became %s", translated)
 		}
 		rows, _ := parseAWSRows([]byte(input))
 		for _, row := range rows {
-			if row.record(nil, "", errors.New("failed")); !json.Valid(row.line) {
+			if row.setResult(nil, "", errors.New("failed")); !json.Valid(row.line) {
 				t.Errorf("the line became %s", row.line)
 			}
 		}

@@ -24,9 +24,9 @@ const (
 
 // vaultOptions are the flags of 'migrate vault'.
 type vaultOptions struct {
-	addr, mount, by, prefix    string
-	files, rsaSign, rsaDecrypt []string
-	hmac, retired, dryRun      bool
+	addr, mount, exportMethod, prefix         string
+	files, rsaSignKeys, rsaDecryptKeys        []string
+	copyHMACKeys, copyRetiredVersions, dryRun bool
 }
 
 // vaultReport holds the results for all keys.
@@ -47,7 +47,7 @@ type vaultOutcome struct {
 	Notes   []string `json:"notes,omitempty"` // features that were not copied or that behave differently
 }
 
-func (o *vaultOutcome) note(format string, args ...any) {
+func (o *vaultOutcome) addNote(format string, args ...any) {
 	o.Notes = append(o.Notes, fmt.Sprintf(format, args...))
 }
 
@@ -72,11 +72,11 @@ missing and replaces nothing. The exit status is 1 if a key could not be moved.`
   lockstep migrate vault --file orders.backup`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			switch live := len(o.files) == 0; {
-			case !slices.Contains(ways, o.by):
+			case !slices.Contains(ways, o.exportMethod):
 				return cli.UsageErrorf("--by is wrapped, export or backup")
-			case live && o.retired && o.by != vaultByBackup:
+			case live && o.copyRetiredVersions && o.exportMethod != vaultByBackup:
 				return cli.UsageErrorf("only a backup has retired versions: add --by backup")
-			case live && o.hmac && o.by == vaultByWrapping:
+			case live && o.copyHMACKeys && o.exportMethod == vaultByWrapping:
 				return cli.UsageErrorf("a wrapped export has no HMAC keys: add --by export")
 			}
 			return a.migrateVault(cmd.Context(), o, names)
@@ -84,13 +84,13 @@ missing and replaces nothing. The exit status is 1 if a key could not be moved.`
 	f := cmd.Flags()
 	f.StringVar(&o.addr, "from", "", "Vault's `URL` (default $VAULT_ADDR)")
 	f.StringVar(&o.mount, "mount", "transit", "`path` of the transit engine")
-	f.StringVar(&o.by, "by", vaultByWrapping, "`way`: wrapped, export, backup")
+	f.StringVar(&o.exportMethod, "by", vaultByWrapping, "`way`: wrapped, export, backup")
 	f.StringArrayVar(&o.files, "file", nil, "a saved backup or export (`file`); repeatable")
 	f.StringVar(&o.prefix, "prefix", "", "put this `text` before each name")
-	f.StringSliceVar(&o.rsaDecrypt, "rsa-decrypt", nil, "`names` of RSA keys that are to decrypt")
-	f.StringSliceVar(&o.rsaSign, "rsa-sign", nil, "`names` of RSA keys that are to sign")
-	f.BoolVar(&o.hmac, "hmac", false, "also copy each key's HMAC key, as NAME-hmac")
-	f.BoolVar(&o.retired, "retired", false, "also copy versions below min_decryption_version")
+	f.StringSliceVar(&o.rsaDecryptKeys, "rsa-decrypt", nil, "`names` of RSA keys that are to decrypt")
+	f.StringSliceVar(&o.rsaSignKeys, "rsa-sign", nil, "`names` of RSA keys that are to sign")
+	f.BoolVar(&o.copyHMACKeys, "hmac", false, "also copy each key's HMAC key, as NAME-hmac")
+	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export and change nothing")
 	cli.Complete(cmd, "by", ways)
 	for _, live := range []string{"from", "mount", "by"} {
@@ -101,12 +101,12 @@ missing and replaces nothing. The exit status is 1 if a key could not be moved.`
 }
 
 func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []string) (err error) {
-	m := &vaultMove{vaultOptions: o}
+	m := &vaultMigration{vaultOptions: o}
 	if m.cluster, err = a.Connect(); err != nil {
 		return err
 	}
 	if len(o.files) > 0 {
-		m.saved, err = a.vaultFiles(o.files)
+		m.keysFromFiles, err = a.readVaultFiles(o.files)
 	} else {
 		m.server, err = a.vaultServer(o)
 	}
@@ -122,7 +122,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []stri
 			return err
 		}
 	}
-	m.chosen = names
+	m.selectedNames = names
 	var report vaultReport
 	failed := 0
 	for i, name := range names {
@@ -147,9 +147,9 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []stri
 }
 
 // names returns the names of all keys at the source.
-func (m *vaultMove) names(ctx context.Context) ([]string, error) {
+func (m *vaultMigration) names(ctx context.Context) ([]string, error) {
 	if m.server == nil {
-		return slices.Sorted(maps.Keys(m.saved)), nil
+		return slices.Sorted(maps.Keys(m.keysFromFiles)), nil
 	}
 	return m.server.list(ctx)
 }
@@ -170,21 +170,22 @@ func (r *vaultReport) print(w io.Writer, o vaultOptions) {
 			fmt.Fprintf(w, "\n%s:\n", cli.Cell(k.Name))
 		}
 		for _, note := range k.Notes {
-			vaultBullet(w, note)
+			printBullet(w, note)
 		}
 	}
 	fmt.Fprintln(w, "\nNot copied:")
-	vaultBullet(w, "Vault's policies, tokens, namespaces and KV entries.")
+	printBullet(w, "Vault's policies, tokens, namespaces and KV entries.")
 	if o.mount != "transit" || o.prefix != "" {
-		vaultBullet(w, "The keys' paths. Clients find them at the mount transit, as "+o.prefix+"NAME.")
+		printBullet(w, "The keys' paths. Clients find them at the mount transit, as "+o.prefix+"NAME.")
 	}
-	if !o.hmac {
-		vaultBullet(w, "The HMAC key that Vault keeps beside each key. If applications call transit/hmac with a key whose type is not hmac, see --hmac.")
+	if !o.copyHMACKeys {
+		printBullet(w, "The HMAC key that Vault keeps beside each key. "+
+			"If applications call transit/hmac with a key whose type is not hmac, see --hmac.")
 	}
 }
 
-// vaultBullet writes a list item, wrapped to 80 columns.
-func vaultBullet(w io.Writer, text string) {
+// printBullet writes a list item, wrapped to 80 columns.
+func printBullet(w io.Writer, text string) {
 	line := "  -"
 	for word := range strings.FieldsSeq(text) {
 		if len(line) > 3 && len(line)+1+len(word) >= 80 {

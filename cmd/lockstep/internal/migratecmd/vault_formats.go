@@ -187,13 +187,13 @@ func parseVaultFile(file []byte) (*vaultKey, error) {
 	return &vaultKey{Name: k.Name, Type: k.Type, Material: material}, err
 }
 
-// vaultFiles reads keys from files with saved Vault responses, and returns them by name. A response of transit/export
-// does not say whether the key uses key derivation. It must therefore come with a second file that holds the key's
-// description from transit/keys.
-func (a commands) vaultFiles(files []string) (map[string]*vaultKey, error) {
+// readVaultFiles reads keys from files with saved Vault responses, and returns them by name. A response of
+// transit/export does not say whether the key uses key derivation. It must therefore come with a second file that holds
+// the key's description from transit/keys.
+func (a commands) readVaultFiles(files []string) (map[string]*vaultKey, error) {
 	keys, exports := map[string]*vaultKey{}, map[string]*vaultKey{}
 	for _, file := range files {
-		text, err := a.Text(file)
+		text, err := a.ReadText(file)
 		if err != nil {
 			return nil, err
 		}

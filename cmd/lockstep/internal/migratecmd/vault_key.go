@@ -45,7 +45,7 @@ const (
 	vaultHMAC    = "hmac"
 	vaultEd25519 = "ed25519"
 
-	vaultLongestHMAC = 128 // longest HMAC key that can be imported, in bytes
+	vaultMaxHMACKeyBytes = 128 // longest HMAC key that can be imported, in bytes
 )
 
 // vaultSpecs maps the transit key types that can be moved to their key specs.
@@ -55,8 +55,8 @@ var vaultSpecs = map[string]kms.KeySpec{
 	"rsa-2048": kms.RSA2048, "rsa-3072": kms.RSA3072, "rsa-4096": kms.RSA4096, vaultHMAC: kms.HMAC256,
 }
 
-func (k *vaultKey) symmetric() bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }
-func (k *vaultKey) rsa() bool       { return strings.HasPrefix(k.Type, "rsa-") }
+func (k *vaultKey) isSymmetric() bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }
+func (k *vaultKey) isRSA() bool       { return strings.HasPrefix(k.Type, "rsa-") }
 
 // firstVersion returns the oldest version of the key to migrate. Vault's operator has disabled the versions below
 // min_decryption_version on purpose, so they are included only if retired is true.
@@ -72,15 +72,15 @@ func (k *vaultKey) checkMovable(first int) error {
 	switch {
 	case vaultSpecs[k.Type] == "":
 		return fmt.Errorf("there are no keys of the type %s here", k.Type)
-	case k.Derived && !k.symmetric():
+	case k.Derived && !k.isSymmetric():
 		return errors.New("a derived signing key is a different key for each context, which is not supported")
 	case k.Derived && k.KDF != kms.VaultHKDF && k.KDF != kms.VaultCounterKDF:
 		return fmt.Errorf("the key derivation %q is not supported", k.KDF)
 	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1):
 		// Convergent version 0 is treated like version 1. It marks a key from before Vault numbered these schemes.
 		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault and encrypt them here")
-	case k.Type == vaultHMAC && k.Size > vaultLongestHMAC:
-		return fmt.Errorf("it has %d bytes, and HMAC keys here have at most %d", k.Size, vaultLongestHMAC)
+	case k.Type == vaultHMAC && k.Size > vaultMaxHMACKeyBytes:
+		return fmt.Errorf("it has %d bytes, and HMAC keys here have at most %d", k.Size, vaultMaxHMACKeyBytes)
 	case k.Latest < first:
 		return errors.New("its description names no version")
 	case k.Latest-first >= kms.MaxMovedVersions:
@@ -92,31 +92,37 @@ func (k *vaultKey) checkMovable(first int) error {
 // noteDifferences adds notes about features that are not copied or that behave differently in the cluster.
 func (k *vaultKey) noteDifferences(o *vaultOutcome, alias string, first int, usage kms.KeyUsage) {
 	if first > k.firstVersion(true) {
-		o.note("Versions below %d are retired in Vault (min_decryption_version) and stay there. A backup with --retired brings them.", first)
+		o.addNote("Versions below %d are retired in Vault (min_decryption_version) and stay there. "+
+			"A backup with --retired brings them.", first)
 	}
 	if first < k.MinDecryption {
-		o.note("Versions below %d, which Vault refuses, can be used here. Setting min_decryption_version here retires those of a symmetric key again.", k.MinDecryption)
+		o.addNote("Versions below %d, which Vault refuses, can be used here. "+
+			"Setting min_decryption_version here retires those of a symmetric key again.", k.MinDecryption)
 	}
 	if first < k.MinEncryption {
-		o.note("min_encryption_version=%d is not copied: callers can ask for an older version.", k.MinEncryption)
+		o.addNote("min_encryption_version=%d is not copied: callers can ask for an older version.", k.MinEncryption)
 	}
-	if !k.symmetric() && first < k.Latest {
-		o.note("Such a key has one version here. %s is version %d; each older version N is the key %[1]s-vN, which clients have to name.", alias, k.Latest)
+	if !k.isSymmetric() && first < k.Latest {
+		o.addNote("Such a key has one version here. %s is version %d; each older version N is the key %[1]s-vN, "+
+			"which clients have to name.", alias, k.Latest)
 	}
 	if k.Convergent {
-		o.note("Old ciphertexts decrypt, but new ones are not convergent: a search for equal ciphertexts will miss them.")
+		o.addNote("Old ciphertexts decrypt, but new ones are not convergent: " +
+			"a search for equal ciphertexts will miss them.")
 	}
 	if k.RotateSeconds > 0 {
-		o.note("Vault rotates it every %g hours. That schedule is not copied, and each rotation there needs another run.", (time.Duration(k.RotateSeconds) * time.Second).Hours())
+		o.addNote("Vault rotates it every %g hours. That schedule is not copied, "+
+			"and each rotation there needs another run.", (time.Duration(k.RotateSeconds) * time.Second).Hours())
 	}
 	switch {
 	case k.Type == kms.VaultAES128:
-		o.note("It has 128 bits. A rotation here, once Vault is out of use, gives it 256.")
+		o.addNote("It has 128 bits. A rotation here, once Vault is out of use, gives it 256.")
 	case k.Type == vaultHMAC:
-		o.note("It works with sha2-256 only.")
-	case k.rsa() && usage == kms.SignVerify:
-		o.note("It signs but does not decrypt. For ciphertexts, copy it with --rsa-decrypt %s and a --prefix.", k.Name)
-	case k.rsa():
-		o.note("It decrypts with OAEP, not PKCS #1 v1.5, and does not sign.")
+		o.addNote("It works with sha2-256 only.")
+	case k.isRSA() && usage == kms.SignVerify:
+		o.addNote("It signs but does not decrypt. For ciphertexts, copy it with --rsa-decrypt %s and a --prefix.",
+			k.Name)
+	case k.isRSA():
+		o.addNote("It decrypts with OAEP, not PKCS #1 v1.5, and does not sign.")
 	}
 }

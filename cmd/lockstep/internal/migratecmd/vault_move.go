@@ -15,29 +15,29 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// vaultMove is one run of 'migrate vault'. It keeps no record of its progress: every run imports every version again.
-// The cluster rejects a version that differs from the copy it already has. A second run therefore also proves that
-// Vault and the cluster have the same key.
-type vaultMove struct {
+// vaultMigration is one run of 'migrate vault'. It keeps no record of its progress: every run imports every version
+// again. The cluster rejects a version that differs from the copy it already has. A second run therefore also proves
+// that Vault and the cluster have the same key.
+type vaultMigration struct {
 	vaultOptions
-	cluster *client.Client
-	server  *vaultServer         // nil if the keys come from files
-	saved   map[string]*vaultKey // the keys read from files
-	chosen  []string             // names of the keys in this run
+	cluster       *client.Client
+	server        *vaultServer         // nil if the keys come from files
+	keysFromFiles map[string]*vaultKey // the keys read from files
+	selectedNames []string             // names of the keys in this run
 }
 
 // vaultTarget is a key in the cluster and the range of versions to import into it.
 type vaultTarget struct {
-	alias       string
-	spec        kms.KeySpec
-	usage       kms.KeyUsage
-	first, last int
-	material    vaultVersions // nil if Vault will encrypt the material directly for the cluster
+	alias                     string
+	spec                      kms.KeySpec
+	usage                     kms.KeyUsage
+	firstVersion, lastVersion int
+	material                  vaultVersions // nil if Vault will encrypt the material directly for the cluster
 }
 
 const vaultPrefixHint = "To copy the key under another name, use --prefix"
 
-func (m *vaultMove) run(ctx context.Context, name string) vaultOutcome {
+func (m *vaultMigration) run(ctx context.Context, name string) vaultOutcome {
 	o := vaultOutcome{Name: name}
 	switch err := m.move(ctx, &o); {
 	case err != nil:
@@ -54,25 +54,25 @@ func (m *vaultMove) run(ctx context.Context, name string) vaultOutcome {
 	return o
 }
 
-func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
+func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 	k, err := m.describe(ctx, o.Name)
 	if err != nil {
 		return err
 	}
 	o.Type = k.Type
-	if err := k.checkMovable(k.firstVersion(m.retired)); err != nil {
+	if err := k.checkMovable(k.firstVersion(m.copyRetiredVersions)); err != nil {
 		return err
 	}
-	if k.rsa() && slices.Contains(m.rsaSign, k.Name) == slices.Contains(m.rsaDecrypt, k.Name) {
+	if k.isRSA() && slices.Contains(m.rsaSignKeys, k.Name) == slices.Contains(m.rsaDecryptKeys, k.Name) {
 		return fmt.Errorf("an RSA key here either signs or decrypts: choose with --rsa-sign %s or --rsa-decrypt %[1]s", k.Name)
 	}
 	if m.server != nil {
 		defer k.wipe()
-		if err := m.fetch(ctx, k); err != nil {
+		if err := m.fetchMaterial(ctx, k); err != nil {
 			return err
 		}
 	}
-	targets, err := m.plan(k)
+	targets, err := m.planTargets(k)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 	// name, the clients of that key would get the wrong key from the cluster.
 	for _, t := range targets[1:] {
 		name := k.Name + strings.TrimPrefix(t.alias, targets[0].alias)
-		if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.chosen, name)) {
+		if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.selectedNames, name)) {
 			return fmt.Errorf("a part of it would take the name of Vault's key %s. Copy it alone, with a --prefix of its own", name)
 		}
 	}
@@ -90,64 +90,67 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 		}
 		o.Aliases = append(o.Aliases, t.alias)
 	}
-	k.noteDifferences(o, targets[0].alias, k.firstVersion(m.retired), targets[0].usage)
-	if !k.symmetric() || m.dryRun {
+	k.noteDifferences(o, targets[0].alias, k.firstVersion(m.copyRetiredVersions), targets[0].usage)
+	if !k.isSymmetric() || m.dryRun {
 		return nil
 	}
 	if m.server == nil {
-		o.note("It was not tested. Try a ciphertext of Vault's: lockstep decrypt --key %s vault:v...", targets[0].alias)
+		o.addNote("It was not tested. Try a ciphertext of Vault's: lockstep decrypt --key %s vault:v...",
+			targets[0].alias)
 		return nil
 	}
 	return m.testDecrypt(ctx, k, targets[0].alias, o)
 }
 
-func (m *vaultMove) describe(ctx context.Context, name string) (*vaultKey, error) {
+func (m *vaultMigration) describe(ctx context.Context, name string) (*vaultKey, error) {
 	if m.server != nil {
 		return m.server.describe(ctx, name)
 	}
-	if k := m.saved[name]; k != nil {
+	if k := m.keysFromFiles[name]; k != nil {
 		return k, nil
 	}
 	return nil, errors.New("none of the files has this key")
 }
 
-// fetch checks that Vault allows k to be exported. With --by export or --by backup, it also downloads the plaintext
-// material into k. It never makes a key exportable, because that cannot be undone.
-func (m *vaultMove) fetch(ctx context.Context, k *vaultKey) (err error) {
+// fetchMaterial checks that Vault allows k to be exported. With --by export or --by backup, it also downloads the
+// plaintext material into k. It never makes a key exportable, because that cannot be undone.
+func (m *vaultMigration) fetchMaterial(ctx context.Context, k *vaultKey) (err error) {
 	const forbidden = "it may not leave Vault. This allows it, for good: vault write %s/keys/%s/config exportable=true%s"
 	switch {
-	case m.by == vaultByBackup && !(k.Exportable && k.AllowsBackup):
+	case m.exportMethod == vaultByBackup && !(k.Exportable && k.AllowsBackup):
 		return fmt.Errorf(forbidden, m.mount, k.Name, " allow_plaintext_backup=true")
 	case !k.Exportable:
 		return fmt.Errorf(forbidden, m.mount, k.Name, "")
-	case m.dryRun, m.by == vaultByWrapping:
+	case m.dryRun, m.exportMethod == vaultByWrapping:
 		return nil
-	case m.by == vaultByBackup:
+	case m.exportMethod == vaultByBackup:
 		return m.server.backup(ctx, k)
 	}
-	if k.Material, err = m.server.export(ctx, k.Name, k.Type); err == nil && m.hmac {
+	if k.Material, err = m.server.export(ctx, k.Name, k.Type); err == nil && m.copyHMACKeys {
 		k.HMAC, err = m.server.export(ctx, k.Name, vaultHMAC)
 	}
 	return err
 }
 
-// plan returns the keys to create in the cluster for the transit key k. The first of them has k's name. Only a
+// planTargets returns the keys to create in the cluster for the transit key k. The first of them has k's name. Only a
 // symmetric key can have several versions in the cluster, so each version of any other key becomes a key of its own.
-func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
-	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify, k.firstVersion(m.retired),
+func (m *vaultMigration) planTargets(k *vaultKey) ([]vaultTarget, error) {
+	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify,
+		k.firstVersion(m.copyRetiredVersions),
 		k.Latest, k.Material}
 	switch {
-	case k.symmetric(), k.rsa() && slices.Contains(m.rsaDecrypt, k.Name):
+	case k.isSymmetric(), k.isRSA() && slices.Contains(m.rsaDecryptKeys, k.Name):
 		t.usage = kms.EncryptDecrypt
 	case k.Type == vaultHMAC:
 		t.usage = kms.GenerateVerifyMac
 	}
 	all := []vaultTarget{t}
-	if !k.symmetric() {
+	if !k.isSymmetric() {
 		all = t.splitVersions()
 	}
-	if m.hmac && k.Type != vaultHMAC {
-		all = append(all, vaultTarget{t.alias + "-hmac", kms.HMAC256, kms.GenerateVerifyMac, t.first, t.last,
+	if m.copyHMACKeys && k.Type != vaultHMAC {
+		all = append(all, vaultTarget{t.alias + "-hmac", kms.HMAC256, kms.GenerateVerifyMac, t.firstVersion,
+			t.lastVersion,
 			k.HMAC}.splitVersions()...)
 	}
 	for _, t := range all {
@@ -157,9 +160,10 @@ func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
 		if t.material == nil && m.server != nil {
 			continue // The material is still in Vault.
 		}
-		for i := range t.last - t.first + 1 {
-			if len(t.material[t.first+i]) == 0 {
-				return nil, fmt.Errorf("the export or backup has no secret key of version %d for %s", t.first+i, t.alias)
+		for i := range t.lastVersion - t.firstVersion + 1 {
+			if len(t.material[t.firstVersion+i]) == 0 {
+				return nil, fmt.Errorf("the export or backup has no secret key of version %d for %s", t.firstVersion+i,
+					t.alias)
 			}
 		}
 	}
@@ -168,9 +172,9 @@ func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
 
 // splitVersions returns a separate target for each version. The newest version keeps the alias.
 func (t vaultTarget) splitVersions() (all []vaultTarget) {
-	for n := t.last; n >= t.first; n-- {
+	for n := t.lastVersion; n >= t.firstVersion; n-- {
 		one := t
-		if one.first, one.last = n, n; n < t.last {
+		if one.firstVersion, one.lastVersion = n, n; n < t.lastVersion {
 			one.alias = fmt.Sprintf("%s-v%d", t.alias, n)
 		}
 		all = append(all, one)
@@ -178,9 +182,9 @@ func (t vaultTarget) splitVersions() (all []vaultTarget) {
 	return all
 }
 
-// find looks up the target t in the cluster. It returns the key's ID, and those of t's versions that the key already
-// has. The ID is "" if the key does not exist yet.
-func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, versions []int, err error) {
+// findExisting looks up the target t in the cluster. It returns the key's ID, and those of t's versions that the key
+// already has. The ID is "" if the key does not exist yet.
+func (m *vaultMigration) findExisting(ctx context.Context, t vaultTarget) (id string, versions []int, err error) {
 	a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
 	switch {
 	case kms.CodeOf(err) == kms.CodeNotFound:
@@ -193,14 +197,14 @@ func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, version
 	case t.spec != kms.SymmetricDefault && a.Key.KeyState == kms.StatePendingImport:
 		return a.Key.KeyID, nil, nil
 	case t.spec != kms.SymmetricDefault:
-		return a.Key.KeyID, []int{t.last}, nil
+		return a.Key.KeyID, []int{t.lastVersion}, nil
 	}
 	all, err := m.cluster.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: a.Key.KeyID,
 		IncludeKeyMaterial: "ALL_KEY_MATERIAL", Limit: 1000})
 	if err != nil {
 		return "", nil, err
 	}
-	for n := t.first; n <= t.last; n++ {
+	for n := t.firstVersion; n <= t.lastVersion; n++ {
 		described := vaultDescription(n)
 		if slices.ContainsFunc(all.Rotations, func(e kms.RotationEntry) bool {
 			return e.KeyMaterialDescription == described
@@ -218,8 +222,8 @@ func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, version
 func vaultDescription(version int) string { return fmt.Sprintf("Vault version %d", version) }
 
 // importTarget creates a target's key if it is missing, and imports its versions.
-func (m *vaultMove) importTarget(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
-	id, present, err := m.find(ctx, t)
+func (m *vaultMigration) importTarget(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
+	id, present, err := m.findExisting(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -240,7 +244,7 @@ func (m *vaultMove) importTarget(ctx context.Context, k *vaultKey, t vaultTarget
 		}
 	}
 	o.Present += len(present)
-	o.Moved += t.last - t.first + 1 - len(present)
+	o.Moved += t.lastVersion - t.firstVersion + 1 - len(present)
 	return nil
 }
 
@@ -250,7 +254,7 @@ func (m *vaultMove) importTarget(ctx context.Context, k *vaultKey, t vaultTarget
 // version.
 func (t vaultTarget) importOrder(present []int) []int {
 	all := slices.Clone(present)
-	for n := t.last; n >= t.first; n-- {
+	for n := t.lastVersion; n >= t.firstVersion; n-- {
 		if !slices.Contains(present, n) {
 			all = append(all, n)
 		}
@@ -258,7 +262,8 @@ func (t vaultTarget) importOrder(present []int) []int {
 	return all
 }
 
-func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarget, id string, present []int, o *vaultOutcome) error {
+func (m *vaultMigration) importVersions(ctx context.Context, k *vaultKey, t vaultTarget, id string, present []int,
+	o *vaultOutcome) error {
 	p, err := m.cluster.GetParametersForImport(ctx, &kms.GetParametersForImportRequest{KeyID: id,
 		WrappingAlgorithm: kms.WrapRSAAESSHA256, WrappingKeySpec: kms.RSA3072})
 	if err != nil {
@@ -266,7 +271,7 @@ func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarg
 	}
 	var wrapped map[int][]byte
 	if t.material == nil {
-		if wrapped, err = m.server.wrap(ctx, k.Name, p.PublicKey, o); err != nil {
+		if wrapped, err = m.server.exportWrapped(ctx, k.Name, p.PublicKey, o); err != nil {
 			return fmt.Errorf("%w. If this Vault has no wrapped export, use --by export", err)
 		}
 	}
@@ -292,7 +297,7 @@ func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarg
 
 // testDecrypt has Vault encrypt a text and then decrypts it in the cluster. The person who moves keys may lack
 // permission to use them, so a denial is only noted.
-func (m *vaultMove) testDecrypt(ctx context.Context, k *vaultKey, alias string, o *vaultOutcome) error {
+func (m *vaultMigration) testDecrypt(ctx context.Context, k *vaultKey, alias string, o *vaultOutcome) error {
 	text := []byte("lockstep migrate vault")
 	q := &kms.DecryptRequest{KeyID: alias}
 	if k.Derived {
@@ -308,7 +313,7 @@ func (m *vaultMove) testDecrypt(ctx context.Context, k *vaultKey, alias string, 
 		return errors.New("a fresh ciphertext of Vault's does not decrypt here. If Vault has just rotated the key, run this again")
 	}
 	if o.Tested = err == nil; !o.Tested {
-		o.note("It was not tested with a ciphertext of Vault's: %s", cli.OneLine(err))
+		o.addNote("It was not tested with a ciphertext of Vault's: %s", cli.OneLine(err))
 	}
 	return nil
 }

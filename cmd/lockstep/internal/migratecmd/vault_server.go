@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	vaultTimeout     = time.Minute
-	vaultMaxResponse = 16 << 20
+	vaultTimeout          = time.Minute
+	vaultMaxResponseBytes = 16 << 20
 	// name prefix of the temporary public keys under which Vault wraps material
 	vaultTempKeyPrefix = "lockstep-migrate-"
 )
@@ -52,7 +52,7 @@ func (a commands) vaultServer(o vaultOptions) (*vaultServer, error) {
 	}
 	token := env("TOKEN")
 	if home := cmp.Or(a.Env("HOME"), a.Env("USERPROFILE")); token == "" && home != "" {
-		saved, _ := a.Text(filepath.Join(home, ".vault-token")) // A missing token is reported below.
+		saved, _ := a.ReadText(filepath.Join(home, ".vault-token")) // A missing token is reported below.
 		token = string(saved)
 	}
 	if token = strings.TrimSpace(token); token == "" {
@@ -60,7 +60,7 @@ func (a commands) vaultServer(o vaultOptions) (*vaultServer, error) {
 	}
 	config := &tls.Config{ServerName: env("TLS_SERVER_NAME")}
 	if file := env("CACERT"); file != "" {
-		certificates, err := a.PEM(file)
+		certificates, err := a.ReadPEM(file)
 		if err != nil {
 			return nil, fmt.Errorf("VAULT_CACERT: %w", err)
 		}
@@ -102,7 +102,7 @@ func (s *vaultServer) call(ctx context.Context, method, path string, in map[stri
 		return fmt.Errorf("cannot reach Vault: %v", err)
 	}
 	defer r.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(r.Body, vaultMaxResponse))
+	raw, err := io.ReadAll(io.LimitReader(r.Body, vaultMaxResponseBytes))
 	defer clear(raw)
 	if err != nil {
 		return fmt.Errorf("cannot read Vault's answer: %v", err)
@@ -169,9 +169,10 @@ func (s *vaultServer) backup(ctx context.Context, k *vaultKey) error {
 	return err
 }
 
-// wrap returns the versions of a key, encrypted under the 3072-bit RSA public key spki. Vault must hold that public key
-// as a temporary transit key during the export.
-func (s *vaultServer) wrap(ctx context.Context, name string, spki []byte, o *vaultOutcome) (map[int][]byte, error) {
+// exportWrapped returns the versions of a key, encrypted under the 3072-bit RSA public key spki. Vault must hold that
+// public key as a temporary transit key during the export.
+func (s *vaultServer) exportWrapped(ctx context.Context, name string, spki []byte,
+	o *vaultOutcome) (map[int][]byte, error) {
 	ctx = context.WithoutCancel(ctx) // An interruption must not leave the temporary key behind.
 	temporary := vaultTempKeyPrefix + strings.ToLower(rand.Text())
 	public := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: spki}))
@@ -185,7 +186,7 @@ func (s *vaultServer) wrap(ctx context.Context, name string, spki []byte, o *vau
 		left = s.call(ctx, http.MethodDelete, "keys/"+temporary, nil, nil)
 	}
 	if left != nil {
-		o.note("The public key %s is left in Vault, and nothing needs it: %s", temporary, cli.OneLine(left))
+		o.addNote("The public key %s is left in Vault, and nothing needs it: %s", temporary, cli.OneLine(left))
 	}
 	return data.Keys, err
 }

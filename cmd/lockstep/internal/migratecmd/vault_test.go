@@ -58,7 +58,8 @@ func FuzzVaultFile(f *testing.F) {
 			if err != nil || k.checkMovable(k.firstVersion(false)) != nil {
 				continue
 			}
-			if targets, err := new(vaultMove).plan(k); err == nil && len(targets[0].material[k.Latest]) == 0 {
+			if targets, err := new(vaultMigration).planTargets(k); err == nil &&
+				len(targets[0].material[k.Latest]) == 0 {
 				t.Errorf("%+v would be moved without its newest version", k)
 			}
 		}

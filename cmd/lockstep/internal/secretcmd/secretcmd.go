@@ -71,7 +71,7 @@ is such an alias, and else the managed key alias/aws/kv.`,
 // readValue reads a secret's value. For a syntax error it reports only the line number, because the decoder's message
 // would quote the secret.
 func (a commands) readValue(file string) (kms.Sensitive, error) {
-	text, err := a.Text(file)
+	text, err := a.ReadText(file)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,8 @@ func (a commands) get() *cobra.Command {
 	cmd := &cobra.Command{Use: "get NAME", Short: "Print a secret's value",
 		Example: "  lockstep secret get kv/shop/db | jq -r .password\n  lockstep secret get kv/shop/db --version 1"}
 	cmd.Flags().IntVar(&r.Version, "version", 0, "this version instead of the newest")
-	return cli.Show(a.App, cmd, cli.NewOperation(kms.OpGetSecret, (*client.Client).GetSecret), r, cli.Into(&r.Name),
+	return cli.DocumentCommand(a.App, cmd, cli.NewOperation(kms.OpGetSecret, (*client.Client).GetSecret), r,
+		cli.ArgsInto(&r.Name),
 		func(answer *kms.GetSecretAnswer) string { return string(answer.Value) })
 }
 
@@ -101,7 +102,7 @@ func (a commands) list() *cobra.Command {
 		}
 		return nil
 	}
-	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListSecrets, (*client.Client).ListSecrets), r,
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListSecrets, (*client.Client).ListSecrets), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, fill,
 		func(all *kms.ListSecretsAnswer) (*[]string, *string) { return &all.Names, &all.NextMarker },
 		func(w io.Writer, names []string) {
@@ -116,7 +117,7 @@ func (a commands) describe() *cobra.Command {
 	r := &kms.SecretRequest{}
 	cmd := &cobra.Command{Use: "describe NAME", Short: "Show a secret's versions and settings", Example: "  lockstep secret describe mariadb/1"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDescribeSecret, (*client.Client).DescribeSecret), r,
-		cli.Into(&r.Name), func(w io.Writer, s *kms.SecretAnswer) {
+		cli.ArgsInto(&r.Name), func(w io.Writer, s *kms.SecretAnswer) {
 			cli.NonZeroPairs(w, "NAME", s.Name, "ARN", s.ARN, "MAX VERSIONS", s.MaxVersions, "CAS REQUIRED",
 				s.CASRequired,
 				"METADATA", cli.FormatContext(s.Metadata))
@@ -157,7 +158,7 @@ key: its files and backups need the old versions.`,
 		return err
 	}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUpdateSecret, (*client.Client).UpdateSecret), r, fill,
-		cli.Say(func() string { return r.Name + " is changed." }))
+		cli.PrintSentence(func() string { return r.Name + " is changed." }))
 }
 
 // versionArgs returns a function that parses the arguments NAME VERSION... into r.
@@ -181,7 +182,7 @@ func (a commands) delete() *cobra.Command {
 		Example: "  lockstep secret delete kv/shop/db 1 2"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
 		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
-		cli.Say(func() string { return "Deleted; 'lockstep secret undelete' undoes it." }))
+		cli.PrintSentence(func() string { return "Deleted; 'lockstep secret undelete' undoes it." }))
 }
 
 func (a commands) undelete() *cobra.Command {
@@ -190,7 +191,7 @@ func (a commands) undelete() *cobra.Command {
 		Example: "  lockstep secret undelete kv/shop/db 1 2"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUndeleteSecretVersions,
 		(*client.Client).UndeleteSecretVersions), r, versionArgs(r),
-		cli.Say(func() string { return "Undeleted." }))
+		cli.PrintSentence(func() string { return "Undeleted." }))
 }
 
 const destroyWarning = `There is no waiting period. Whatever was encrypted with a destroyed value is
@@ -222,7 +223,7 @@ func (a commands) destroy() *cobra.Command {
 		Example: "  lockstep secret destroy kv/shop/db 1 2"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecretVersions,
 		(*client.Client).DestroySecretVersions), r, a.withConfirmation(cmd, versionArgs(r)),
-		cli.Say(func() string { return "Destroyed." }))
+		cli.PrintSentence(func() string { return "Destroyed." }))
 }
 
 func (a commands) destroyAll() *cobra.Command {
@@ -231,6 +232,6 @@ func (a commands) destroyAll() *cobra.Command {
 		Long:    "Destroys a secret with all its versions.\n\n" + destroyWarning,
 		Example: "  lockstep secret destroy-all kv/shop/db"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecret, (*client.Client).DestroySecret), r,
-		a.withConfirmation(cmd, cli.Into(&r.Name)),
-		cli.Say(func() string { return r.Name + " is destroyed." }))
+		a.withConfirmation(cmd, cli.ArgsInto(&r.Name)),
+		cli.PrintSentence(func() string { return r.Name + " is destroyed." }))
 }

@@ -12,17 +12,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Report returns the 'operator report' command, in which one node collects the status of all nodes.
-func Report(a *cli.App) *cobra.Command {
+// ReportCommand returns the 'operator report' command, in which one node collects the status of all nodes.
+func ReportCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "report", Short: "Show all nodes and the last hour, as one node collects them",
 		Long: `Has one node ask all others, and judges them as 'lockstep status' does. It needs an identity of the operator account
 and an unsealed node, but neither every address nor the metrics_token. With -o json it has the last hour by the minute.`,
 		Example: "  lockstep operator report\n  lockstep operator report -o json"}
 	return cli.Command(a, cmd, cli.NewOperation(kms.OpGetClusterStatus,
-		cli.NoRequest((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.Into(), clusterTable)
+		cli.NoRequest((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.ArgsInto(), printClusterStatus)
 }
 
-func clusterTable(w io.Writer, s *kms.ClusterStatusAnswer) {
+func printClusterStatus(w io.Writer, s *kms.ClusterStatusAnswer) {
 	var all, refused, failed int64
 	for _, m := range s.Minutes {
 		all, refused, failed = all+m.Requests, refused+m.Refused, failed+m.Failed

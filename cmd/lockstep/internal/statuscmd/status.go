@@ -36,9 +36,9 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			members := c.members(cmd.Context(), r)
 			r.JudgeUnasked(members)
 			err = c.Print(r, func(w io.Writer) {
-				reportTable(w, r)
+				printReport(w, r)
 				if members == nil && r.Members == 0 {
-					fmt.Fprint(w, "\n"+membersUnknown)
+					fmt.Fprint(w, "\n"+membersUnknownNote)
 				}
 			})
 			if err != nil {
@@ -50,10 +50,10 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			return nil
 		},
 	}
-	return c.tokenFlag(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers"))
+	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers"))
 }
 
-const membersUnknown = `Only these addresses were asked, so other members may be down. Name every node
+const membersUnknownNote = `Only these addresses were asked, so other members may be down. Name every node
 in --addr, or use an identity that may run 'lockstep operator members'.
 `
 
@@ -95,7 +95,7 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
 		n := &status.Reported{Node: queryNode(ctx, to, addr)}
 		if n.Health != nil { // Do not wait a second time for a node that does not respond.
-			// The error is ignored, because reportTable prints a note if a node's metrics are missing.
+			// The error is ignored, because printReport prints a note if a node's metrics are missing.
 			n.Sample, _ = c.fetchMetrics(ctx, to)
 			n.Metrics = status.Summarize(n.Sample)
 		}
@@ -104,7 +104,7 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 	return &status.Report{Nodes: nodes, Warnings: []string{}}, err
 }
 
-func reportTable(w io.Writer, r *status.Report) {
+func printReport(w io.Writer, r *status.Report) {
 	state := "serves no cryptography"
 	switch {
 	case r.Serves && r.Writes:
@@ -126,7 +126,7 @@ func reportTable(w io.Writer, r *status.Report) {
 		cli.Row(w, "REKEY", fmt.Sprintf("%d records are still to be sealed anew", r.OldKeys))
 	}
 	if r.Level != nil {
-		LevelRows(w, r.Level)
+		PrintLevelRows(w, r.Level)
 	}
 	cli.Row(w, "BACKUP", formatBackup(r.Backup, time.Now()))
 	if text := r.Unsealing(); text != "" {

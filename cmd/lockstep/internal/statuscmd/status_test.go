@@ -191,11 +191,11 @@ func TestUnknownLag(t *testing.T) {
 	n := healthyNode("node-0")
 	n.Health.LagSeconds, n.Health.Warning = -1, "waits for node-2"
 	var b bytes.Buffer
-	Table(&b, []status.Node{n})
+	PrintNodes(&b, []status.Node{n})
 	if !strings.HasSuffix(b.String(), "\nnode-0: waits for node-2\n") {
 		t.Errorf("%s", b.String())
 	}
-	reportTable(&b, (&status.Report{Nodes: []*status.Reported{{Node: n}}}))
+	printReport(&b, (&status.Report{Nodes: []*status.Reported{{Node: n}}}))
 	if strings.Contains(b.String(), "1.0s") || strings.Count(b.String(), "\t-\t") < 2 {
 		t.Errorf("%s", b.String())
 	}
@@ -203,7 +203,7 @@ func TestUnknownLag(t *testing.T) {
 
 func TestStatusTable(t *testing.T) {
 	var b bytes.Buffer
-	reportTable(&b, judged(t, healthyMetrics, func(n *status.Node) {
+	printReport(&b, judged(t, healthyMetrics, func(n *status.Node) {
 		n.Health.Level = &kms.LevelAnswer{Taken: 1, Next: 2, Due: &testNow, Reason: "time", GoingBack: "is possible"}
 		n.Health.AutoUnseal = ceremony.AutoUnsealReady
 	}))
@@ -216,7 +216,7 @@ func TestStatusTable(t *testing.T) {
 		t.Errorf("%s", b.String())
 	}
 	b.Reset()
-	reportTable(&b, judged(t, "", func(n *status.Node) { n.Health.CanServeCrypto, n.Health.CanWrite = false, false }))
+	printReport(&b, judged(t, "", func(n *status.Node) { n.Health.CanServeCrypto, n.Health.CanWrite = false, false }))
 	if !strings.Contains(b.String(), "serves no cryptography") || !strings.Contains(b.String(), "metrics_token") {
 		t.Errorf("%s", b.String())
 	}
@@ -293,7 +293,7 @@ func FuzzSample(f *testing.F) {
 		if err != nil || err2 != nil {
 			return
 		}
-		compare([]reading{{"a", before, nil}}, []reading{{"a", now, nil}})
+		activityBetween([]reading{{"a", before, nil}}, []reading{{"a", now, nil}})
 		n := &status.Reported{Node: healthyNode("node-0"), Metrics: status.Summarize(now), Sample: now}
 		(&status.Report{Nodes: []*status.Reported{n}}).Judge(time.Unix(2, 0))
 	})

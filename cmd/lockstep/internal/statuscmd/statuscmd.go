@@ -33,13 +33,13 @@ func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{c.status(), c.top()}
 }
 
-func (c *commands) tokenFlag(cmd *cobra.Command) *cobra.Command {
+func (c *commands) addFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&c.token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return c.ClientFlags(cmd)
 }
 
-// Ask queries the health and seal status of all addresses from the command line concurrently.
-func Ask(ctx context.Context, a *cli.App) ([]status.Node, error) {
+// QueryNodes queries the health and seal status of all addresses from the command line concurrently.
+func QueryNodes(ctx context.Context, a *cli.App) ([]status.Node, error) {
 	return queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, c, addr) })
 }
 
@@ -92,8 +92,8 @@ func formatLag(h *client.Health) string {
 	return formatSeconds(h.LagSeconds)
 }
 
-// Table prints the status that each node reports.
-func Table(w io.Writer, all []status.Node) {
+// PrintNodes prints the status that each node reports.
+func PrintNodes(w io.Writer, all []status.Node) {
 	cli.Row(w, "ADDRESS", "NAME", "STATE", "LEADS", "CRYPTO", "WRITES", "INDEX", "LAG", "FIPS", "VERSION", "REASON")
 	for _, n := range all {
 		h := n.Health

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	shortestInterval = 100 * time.Millisecond
-	minReadTimeout   = time.Second // minimum time to wait for a node's response
-	topOperations    = 8
+	shortestInterval   = 100 * time.Millisecond
+	minReadTimeout     = time.Second // minimum time to wait for a node's response
+	maxOperationsShown = 8
 )
 
 func (c *commands) top() *cobra.Command {
@@ -50,7 +50,7 @@ metrics_token, except on development nodes.`,
 	}
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between two readings")
 	cmd.Flags().BoolVar(&once, "once", false, "show one table, of one interval, and exit")
-	return c.tokenFlag(cli.Calls(cmd, "Metrics"))
+	return c.addFlags(cli.Calls(cmd, "Metrics"))
 }
 
 // reading is the result of fetching the metrics of one address.
@@ -82,7 +82,7 @@ func (c *commands) watch(ctx context.Context, interval time.Duration, once bool)
 				return err
 			}
 		default:
-			if err := c.show(compare(before, now)); err != nil || once {
+			if err := c.show(activityBetween(before, now)); err != nil || once {
 				return err
 			}
 		}
@@ -156,21 +156,21 @@ const (
 	requestDuration = "lockstep_request_duration_seconds"
 )
 
-// compare computes the rates and latencies between two readings of the metrics. Both slices must list the same
+// activityBetween computes the rates and latencies between two readings of the metrics. Both slices must list the same
 // addresses in the same order.
-func compare(before, now []reading) activity {
+func activityBetween(before, now []reading) activity {
 	a := activity{Operations: []operationActivity{}}
 	for i := range now {
 		if s := now[i].sample; s != nil && s.At.After(a.Time) {
 			a.Time = s.At
 		}
-		a.Nodes = append(a.Nodes, compareNode(before[i], now[i]))
+		a.Nodes = append(a.Nodes, nodeActivityBetween(before[i], now[i]))
 	}
 	a.Operations = busiestOperations(before, now)
 	return a
 }
 
-func compareNode(before, now reading) nodeActivity {
+func nodeActivityBetween(before, now reading) nodeActivity {
 	d := nodeActivity{Addr: now.addr, Name: "-", State: "no answer"}
 	s := now.sample
 	if s == nil {
@@ -256,7 +256,7 @@ func busiestOperations(before, now []reading) []operationActivity {
 	slices.SortFunc(all, func(x, y operationActivity) int {
 		return cmp.Or(cmp.Compare(y.Requests, x.Requests), cmp.Compare(x.Operation, y.Operation))
 	})
-	all = all[:min(len(all), topOperations)]
+	all = all[:min(len(all), maxOperationsShown)]
 	for i := range all {
 		all[i].P50, all[i].P99 = quantiles(sumLatencyBuckets(before, now, all[i].Operation))
 	}
@@ -284,19 +284,19 @@ func sumLatencyBuckets(before, now []reading, operation string) map[float64]floa
 
 // show prints one refresh of top, as JSON or as a table.
 func (c *commands) show(a activity) error {
-	if c.JSON() {
+	if c.WantsJSON() {
 		return json.NewEncoder(c.Out).Encode(a)
 	}
 	if c.Width() == 0 {
 		return c.Draw("", func(w io.Writer) {
-			a.table(w)
+			a.printTable(w)
 			fmt.Fprintln(w)
 		})
 	}
-	return c.Draw("\x1b[H\x1b[J", a.table) // Move the cursor to the top left and clear the screen below it.
+	return c.Draw("\x1b[H\x1b[J", a.printTable) // Move the cursor to the top left and clear the screen below it.
 }
 
-func (a activity) table(w io.Writer) {
+func (a activity) printTable(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", a.Time.UTC().Format(time.RFC3339))
 	cli.Row(w, "NODE", "STATE", "REQ/S", "ERR/S", "FAIL/S", "P50", "P99", "CPU", "INSIDE", "LAG", "LEASE", "AUDIT QUEUE")
 	for _, n := range a.Nodes {

@@ -45,7 +45,7 @@ func TestCompare(t *testing.T) {
 	before := []reading{{"a", mustParse(t, metricsWithCounts(100, 0, 0), testNow), nil}, {"b", nil, errors.New("gone")}}
 	now := []reading{{"a", mustParse(t, metricsWithCounts(120, 4, 2), testNow.Add(2*time.Second)), nil},
 		{"b", mustParse(t, metricsWithCounts(7, 0, 0), testNow.Add(2*time.Second)), nil}}
-	a := compare(before, now)
+	a := activityBetween(before, now)
 	n := a.Nodes[0]
 	if n.Name != "node-0" || n.State != "leads" || !approxEqual(n.Requests, 13) || !approxEqual(n.Errors, 3) ||
 		!approxEqual(n.Failures, 1) || !approxEqual(n.CPU, 1) ||
@@ -63,10 +63,10 @@ func TestCompare(t *testing.T) {
 	// The second node had high counts before it went away. They must not be attributed to the interval.
 	now[1].sample = mustParse(t, strings.ReplaceAll(metricsWithCounts(10_000, 0, 0), `le="0.001"} 0`,
 		`le="0.001"} 10000`), testNow.Add(2*time.Second))
-	if a := compare(before, now); len(a.Operations) != 1 || !approxEqual(a.Operations[0].P50, .0015) {
+	if a := activityBetween(before, now); len(a.Operations) != 1 || !approxEqual(a.Operations[0].P50, .0015) {
 		t.Errorf("%+v", a.Operations)
 	}
-	a = compare(now, before) // The first node has restarted and the second is gone.
+	a = activityBetween(now, before) // The first node has restarted and the second is gone.
 	if n := a.Nodes[1]; n.State != "no answer" || n.Error != "gone" || n.Requests != nil {
 		t.Errorf("%+v", n)
 	}

@@ -33,7 +33,7 @@ type token struct {
 	id string // the token's id in the header
 }
 
-func (t *token) context() map[string]string {
+func (t *token) encryptionContext() map[string]string {
 	return map[string]string{"lockstep:purpose": "volume", "lockstep:volume": t.Volume}
 }
 
@@ -42,7 +42,7 @@ type header struct {
 	uuid, name string
 	slots      []string
 	tokens     []*token // only Lockstep's tokens
-	unreadable error    // set if a Lockstep token could not be parsed
+	tokenErr   error    // set if a Lockstep token could not be parsed
 }
 
 // parseMetadata reads the JSON area of a header.
@@ -59,9 +59,9 @@ func parseMetadata(metadata []byte) (*header, error) {
 		case t.Type != tokenType:
 			continue
 		case t.Version > tokenVersion:
-			h.unreadable = fmt.Errorf("token %s was written by a newer release of lockstep: use that one", id)
+			h.tokenErr = fmt.Errorf("token %s was written by a newer release of lockstep: use that one", id)
 		case err != nil || t.Version != tokenVersion || t.KeyID == "" || t.Volume == "" || len(t.Ciphertext) == 0:
-			h.unreadable = fmt.Errorf("token %s is damaged", id)
+			h.tokenErr = fmt.Errorf("token %s is damaged", id)
 		default:
 			h.tokens = append(h.tokens, t)
 		}

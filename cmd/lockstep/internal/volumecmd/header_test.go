@@ -18,11 +18,13 @@ func TestTokenVersion1(t *testing.T) {
 	if h, err := parseMetadata([]byte(metadataV1)); err != nil || !reflect.DeepEqual(h.tokens, []*token{want}) {
 		t.Errorf("%+v, %v", h, err)
 	}
-	if !maps.Equal(want.context(), map[string]string{"lockstep:purpose": "volume", "lockstep:volume": want.Volume}) {
-		t.Errorf("existing volumes do not open with the context %v", want.context())
+	if !maps.Equal(want.encryptionContext(),
+		map[string]string{"lockstep:purpose": "volume", "lockstep:volume": want.Volume}) {
+		t.Errorf("existing volumes do not open with the context %v", want.encryptionContext())
 	}
 	for _, tt := range [][3]string{{`"version": 1`, `"version": 2`, "newer release"}, {"AQID", "?", "damaged"}} {
-		if h, err := parseMetadata([]byte(strings.Replace(metadataV1, tt[0], tt[1], 1))); err != nil || len(h.tokens) > 0 || !strings.Contains(h.unreadable.Error(), tt[2]) {
+		if h, err := parseMetadata([]byte(strings.Replace(metadataV1, tt[0], tt[1], 1))); err != nil ||
+			len(h.tokens) > 0 || !strings.Contains(h.tokenErr.Error(), tt[2]) {
 			t.Errorf("with %s: %v", tt[1], err)
 		}
 	}

@@ -27,8 +27,8 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.unreadable != nil { // Refuse, because the key slot of a token that cannot be parsed would not be removed.
-		return nil, fmt.Errorf("%s: %w", v.path, h.unreadable)
+	if h.tokenErr != nil { // Refuse, because the key slot of a token that cannot be parsed would not be removed.
+		return nil, fmt.Errorf("%s: %w", v.path, h.tokenErr)
 	}
 	old, err := v.unlock(ctx, h.tokens, "")
 	if err != nil {
@@ -56,13 +56,13 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 		return nil, err
 	}
 	defer next.passphrase.Wipe()
-	if err := v.replace(ctx, old, next); err != nil {
+	if err := v.replaceDataKey(ctx, old, next); err != nil {
 		return nil, fmt.Errorf("the rotation did not finish; keep the old key enabled and run it again: %w", err)
 	}
 	return v.report(h, next.KeyID, "rotated"), nil
 }
 
-func (v *volume) replace(ctx context.Context, old, next *dataKey) error {
+func (v *volume) replaceDataKey(ctx context.Context, old, next *dataKey) error {
 	plan := *next.token
 	plan.Keyslots, plan.Planned = []string{}, next.slot
 	if err := v.addToken(&plan); err != nil {
@@ -91,7 +91,7 @@ func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dat
 		if at < 0 || slot == keep.slot {
 			continue
 		}
-		owned, err := v.owns(ctx, t, slot)
+		owned, err := v.slotHoldsKeyOf(ctx, t, slot)
 		if err != nil {
 			return err
 		}
@@ -107,10 +107,10 @@ func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dat
 	return v.run(nil, "token", "remove", "--token-id="+t.id, v.path)
 }
 
-// owns reports whether slot holds the data key of t. It tests the data key against the slot, because the header can be
-// misleading. A slot that an interrupted rotation planned to add may since have been used for a recovery key. Also,
-// "cryptsetup luksChangeKey" replaces a slot's passphrase while the token still lists the slot.
-func (v *volume) owns(ctx context.Context, t *token, slot string) (bool, error) {
+// slotHoldsKeyOf reports whether slot holds the data key of t. It tests the data key against the slot, because the
+// header can be misleading. A slot that an interrupted rotation planned to add may since have been used for a recovery
+// key. Also, "cryptsetup luksChangeKey" replaces a slot's passphrase while the token still lists the slot.
+func (v *volume) slotHoldsKeyOf(ctx context.Context, t *token, slot string) (bool, error) {
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {
 		if slices.Equal(t.Keyslots, []string{slot}) && !cli.IsTransient(err) && ctx.Err() == nil {

@@ -47,7 +47,8 @@ func (v *volume) generate(ctx context.Context, key, uuid, slot string) (*dataKey
 		return nil, err
 	}
 	t := &token{Type: tokenType, Version: tokenVersion, Keyslots: []string{slot}, Volume: uuid}
-	made, err := c.GenerateDataKey(ctx, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256, EncryptionContext: t.context()})
+	made, err := c.GenerateDataKey(ctx, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256,
+		EncryptionContext: t.encryptionContext()})
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +64,8 @@ func (v *volume) decrypt(ctx context.Context, t *token, key string) (secret.Byte
 	if err != nil {
 		return nil, err
 	}
-	answer, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: cmp.Or(key, t.KeyID), CiphertextBlob: t.Ciphertext, EncryptionContext: t.context()})
+	answer, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: cmp.Or(key, t.KeyID), CiphertextBlob: t.Ciphertext,
+		EncryptionContext: t.encryptionContext()})
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +164,7 @@ func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
 	}
 	k, err := v.unlock(ctx, h.tokens, o.key)
 	if err != nil {
-		return nil, errors.Join(h.unreadable, err)
+		return nil, errors.Join(h.tokenErr, err)
 	}
 	defer k.passphrase.Wipe()
 	h.name = cmp.Or(o.name, h.name)

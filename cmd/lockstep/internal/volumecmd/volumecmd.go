@@ -126,7 +126,7 @@ func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*
 		if passing := errors.Is(err, fs.ErrNotExist) || cli.IsTransient(err); !passing || time.Until(end) <= 0 {
 			return r, err
 		}
-		fmt.Fprintf(a.Err, "waiting: %s\n", cli.OneLine(a.WithRemedy(err)))
+		fmt.Fprintf(a.Err, "waiting: %s\n", cli.OneLine(a.WithAdvice(err)))
 		select {
 		case <-ctx.Done():
 			return nil, err
