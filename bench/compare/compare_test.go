@@ -1,126 +1,165 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/rest"
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// fakeNode responds like a node of a cluster.
-func fakeNode(t *testing.T, leader *bool) *httptest.Server {
-	t.Helper()
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/sys/health", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"leader":%v,"can_serve_crypto":true}`, *leader)
-	})
-	mux.HandleFunc("POST /v1/keys", func(w http.ResponseWriter, r *http.Request) {
-		if id, secret, _ := r.BasicAuth(); id != "id" || secret != "secret" {
-			w.WriteHeader(http.StatusUnauthorized)
-			return
-		}
-		w.WriteHeader(http.StatusCreated)
-		fmt.Fprint(w, `{"key":{"key_id":"the-key"}}`)
-	})
-	mux.HandleFunc("POST /v1/keys/the-key/encrypt", func(w http.ResponseWriter, r *http.Request) {
-		var in struct{ Plaintext string }
-		if json.NewDecoder(r.Body).Decode(&in) != nil {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-		fmt.Fprintf(w, `{"ciphertext":%q}`, in.Plaintext)
-	})
-	mux.HandleFunc("POST /v1/decrypt", func(w http.ResponseWriter, r *http.Request) {
-		var in struct{ Ciphertext string }
-		if json.NewDecoder(r.Body).Decode(&in) != nil {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-		fmt.Fprintf(w, `{"plaintext":%q}`, in.Ciphertext)
-	})
-	mux.HandleFunc("POST /v1/users", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, `{}`) })
-	mux.HandleFunc("POST /v1/users/{name}/create-access-key", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, `{"access_key":{"access_key_id":%q},"secret_access_key":"of the user"}`, r.PathValue("name"))
-	})
-	mux.HandleFunc("POST /v1/keys/{key}/put-key-policy", func(w http.ResponseWriter, r *http.Request) {
-		var in struct {
-			Policy struct{ Statement []json.RawMessage }
-		}
-		if json.NewDecoder(r.Body).Decode(&in) != nil || len(in.Policy.Statement) != 10 {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-		fmt.Fprint(w, `{}`)
-	})
-	for _, path := range []string{"keys/the-key/encrypt-batch", "decrypt-batch", "keys/the-key/generate-data-key-batch"} {
-		mux.HandleFunc("POST /v1/"+path, func(w http.ResponseWriter, _ *http.Request) {
-			fmt.Fprint(w, `{"results":[`+strings.Repeat(`{},`, 99)+`{"ciphertext":"AA=="}]}`)
-		})
-	}
-	s := httptest.NewServer(mux)
-	t.Cleanup(s.Close)
-	return s
+// testFollower is a follower whose cluster is one REST door, without Raft.
+type testFollower struct {
+	*server
+	handler http.Handler
+	leads   atomic.Bool // what the follower's health reports
 }
 
-func TestPrepare(t *testing.T) {
-	yes, no := true, false
-	leader, follower := fakeNode(t, &yes), fakeNode(t, &no)
-	env := filepath.Join(t.TempDir(), "env")
-	write := func(secret string) {
-		text := fmt.Sprintf("LOCKSTEP_ADDR=%s,%s\nLOCKSTEP_NODE_PIDS=11,12\nLOCKSTEP_ACCESS_KEY_ID=id\nLOCKSTEP_SECRET_ACCESS_KEY=%s\n", leader.URL, follower.URL, secret)
-		if err := os.WriteFile(env, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("secret")
-	open := func() (*fixture, error) {
-		c, err := lab.OpenDev(env)
+func newTestFollower(t testing.TB) *testFollower {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
-		return prepare(context.Background(), c)
 	}
-	s, err := open()
-	if err != nil {
-		t.Fatal(err)
+	sink, err := audit.OpenFile(filepath.Join(t.TempDir(), "audit"), audit.FileOptions{})
+	must(err)
+	cluster := servicetest.New(t)
+	cluster.TakeLevel() // Secrets need it.
+	d := door.New(door.Config{})
+	router := d.Router()
+	rest.New(rest.Config{Service: cluster.Node(servicetest.Options{Sink: sink}).Service, Door: d}).Mount(router)
+	f := &testFollower{handler: d.Handler(door.Routed(router))}
+	serve := func(leads func() bool) string {
+		mux := http.NewServeMux()
+		mux.Handle("/", f.handler)
+		mux.HandleFunc("/v1/sys/health", func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"leader":%v,"can_serve_crypto":true}`, leads())
+		})
+		s := httptest.NewServer(mux)
+		t.Cleanup(s.Close)
+		return s.URL
 	}
-	if s.user.Secret != "of the user" || !strings.HasPrefix(s.user.ID, "bench-") || s.policyKey != "the-key" {
-		t.Errorf("user %v, key %q", s.user.ID, s.policyKey)
+	env := filepath.Join(t.TempDir(), "env")
+	must(os.WriteFile(env, fmt.Appendf(nil,
+		"LOCKSTEP_ADDR=%s,%s\nLOCKSTEP_NODE_PIDS=11,12\nLOCKSTEP_ACCESS_KEY_ID=%s\nLOCKSTEP_SECRET_ACCESS_KEY=%s\n",
+		serve(func() bool { return true }), serve(f.leads.Load), cluster.Root.AccessKeyID, cluster.Root.Secret), 0o600))
+	c, err := lab.OpenDev(env)
+	must(err)
+	f.server, err = prepareFollower(t.Context(), c)
+	must(err)
+	return f
+}
+
+// restRows returns the rows that a testFollower can serve, without those whose keys take seconds to generate.
+func restRows() []row {
+	return slices.DeleteFunc(slices.Clone(allRows), func(r row) bool {
+		return r.server != devCluster || slices.Contains(
+			[]string{"encrypt-sigv4", "encrypt-aws", "batch-vault", "sign-rsa-3072", "sign-rsa-4096"}, r.name)
+	})
+}
+
+func TestRowsAreServed(t *testing.T) {
+	f := newTestFollower(t)
+	for _, r := range restRows() {
+		target, err := newTarget(t.Context(), r, f.server)
+		if err == nil && target.library != nil {
+			_, err = target.library.cpuPerCall(0)
+		}
+		if err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
 	}
-	if s.follower != (lab.Node{URL: follower.URL, PID: 12}) || s.key != "the-key" {
-		t.Errorf("follower %v, key %q", s.follower, s.key)
+}
+
+func TestRefusalsAreNotMeasured(t *testing.T) {
+	f := newTestFollower(t)
+	lastItemFails := f.restBatch("/v1/decrypt-batch", func(i int) string {
+		if i == batchSize-1 {
+			return decryptBody("AAAA")
+		}
+		return decryptBody(f.ciphertext)
+	})
+	for want, r := range map[string]request{"400": f.rest("/v1/decrypt", "{}"), "99 of": lastItemFails} {
+		if err := (target{server: f.server, request: r}).try(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
 	}
-	if err := s.checkStillFollower(context.Background()); err != nil {
-		t.Error(err)
+}
+
+func TestOnlyAFollowerIsMeasured(t *testing.T) {
+	f := newTestFollower(t)
+	if err := f.checkStillFollower(t.Context()); err != nil || f.PID != 12 {
+		t.Errorf("process %d: %v", f.PID, err)
 	}
-	no = true
-	if err := s.checkStillFollower(context.Background()); err == nil {
+	f.leads.Store(true)
+	if err := f.checkStillFollower(t.Context()); err == nil {
 		t.Error("a measured node that leads was accepted")
 	}
-	no = false
-	write("wrong")
-	if _, err := open(); err == nil || !strings.Contains(err.Error(), "401") {
-		t.Errorf("a refusal gave %v", err)
+}
+
+func TestSelectRows(t *testing.T) {
+	rows, err := selectRows("sign-p3*,encrypt-tls,batch-vault")
+	want := []string{"minimal", "minimal-tls", "encrypt-tls", "batch-vault", "batch", "sign-p384"}
+	if err != nil || !slices.Equal(names(rows), want) {
+		t.Errorf("got %v, %v", names(rows), err)
+	}
+	for _, bad := range []string{"", "encrypt,nothing", "["} {
+		if _, err := selectRows(bad); err == nil {
+			t.Errorf("%q was accepted", bad)
+		}
+	}
+	for _, r := range allRows {
+		if r.baseline != "" && !slices.Contains(names(allRows), r.baseline) {
+			t.Errorf("%s: there is no row %s", r.name, r.baseline)
+		}
+	}
+}
+
+func TestEverySigningSpecHasARow(t *testing.T) {
+	specs := 0
+	for _, name := range kms.KeySpecs {
+		if spec, known := name.Spec(); known && len(spec.Signing) > 0 {
+			specs++
+		}
+	}
+	rows, err := selectRows("sign-*")
+	if signing := len(rows) - 1; err != nil || signing != specs { // One of the rows is the baseline.
+		t.Errorf("%d key specs can sign, but the rows are %v (%v)", specs, names(rows), err)
 	}
 }
 
 func TestTable(t *testing.T) {
-	all := newTable([]target{{name: baselineTarget}, {name: "lockstep"}})
+	rows, err := selectRows("encrypt,mac,one-describe")
+	if err != nil {
+		t.Fatal(err)
+	}
+	results := newTable(rows)
 	for round, cpu := range []float64{50, 100, 60} {
-		all.add(0, measurement{Requests: 1, CPU: cpu})
-		all.add(1, measurement{Requests: 1, CPU: cpu * []float64{1.1, 1.3, 1.2}[round]})
+		results.add("minimal", measurement{cpu: cpu})
+		results.add("encrypt", measurement{cpu: cpu * []float64{1.1, 1.3, 1.2}[round]})
+		results.add("mac", measurement{cpu: 3 * cpu, library: cpu})
+		results.add("one-encrypt", measurement{cpu: 1, p50: cpu})
+		results.add("one-describe", measurement{cpu: 1, p50: 4 * cpu})
 	}
-	const want = "CPU of lockstep / minimal: 1.20 (rounds 1.10 to 1.30)\n"
-	if got := all.String(); !strings.HasSuffix(got, want) || !strings.Contains(got, "60.0 us CPU/request") {
+	const want = `
+CPU of encrypt / minimal: 1.20 (rounds 1.10 to 1.30)
+CPU of mac / (minimal + library): 1.50 (rounds 1.50 to 1.50)
+p50 of one-describe / one-encrypt: 4.00 (rounds 4.00 to 4.00)
+`
+	if got := results.String(); !strings.HasSuffix(got, want) || !strings.Contains(got, "60.0 us CPU/request") {
 		t.Errorf("got\n%s", got)
-	}
-	for _, bad := range []string{"", "{}", `{"requests":5}`} {
-		if _, err := parseMeasurement([]byte(bad)); err == nil {
-			t.Errorf("%q was accepted", bad)
-		}
 	}
 }

@@ -1,16 +1,12 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"io"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/lockstep-kms/lockstep/api/door"
-	"github.com/lockstep-kms/lockstep/api/rest"
-	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // discard is a response writer that keeps nothing but the status.
@@ -23,32 +19,34 @@ func (d *discard) Header() http.Header         { return d.h }
 func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(status int)      { d.status = status }
 
-// BenchmarkEncryptHandler measures one encrypt request from the handler down, without net/http and Raft. It is meant
-// for profiling and for counting allocations.
-func BenchmarkEncryptHandler(b *testing.B) {
-	sink, err := audit.OpenFile(filepath.Join(b.TempDir(), "audit"), audit.FileOptions{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	cluster := servicetest.New(b)
-	node := cluster.Node(servicetest.Options{Sink: sink})
-	d := door.New(door.Config{})
-	r := d.Router()
-	rest.New(rest.Config{Service: node.Service, Door: d}).Mount(r)
-	h, header := d.Handler(r), cluster.Root.Header()
-	url := "http://127.0.0.1/v1/keys/" + node.CreateKey(cluster.Root) + "/encrypt"
-	w, text := &discard{h: http.Header{}}, strings.NewReader("")
-	b.ReportAllocs()
-	for b.Loop() {
-		text.Reset(defaultBody)
-		q, err := http.NewRequest(http.MethodPost, url, io.NopCloser(text))
-		if err != nil {
-			b.Fatal(err)
-		}
-		q.Header, q.ContentLength, q.RemoteAddr = header, int64(len(defaultBody)), "127.0.0.1:49152"
-		clear(w.h)
-		if h.ServeHTTP(w, q); w.status != http.StatusOK {
-			b.Fatal(w.status)
-		}
+// BenchmarkHandler measures the rows' requests from the handler down, without an HTTP server and Raft. It is meant for
+// profiling and for counting allocations.
+func BenchmarkHandler(b *testing.B) {
+	f := newTestFollower(b)
+	for _, r := range restRows() {
+		b.Run(r.name, func(b *testing.B) {
+			target, err := newTarget(b.Context(), r, f.server)
+			if err != nil {
+				b.Fatal(err)
+			}
+			load, err := target.load()
+			if err != nil {
+				b.Fatal(err)
+			}
+			q, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(load.Request)))
+			if err != nil {
+				b.Fatal(err)
+			}
+			w, body := &discard{h: http.Header{}}, strings.NewReader("")
+			q.Body, q.RemoteAddr = io.NopCloser(body), "127.0.0.1:49152"
+			b.ReportAllocs()
+			for b.Loop() {
+				body.Reset(target.request.body)
+				clear(w.h)
+				if f.handler.ServeHTTP(w, q); w.status != http.StatusOK {
+					b.Fatal(w.status)
+				}
+			}
+		})
 	}
 }

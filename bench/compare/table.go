@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,67 +8,68 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// target is one endpoint and request to measure.
-type target struct {
-	name       string
-	url        string
-	pid        int             // PID of the server process
-	credential *lab.Credential // nil for no authentication
-	signed     bool            // sign with SigV4 instead of using Basic authentication
-	operation  string          // X-Amz-Target of a signed request
-	body       string          // "" means the default REST request
+// measurement is the result of one row in one round. Times are in microseconds.
+type measurement struct {
+	cpu       float64 // the server's CPU time per request
+	library   float64 // CPU time of the bare library call; 0 if the row has none
+	perSecond float64
+	p50, p99  float64
 }
 
-// measurement is the output of bench/load.
-type measurement = lab.Result
-
-func parseMeasurement(line []byte) (measurement, error) {
-	var m measurement
-	if err := json.Unmarshal(line, &m); err != nil {
-		return m, err
-	}
-	if m.Requests == 0 || m.CPU <= 0 {
-		return m, fmt.Errorf("nothing was measured: %s", bytes.TrimSpace(line))
-	}
-	return m, nil
-}
-
-// table collects the rounds of each target.
+// table collects the rounds of each row.
 type table struct {
-	targets []target
-	rounds  [][]measurement // by target, then round
+	rows   []row
+	rounds map[string][]measurement // by the row's name
 }
 
-func newTable(targets []target) *table {
-	return &table{targets: targets, rounds: make([][]measurement, len(targets))}
-}
+func newTable(rows []row) *table { return &table{rows: rows, rounds: map[string][]measurement{}} }
 
-func (t *table) add(target int, m measurement) { t.rounds[target] = append(t.rounds[target], m) }
+func (t *table) add(name string, m measurement) { t.rounds[name] = append(t.rounds[name], m) }
 
-// String formats the medians, followed by each target's CPU time relative to the baseline target.
+// String formats the medians, followed by the ratio of each row whose baseline was measured.
 func (t *table) String() string {
 	var b strings.Builder
-	base := slices.IndexFunc(t.targets, func(t target) bool { return t.name == baselineTarget })
-	for i, target := range t.targets {
-		fmt.Fprintf(&b, "median   %s\n", formatRow(target.name, medians(t.rounds[i])))
+	for _, r := range t.rows {
+		fmt.Fprintf(&b, "median   %s\n", formatMeasurement(r.name, medians(t.rounds[r.name])))
 	}
 	b.WriteString("\n")
-	for i, target := range t.targets {
-		if i == base {
-			continue
+	for _, r := range t.rows {
+		if t.rounds[r.baseline] != nil {
+			b.WriteString(t.formatRatio(r))
 		}
-		ratios := make([]float64, len(t.rounds[i]))
-		for round, m := range t.rounds[i] {
-			ratios[round] = m.CPU / t.rounds[base][round].CPU
-		}
-		fmt.Fprintf(&b, "CPU of %s / %s: %.2f (rounds %.2f to %.2f)\n", target.name, baselineTarget, lab.Median(ratios),
-			slices.Min(ratios), slices.Max(ratios))
 	}
 	return b.String()
 }
 
-func formatRow(name string, m measurement) string {
-	return fmt.Sprintf("%-9s %7.1f us CPU/request  %7.0f requests/s  p50 %7.0f us  p99 %7.0f us", name, m.CPU, m.PerSecond, m.P50, m.P99)
+// formatRatio formats the median and the range of a row's ratios to its baseline, each taken within one round.
+func (t *table) formatRatio(r row) string {
+	var ratios []float64
+	for round, m := range t.rounds[r.name] {
+		base := t.rounds[r.baseline][round]
+		if r.oneClient {
+			ratios = append(ratios, m.p50/base.p50)
+		} else {
+			ratios = append(ratios, m.cpu/(base.cpu+m.library))
+		}
+	}
+	figure, baseline := "CPU", r.baseline
+	if r.oneClient {
+		figure = "p50"
+	}
+	if r.library != nil {
+		baseline = "(" + baseline + " + library)"
+	}
+	return fmt.Sprintf("%s of %s / %s: %.2f (rounds %.2f to %.2f)\n", figure, r.name, baseline, lab.Median(ratios),
+		slices.Min(ratios), slices.Max(ratios))
+}
+
+func formatMeasurement(name string, m measurement) string {
+	line := fmt.Sprintf("%-15s %7.1f us CPU/request  %7.0f requests/s  p50 %7.0f us  p99 %7.0f us", name, m.cpu,
+		m.perSecond, m.p50, m.p99)
+	if m.library > 0 {
+		line += fmt.Sprintf("  library %7.1f us", m.library)
+	}
+	return line
 }
 
 func medians(rounds []measurement) measurement {
@@ -82,9 +81,10 @@ func medians(rounds []measurement) measurement {
 		return lab.Median(values)
 	}
 	return measurement{
-		PerSecond: of(func(m measurement) float64 { return m.PerSecond }),
-		P50:       of(func(m measurement) float64 { return m.P50 }),
-		P99:       of(func(m measurement) float64 { return m.P99 }),
-		CPU:       of(func(m measurement) float64 { return m.CPU }),
+		cpu:       of(func(m measurement) float64 { return m.cpu }),
+		library:   of(func(m measurement) float64 { return m.library }),
+		perSecond: of(func(m measurement) float64 { return m.perSecond }),
+		p50:       of(func(m measurement) float64 { return m.p50 }),
+		p99:       of(func(m measurement) float64 { return m.p99 }),
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"flag"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"sync"
@@ -36,6 +37,9 @@ type answer struct {
 
 func main() {
 	listen := flag.String("listen", "127.0.0.1:18999", "address to serve on")
+	listenTLS := flag.String("listen-tls", "", "address to serve on over TLS, in addition to -listen")
+	certFile := flag.String("cert-file", "", "with -listen-tls: PEM file of the certificate")
+	keyFile := flag.String("key-file", "", "with -listen-tls: PEM file of the certificate's key")
 	flag.Parse()
 	key := make([]byte, 32)
 	rand.Read(key)
@@ -72,5 +76,13 @@ func main() {
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(out)
 	}).Methods("POST")
+	if *listenTLS != "" {
+		// This port opens first, so that both are open once -listen accepts connections.
+		l, err := net.Listen("tcp", *listenTLS)
+		if err != nil {
+			log.Fatal(err)
+		}
+		go func() { log.Fatal(http.ServeTLS(l, r, *certFile, *keyFile)) }()
+	}
 	log.Fatal(http.ListenAndServe(*listen, r))
 }

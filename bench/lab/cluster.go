@@ -29,7 +29,10 @@ type Node struct {
 }
 
 // Address returns the node's host:port.
-func (n Node) Address() string { return strings.TrimPrefix(n.URL, "http://") }
+func (n Node) Address() string {
+	_, address, _ := strings.Cut(n.URL, "://")
+	return address
+}
 
 // Cluster is a running 'lockstep dev' cluster. Its addresses and credentials come from the file that 'lockstep dev
 // --env-file' writes. A Cluster is not safe for concurrent use.
@@ -54,6 +57,7 @@ type DevOptions struct {
 	DataDir  string   // data directory that outlives the cluster; default is a directory in Dir
 	Nodes    int      // default 3
 	Replicas int      // additional nodes without a vote
+	Vault    bool     // also serve Vault's API
 	Env      []string // NAME=value entries added to this process's environment for the nodes
 }
 
@@ -73,9 +77,12 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.devProcess, err = launch.Start(command(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort),
-		"--data",
-		o.DataDir, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)))
+	args := []string{"dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.DataDir, "--env-file", c.envFile,
+		"--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)}
+	if o.Vault {
+		args = append(args, "--vault")
+	}
+	c.devProcess, err = launch.Start(command(ctx, o.Env, c.program, args...))
 	if err != nil {
 		return nil, err
 	}
@@ -208,6 +215,15 @@ type Credential struct{ ID, Secret string }
 // Root returns the access key of the operator account's root.
 func (c *Cluster) Root() Credential {
 	return Credential{c.env["LOCKSTEP_ACCESS_KEY_ID"], c.env["LOCKSTEP_SECRET_ACCESS_KEY"]}
+}
+
+// VaultURL returns the URL at which a node serves Vault's API, or "" if the cluster does not serve that API.
+func (c *Cluster) VaultURL(n Node) string {
+	urls := strings.Split(c.env["LOCKSTEP_VAULT_ADDR"], ",")
+	if i := slices.Index(c.Nodes, n); i >= 0 && i < len(urls) {
+		return urls[i]
+	}
+	return ""
 }
 
 // Shares returns the key shares that unseal the cluster.

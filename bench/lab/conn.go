@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -32,11 +33,17 @@ func NewRequest(target, body string, headers ...string) (address string, r Reque
 	if u.Scheme != "http" || u.Port() == "" {
 		return "", nil, fmt.Errorf("%q is not of the form http://host:port/path", target)
 	}
-	head := fmt.Sprintf("POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n", u.RequestURI(), u.Host, len(body))
+	return u.Host, FormatRequest(http.MethodPost, u, body, headers...), nil
+}
+
+// FormatRequest formats a request with any method. Its body is JSON or empty.
+func FormatRequest(method string, u *url.URL, body string, headers ...string) Request {
+	head := fmt.Sprintf("%s %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n",
+		method, u.RequestURI(), u.Host, len(body))
 	for _, line := range headers {
 		head += line + "\r\n"
 	}
-	return u.Host, Request(head + "\r\n" + body), nil
+	return Request(head + "\r\n" + body)
 }
 
 // Header formats the access key as an Authorization header line for NewRequest.
@@ -73,8 +80,16 @@ type Conn struct {
 }
 
 // Dial connects to a host:port.
-func Dial(address string) (*Conn, error) {
-	conn, err := net.DialTimeout("tcp", address, dialTimeout)
+func Dial(address string) (*Conn, error) { return DialTLS(address, nil) }
+
+// DialTLS connects to a host:port over TLS, or without TLS if config is nil.
+func DialTLS(address string, config *tls.Config) (*Conn, error) {
+	dialer := &net.Dialer{Timeout: dialTimeout}
+	dial := dialer.Dial
+	if config != nil {
+		dial = (&tls.Dialer{NetDialer: dialer, Config: config}).Dial
+	}
+	conn, err := dial("tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -34,10 +34,16 @@ func (c *Cluster) MoveToHosts(ctx context.Context, hosts []Host) error {
 		peerPort := fmt.Sprint(":", c.basePort+100+i)
 		moves = append(moves, "127.0.0.1"+peerPort, h.IP+peerPort)
 	}
+	return c.startWithConfig(ctx, strings.NewReplacer(moves...).Replace)
+}
+
+// startWithConfig rewrites each stopped node's configuration file with edit, starts the node on its host and unseals
+// it.
+func (c *Cluster) startWithConfig(ctx context.Context, edit func(config string) string) error {
 	for i := range c.Nodes {
 		text, err := os.ReadFile(c.configPath(i))
 		if err == nil {
-			err = os.WriteFile(c.configPath(i), []byte(strings.NewReplacer(moves...).Replace(string(text))), 0o600)
+			err = os.WriteFile(c.configPath(i), []byte(edit(string(text))), 0o600)
 		}
 		if err == nil {
 			err = c.startOnHost(ctx, i)

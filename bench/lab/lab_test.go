@@ -1,9 +1,11 @@
 package lab
 
 import (
+	"crypto/tls"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -126,5 +128,26 @@ func TestFigures(t *testing.T) {
 	}
 	if got, err := MeasureFsync(t.TempDir(), 3); err != nil || got.N != 3 || got.P50 <= 0 {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+func TestLoadOverTLS(t *testing.T) {
+	cert, err := NewCertificate(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := tls.LoadX509KeyPair(cert.CertFile, cert.KeyFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
+	server.StartTLS()
+	defer server.Close()
+	u := &url.URL{Host: server.Listener.Addr().String(), Path: "/"}
+	r, err := Load{Address: u.Host, TLS: cert.Client, Request: FormatRequest(http.MethodGet, u, ""),
+		Status: http.StatusNotFound, Connections: 1, Limit: 3}.Run()
+	if err != nil || r.Requests != 3 {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 // one.
 type Load struct {
 	Address     string
+	TLS         *tls.Config // nil for plain HTTP
 	Request     Request
 	Status      int // HTTP status that counts as success
 	Connections int
@@ -117,7 +119,7 @@ func cpuTimes(pids []int) ([]time.Duration, error) {
 
 // run sends requests until the phase is phaseStop or the connection breaks.
 func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
-	conn, err := Dial(l.Address)
+	conn, err := DialTLS(l.Address, l.TLS)
 	if err != nil {
 		w.fail(err)
 		return

@@ -32,13 +32,14 @@ func Stop(p *launch.Process) {
 	_ = p.WaitOrKill(stopTimeout)
 }
 
-// StartListener starts a server program with a free address as its -listen flag, and returns once the program accepts
-// connections.
-func StartListener(ctx context.Context, name string) (p *launch.Process, address string, err error) {
+// StartListener starts a server program with a free address as its -listen flag, followed by args. It returns once
+// the program accepts connections.
+func StartListener(ctx context.Context, name string, args ...string) (p *launch.Process, address string, err error) {
 	if address, err = freeAddress(); err != nil {
 		return nil, "", err
 	}
-	if p, err = launch.Start(command(ctx, nil, name, "-listen", address)); err != nil {
+	args = append([]string{"-listen", address}, args...)
+	if p, err = launch.Start(command(ctx, nil, name, args...)); err != nil {
 		return nil, "", err
 	}
 	err = p.Await(ctx, startTimeout, func() bool {

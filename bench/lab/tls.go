@@ -1,0 +1,50 @@
+package lab
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// Certificate is a server certificate for 127.0.0.1, of the kind that 'lockstep cert server' makes.
+type Certificate struct {
+	CertFile, KeyFile string
+	Client            *tls.Config // trusts only the certificate's CA
+}
+
+// NewCertificate issues a certificate from a new CA, and writes its files into dir.
+func NewCertificate(dir string) (Certificate, error) {
+	ca, err := transport.NewCA("lockstep bench", transport.Validity{})
+	if err != nil {
+		return Certificate{}, err
+	}
+	pair, err := ca.IssueServer([]string{"127.0.0.1"}, transport.Validity{})
+	if err != nil {
+		return Certificate{}, err
+	}
+	c := Certificate{CertFile: filepath.Join(dir, "api.pem"), KeyFile: filepath.Join(dir, "api-key.pem"),
+		Client: &tls.Config{RootCAs: ca.Pool()}}
+	return c, pair.Save(c.CertFile, c.KeyFile)
+}
+
+// RestartWithTLS stops a cluster that StartDev started, and restarts its nodes with the API on TLS. 'lockstep dev'
+// itself serves only plain HTTP.
+func (c *Cluster) RestartWithTLS(ctx context.Context, cert Certificate) error {
+	Stop(c.devProcess)
+	c.devProcess, c.hosts = nil, slices.Repeat([]Host{{Start: (*exec.Cmd).Start}}, len(c.Nodes))
+	c.client.Transport = &http.Transport{TLSClientConfig: cert.Client}
+	for i, n := range c.Nodes {
+		c.Nodes[i].URL = "https://" + n.Address()
+	}
+	return c.startWithConfig(ctx, func(config string) string {
+		return strings.Replace(config, "api_addr: http:", "api_addr: https:", 1) +
+			fmt.Sprintf("api_tls: {cert_file: %q, key_file: %q}\n", cert.CertFile, cert.KeyFile)
+	})
+}
