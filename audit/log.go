@@ -211,6 +211,7 @@ func (l *Log) Append(r *Record) error {
 func (l *Log) append(r *Record) error {
 	line := l.linePool.Get().(*[]byte)
 	*line = r.appendUnclosed((*line)[:0])
+	r.Size = len(*line)
 	g, err := l.enqueue(line)
 	if err == nil {
 		<-g.settled
@@ -234,6 +235,7 @@ func (l *Log) AppendAll(records []Record) error {
 	for i, waiting := 0, 0; i < len(records) && err == nil; i++ {
 		records[i].EventID = l.nextID()
 		line := records[i].appendUnclosed(make([]byte, 0, 2<<10))
+		records[i].Size = len(line)
 		var g *group
 		if g, err = l.enqueue(&line); err == nil {
 			groups = append(groups, g)

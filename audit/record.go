@@ -53,6 +53,8 @@ type Record struct {
 	Epoch, Index uint64 // additionalEventData.index, "EPOCH.INDEX": version of the state that the call used
 	Door         string // additionalEventData.door: the door that received the call, such as "rest"
 	TraceID      string // additionalEventData.traceId: the call's W3C trace id, 32 hex digits
+
+	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
 }
 
 // TLS describes the TLS parameters of the call's connection. The zero value means no TLS.

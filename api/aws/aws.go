@@ -8,7 +8,6 @@
 package aws
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -25,9 +24,7 @@ import (
 )
 
 // Service is the interface that the doors call. *service.Service implements it.
-type Service interface {
-	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
-}
+type Service = door.Service
 
 // Config configures an Edge.
 type Config struct {
@@ -60,25 +57,20 @@ type Scope struct {
 // Request is an operation that a door has decoded from an HTTP request.
 type Request struct {
 	Operation *kms.Operation
-	Request   any   // a value of the operation's request type; nil if Malformed or Refused is set
-	Malformed error // why the request is invalid; reported after the caller is authenticated
-	// Refused is set if the request is rejected without being examined or authenticated, because its body could not be
-	// read completely or too many requests are in progress.
-	Refused error
-	Region  string // "" means the region in the signature
-
+	Request   any    // a value of the operation's request type; nil if the request is malformed or was not admitted
+	Malformed error  // why the request is invalid; reported after the caller is authenticated
+	Region    string // "" means the region in the signature
 }
 
 // Do passes r to the service. r was decoded from the HTTP request q and its body. Errors are *kms.Error, and are
 // logged. Do may return a Result together with an error; the Result then tells which version of the replicated state
 // the service used for the call.
-func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope, r Request) (*gate.Result, error) {
-	source := e.Source(q)
+func (e *Edge) Do(w http.ResponseWriter, q *http.Request, in *door.Admission, s *Scope,
+	r Request) (*gate.Result, error) {
+	source, body := e.Source(q), in.Body
 	c := &gate.Call{
 		Operation: r.Operation,
 		Request:   r.Request,
-
-		Refused:   r.Refused,
 		Malformed: r.Malformed,
 		RequestID: door.RequestID(w),
 		Source:    source,
@@ -98,7 +90,7 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope,
 	if c.Operation.Mutates {
 		c.IdempotencyKey = sigv4.InvocationID(q.Header) // A retry of a signed change must be applied only once.
 	}
-	result, err := e.service.Do(q.Context(), c)
+	result, err := in.Do(q.Context(), e.service, c)
 	if err != nil {
 		e.Failed(w, q, err)
 		err = e.addHostHint(err, q.Host)

@@ -91,18 +91,14 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 			""))
 		return
 	}
-	read, err := d.edge.ReadBody(w, q)
-	defer read.Release()
-	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
-		defer place.Release()
-	} else {
-		err = door.Busy()
+	in := d.edge.Admit(w, q)
+	defer in.Release()
+	in.Expect(a.operation)
+	r := aws.Request{Operation: a.operation}
+	if in.Refusal() == nil {
+		r.Request, r.Malformed = a.decodeRequest(in.Body)
 	}
-	r := aws.Request{Operation: a.operation, Refused: err}
-	if err == nil {
-		r.Request, r.Malformed = a.decodeRequest(read.Bytes)
-	}
-	result, err := d.edge.Do(w, q, read.Bytes, &a.api.scope, r)
+	result, err := d.edge.Do(w, q, in, &a.api.scope, r)
 	if err != nil {
 		d.refuse(w, q, a.api, result, err)
 		return

@@ -41,21 +41,9 @@ func New(e *aws.Edge, regions []string) *Door {
 
 // ServeHTTP implements http.Handler.
 func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	body, err := d.edge.ReadBody(w, q)
-	defer body.Release()
-	if err != nil { // Without the body, the operation is unknown and the service cannot be called.
-		a := apiOf(q.Header, nil)
-		d.edge.Refused(a.name, kms.CodeOf(err))
-		d.writeError(w, q, a, nil, err)
-		return
-	}
-	var busy error
-	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
-		defer place.Release()
-	} else {
-		busy = door.Busy()
-	}
-	f, err := parseForm(string(body.Bytes))
+	in := d.edge.Admit(w, q)
+	defer in.Release()
+	f, err := parseForm(string(in.Body)) // Even a refused request is parsed, because its form names the operation.
 	if err == nil && q.URL.RawQuery != "" {
 		err = errMalformed("The parameters belong into the body; the URL takes none.")
 	}
@@ -63,20 +51,21 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	o, unknown := d.operation(a, f)
 	if unknown != nil {
 		code := kms.CodeNotFound
-		if earlier := firstError(busy, err); earlier != nil {
+		if earlier := firstError(in.Refusal(), err); earlier != nil {
 			code = kms.CodeOf(earlier)
 		}
 		d.edge.Refused(a.name, code)
-		d.writeError(w, q, a, nil, firstError(busy, err, unknown))
+		d.writeError(w, q, a, nil, firstError(in.Refusal(), err, unknown))
 		return
 	}
-	r := aws.Request{Operation: o.op, Refused: busy, Malformed: err}
+	in.Expect(o.op)
+	r := aws.Request{Operation: o.op, Malformed: err}
 	if a == iam {
 		r.Region = d.region
 	}
 	var shape any
 	requests := []any{nil}
-	if busy == nil && err == nil {
+	if in.Refusal() == nil && err == nil {
 		delete(f, "Action")
 		delete(f, "Version")
 		if shape, r.Malformed = o.decode(f); r.Malformed == nil {
@@ -86,7 +75,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	var result *gate.Result
 	var answers []any
 	for _, r.Request = range requests {
-		if result, err = d.edge.Do(w, q, body.Bytes, d.scopes[a], r); err != nil {
+		if result, err = d.edge.Do(w, q, in, d.scopes[a], r); err != nil {
 			d.writeError(w, q, a, result, err)
 			return
 		}

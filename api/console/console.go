@@ -1,20 +1,15 @@
 package console
 
 import (
-	"context"
-	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/gorilla/mux"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // page describes how one URL of the console is rendered and how its forms are handled.
@@ -60,14 +55,13 @@ var pages = []page{
 	{homePath, "problem", "", showNotFound, nil},
 }
 
-// pageIDParams lists the query parameters that say which object a page shows, such as a user or a policy. A POST
-// ignores all other query parameters.
-var pageIDParams = []string{"of", "name", "policy", "kind", "arn", "region", "again"}
+// essentialPages lists the pages on which an operator unseals the cluster or takes access away. A node serves them even
+// while it is short of memory.
+var essentialPages = []string{signInPath, unsealPath, "/ui/keys/{region}/{key}", "/ui/keys/{region}/{key}/access",
+	"/ui/keys/{region}/{key}/retire", "/ui/access/identity", "/ui/access/policy", "/ui/access/edit"}
 
 // Service executes operations for the console. It is implemented by *service.Service.
-type Service interface {
-	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
-}
+type Service = door.Service
 
 // Config configures the console door.
 type Config struct {
@@ -124,7 +118,13 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 }
 
 func (d *Door) serve(p page, w http.ResponseWriter, q *http.Request) {
-	v := &visit{door: d, w: w, q: q, template: p.template, Section: p.section, Health: d.Node.Health(), Data: map[string]any{}}
+	v := &visit{door: d, w: w, q: q, template: p.template, Section: p.section, Health: d.Node.Health(),
+		Data: map[string]any{}, fieldsRead: map[string]bool{"region": true}}
+	v.admission = d.Door.Admit(w, q)
+	defer v.admission.Release() // The page is the largest part of a visit, so the slot is held until it is sent.
+	if slices.Contains(essentialPages, p.path) {
+		v.admission.MarkEssential()
+	}
 	if err := v.run(p); err != nil {
 		v.template, v.Problem = "problem", kms.AsError(err)
 		v.Data["Unwell"] = v.Problem.Code.Class() == kms.ClassUnavailable
@@ -136,7 +136,9 @@ func (d *Door) serve(p page, w http.ResponseWriter, q *http.Request) {
 		http.Redirect(w, q, v.redirectURL, http.StatusSeeOther)
 		return
 	}
-	v.render()
+	if q.Context().Err() == nil { // Nobody would read the page of a visitor who has left.
+		v.render()
+	}
 }
 
 // run handles the request. If it returns an error, only the error page is shown.
@@ -145,11 +147,6 @@ func (v *visit) run(p page) error {
 		v.door.Door.Refused(kms.ConsoleDoor, kms.CodeOf(err))
 		return err
 	}
-	place := v.door.Door.Acquire(v.door.Door.Serving, v.q)
-	if place == nil {
-		return door.Busy()
-	}
-	defer place.Release()
 	if p.section != "" {
 		if err := v.authenticate(); err != nil || v.Who == nil {
 			return err
@@ -179,26 +176,10 @@ func (v *visit) parseRequest(p page) error {
 		v.w.Header().Set("Allow", strings.Join(allowed, ", "))
 		return kms.Errorf(kms.CodeMethodNotAllowed, "This page takes %s.", strings.Join(allowed, ", "))
 	}
-	body, err := v.door.Door.ReadBody(v.w, v.q)
-	defer body.Release()
-	if err != nil {
+	if err := v.admission.Refusal(); err != nil {
 		return err
 	}
-	fields := v.q.URL.RawQuery
-	// In a POST, keep only the query parameters that identify the page. Anyone can craft a link with a query, so the
-	// query must not control what a form does.
-	if v.isPost() {
-		query := v.q.URL.Query()
-		maps.DeleteFunc(query, func(name string, _ []string) bool { return !slices.Contains(pageIDParams, name) })
-		fields = string(body.Bytes) + "&" + query.Encode()
-	}
-	plain, _ := url.QueryUnescape(fields) // ParseQuery below reports any invalid escape.
-	form, err := url.ParseQuery(fields)
-	if err != nil || !utf8.ValidString(plain) {
-		return kms.Errorf(kms.CodeInvalidRequest, "The address or the form cannot be read. Go back and try again.")
-	}
-	v.form = form
-	return nil
+	return v.parseFields()
 }
 
 func (v *visit) isCrossOrigin() bool {

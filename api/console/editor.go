@@ -29,6 +29,9 @@ const (
 	trustExample = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":%q},"Action":"sts:AssumeRole"}]}`
 )
 
+// maxWarningsShown limits the findings in the editor. A finding is far longer than the mistake that causes it.
+const maxWarningsShown = 50
+
 // editedPolicyOf determines from the URL which policy is being edited, and prepares the request that saves text as that
 // policy.
 func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
@@ -110,7 +113,9 @@ func showEditor(v *visit) error {
 	v.Data["Subject"], v.Data["New"] = s, s.example != ""
 	document, err := policy.Parse(s.kind, v.Text("document"))
 	v.Data["Error"], _ = errors.AsType[*policy.SyntaxError](err)
-	v.Data["Warnings"] = policy.Lint(document, vocabulary.All())
+	warnings := policy.Lint(document, vocabulary.All())
+	shown := min(len(warnings), maxWarningsShown)
+	v.Data["Warnings"], v.Data["MoreWarnings"] = warnings[:shown], len(warnings)-shown
 	v.showEquivalent(s.save, s.saveRequest)
 	// The page's script posts the form without "do" after each keystroke. Skip the policy simulation for those posts.
 	if !v.isPost() || v.Field("do") != "" {

@@ -17,7 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// equivalentCommand is the CLI command and the curl call that do the same as an action on a page.
+// equivalentCommand is the CLI command and the curl call that do the same as an action on a page. Both are empty if
+// they would be too long to show.
 type equivalentCommand struct{ Name, Command, Call string }
 
 // commands holds the CLI command template of each operation that pages offer. A word in braces stands for the request
@@ -107,6 +108,10 @@ var routes = sync.OnceValue(func() map[*kms.Operation]wire.Route {
 
 // showEquivalent adds the CLI command and the curl call for an operation to the bottom of the page.
 func (v *visit) showEquivalent(op *kms.Operation, request any) {
+	if v.isTooLongForCommands() {
+		v.Same = append(v.Same, equivalentCommand{Name: op.Name})
+		return
+	}
 	program, curl := "lockstep", `curl -u "$LOCKSTEP_ACCESS_KEY_ID:$LOCKSTEP_SECRET_ACCESS_KEY"`
 	if region := v.Region(); region != v.door.Regions[0] {
 		program, curl = "LOCKSTEP_REGION="+shellQuote(region)+" "+program,
@@ -114,6 +119,21 @@ func (v *visit) showEquivalent(op *kms.Operation, request any) {
 	}
 	v.Same = append(v.Same, equivalentCommand{op.Name, commandLine(program, commands[op], request),
 		curl + v.curlArgs(routes()[op], request)})
+}
+
+// maxCommandText is how much of the visitor's text a page repeats in its commands. It covers a managed policy of the
+// largest size, with its indentation.
+const maxCommandText = 16 << 10
+
+// isTooLongForCommands reports whether the visitor has sent more text than the page repeats in its commands. Every
+// command repeats the text twice, quoted for the shell and then escaped for HTML. That makes 16 bytes of an apostrophe.
+func (v *visit) isTooLongForCommands() bool {
+	weight := func(text string) int { return len(text) + 15*strings.Count(text, "'") }
+	total := weight(v.q.URL.Path) + weight(v.origin())
+	for _, values := range v.form {
+		total += weight(values[0])
+	}
+	return total > maxCommandText
 }
 
 // showSystemEquivalent is like showEquivalent for a system route, which needs no identity.
@@ -125,25 +145,28 @@ func (v *visit) showSystemEquivalent(name, command string, body any) {
 var placeholder = regexp.MustCompile(` (--[a-z-]+[ =]|<|)\{(\w+)\}`)
 
 func commandLine(program, spelling string, request any) string {
-	input, arguments, dashed := "", "", false
-	rest := placeholder.ReplaceAllStringFunc(" "+spelling, func(found string) (flags string) {
+	var arguments strings.Builder
+	input, dashed := "", false
+	rest := placeholder.ReplaceAllStringFunc(" "+spelling, func(found string) string {
+		var flags strings.Builder
 		m := placeholder.FindStringSubmatch(found)
 		for _, value := range fieldArgs(reflect.ValueOf(request).Elem().FieldByName(m[2])) {
 			switch m[1] {
 			case "<":
 				input = "printf %s " + shellQuote(value) + " | "
 			case "":
-				arguments, dashed = arguments+" "+shellQuote(value), dashed || strings.HasPrefix(value, "-")
+				arguments.WriteString(" " + shellQuote(value))
+				dashed = dashed || strings.HasPrefix(value, "-")
 			default:
-				flags += " " + m[1] + shellQuote(value)
+				flags.WriteString(" " + m[1] + shellQuote(value))
 			}
 		}
-		return flags
+		return flags.String()
 	})
 	if dashed { // Keep an argument that starts with a dash from being parsed as a flag.
-		arguments = " --" + arguments
+		rest += " --"
 	}
-	return input + program + rest + arguments
+	return input + program + rest + arguments.String()
 }
 
 // fieldArgs returns a request field as command arguments. An empty field gives no arguments, and a map gives one

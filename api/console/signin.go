@@ -90,6 +90,9 @@ func showHome(v *visit) error {
 }
 
 func showSignIn(v *visit) error {
+	if next := v.Field("next"); next != "" {
+		v.form.Set("next", safeRedirectTarget(next))
+	}
 	if v.requireUnsealed() {
 		v.showEquivalent(kms.OpGetSessionToken, sessionTokenRequest())
 	}

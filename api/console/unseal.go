@@ -13,11 +13,9 @@ import (
 // callSystem runs f, which calls a system route of the node such as init or unseal. It applies the same concurrency
 // limit as the system door, and passes f the caller's description.
 func callSystem[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)) (*A, error) {
-	place := v.door.Door.Acquire(v.door.System.Limiter(), v.q)
-	if place == nil {
-		return nil, door.Busy()
+	if err := v.admission.MoveTo(v.door.System.Limiter()); err != nil {
+		return nil, err
 	}
-	defer place.Release()
 	// Unsealing can take long, because the node decrypts every record before it responds to the last key share.
 	door.Extend(v.w, door.MaxResponseTime)
 	defer door.Extend(v.w, 0)

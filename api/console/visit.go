@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -30,17 +29,14 @@ type visit struct {
 	door          *Door
 	w             http.ResponseWriter
 	q             *http.Request
-	form          url.Values
-	authorization string // Authorization header to pass to the gate
+	admission     *door.Admission
+	query         url.Values      // the parameters of the URL
+	form          url.Values      // the fields of a POST's form, or else the parameters of the URL
+	fieldsRead    map[string]bool // names of the fields that the page has asked for
+	authorization string          // Authorization header to pass to the gate
 	template      string
 	redirectURL   string // URL to redirect to instead of rendering the page
 }
-
-// Field returns a form field or query parameter without surrounding whitespace.
-func (v *visit) Field(name string) string { return strings.TrimSpace(v.form.Get(name)) }
-
-// Text returns the content of a text area, with the browser's CRLF line endings converted to LF.
-func (v *visit) Text(name string) string { return strings.ReplaceAll(v.form.Get(name), "\r\n", "\n") }
 
 // Region returns the region that the page is about.
 func (v *visit) Region() string {
@@ -58,16 +54,6 @@ func (v *visit) Page() string { return v.template }
 
 // RequestID returns the id that identifies the visit in the log and the audit trail.
 func (v *visit) RequestID() string { return door.RequestID(v.w) }
-
-// With returns the URL of this page with one query parameter changed. It drops the paging parameter "marker", so that a
-// listing starts at its first page.
-func (v *visit) With(name, value string) string {
-	query := v.q.URL.Query()
-	query.Del("marker")
-	query.Set(name, value)
-	maps.DeleteFunc(query, func(_ string, values []string) bool { return values[0] == "" })
-	return strings.TrimSuffix(v.q.URL.EscapedPath()+"?"+query.Encode(), "?")
-}
 
 func (v *visit) isPost() bool { return v.q.Method == http.MethodPost }
 
@@ -103,7 +89,8 @@ func (v *visit) do(op *kms.Operation, request any) (any, error) {
 	if op.Mutates && v.Field("once") != "" { // A form that is submitted twice takes effect only once.
 		c.IdempotencyKey = digest(v.form.Encode())
 	}
-	result, err := v.door.Service.Do(v.q.Context(), c)
+	c.NoCreate = !v.isPost() // Anyone can craft a link, so following one must not create a managed key.
+	result, err := v.admission.Do(v.q.Context(), v.door.Service, c)
 	if err != nil {
 		return nil, err
 	}
@@ -164,23 +151,4 @@ func errUnknownForm() error {
 func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:16])
-}
-
-// parsePairs parses lines of the form NAME=VALUE.
-func parsePairs(text string) (map[string]string, error) {
-	if strings.TrimSpace(text) == "" {
-		return nil, nil // Return nil, because operations treat an empty map differently.
-	}
-	all := map[string]string{}
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-		name, value, ok := strings.Cut(line, "=")
-		if _, twice := all[name]; !ok || twice {
-			return nil, kms.Errorf(kms.CodeValidation, "Write one NAME=VALUE on each line, and each name once; %.60q is not that.", line)
-		}
-		all[name] = value
-	}
-	return all, nil
 }

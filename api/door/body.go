@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -21,27 +20,14 @@ const (
 // buffers is a pool of small body buffers. A buffer is wiped before it is returned to the pool.
 type buffers struct{ pool sync.Pool }
 
-// Body is a request body. Release wipes it, so no reference to Bytes may be used afterwards.
-type Body struct {
-	Bytes         []byte
-	door          *Door
-	largeBodySlot Slot // nil for a small body
-}
-
-// Release wipes the body and returns its buffer. A large body then stops counting against Config.LargeBodies.
-func (b *Body) Release() {
-	if b.Bytes == nil {
-		return
-	}
-	full := b.Bytes[:cap(b.Bytes)]
-	clear(b.Bytes)
-	b.Bytes = nil
-	if b.largeBodySlot != nil {
-		b.largeBodySlot.Release()
-		b.largeBodySlot = nil
-	}
+// releaseBody wipes the body and returns its buffer. A large body then stops counting against Config.LargeBodies.
+func (a *Admission) releaseBody() {
+	full := a.Body[:cap(a.Body)]
+	clear(a.Body)
+	a.Body = nil
+	release(&a.largeBodySlot)
 	if len(full) == initialBufferSize {
-		b.door.buffers.pool.Put((*[initialBufferSize]byte)(full))
+		a.door.buffers.pool.Put((*[initialBufferSize]byte)(full))
 	}
 }
 
@@ -60,34 +46,34 @@ func checkEncoding(w http.ResponseWriter, value string) error {
 	return nil
 }
 
-// ReadBody reads the whole request body. The body must be uncompressed, arrive within Config.BodyTimeout and fit in
+// readBody reads the whole request body. The body must be uncompressed, arrive within Config.BodyTimeout and fit in
 // Config.BodyLimit. At most Config.LargeBodies requests at a time may hold a body over 64 KiB.
-func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err error) {
+func (a *Admission) readBody(w http.ResponseWriter) error {
+	d, q := a.door, a.request
 	if q.ContentLength == 0 {
-		return b, nil
+		return nil
 	}
 	for _, value := range q.Header["Content-Encoding"] {
 		if err := checkEncoding(w, value); err != nil {
-			return b, err
+			return err
 		}
 	}
 	if q.ContentLength > d.bodyLimit {
-		return b, d.tooLarge(w)
+		return d.tooLarge(w)
 	}
 	// Without a deadline, a slow sender could hold its buffer indefinitely. net/http clears the deadline at the end of
 	// the body. The error is ignored because a writer without deadlines, such as a test recorder, has no slow senders.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(d.bodyTimeout))
-	b.door = d
+	_ = http.NewResponseController(w).SetReadDeadline(a.began.Add(d.bodyTimeout))
 	if first, ok := d.buffers.pool.Get().(*[initialBufferSize]byte); ok {
-		b.Bytes = first[:0]
+		a.Body = first[:0]
 	} else {
-		b.Bytes = make([]byte, 0, initialBufferSize)
+		a.Body = make([]byte, 0, initialBufferSize)
 	}
-	if err := b.fill(q); err != nil {
-		b.Release()
-		return b, d.bodyError(w, err)
+	if err := a.fill(); err != nil {
+		a.releaseBody()
+		return d.bodyError(w, err)
 	}
-	return b, nil
+	return nil
 }
 
 var (
@@ -96,16 +82,16 @@ var (
 )
 
 // fill reads the body to its end.
-func (b *Body) fill(q *http.Request) error {
+func (a *Admission) fill() error {
 	for {
-		if len(b.Bytes) == cap(b.Bytes) {
-			if err := b.grow(q); err != nil {
+		if len(a.Body) == cap(a.Body) {
+			if err := a.grow(); err != nil {
 				return err
 			}
 		}
-		n, err := q.Body.Read(b.Bytes[len(b.Bytes):cap(b.Bytes)])
-		b.Bytes = b.Bytes[:len(b.Bytes)+n]
-		if int64(len(b.Bytes)) > b.door.bodyLimit {
+		n, err := a.request.Body.Read(a.Body[len(a.Body):cap(a.Body)])
+		a.Body = a.Body[:len(a.Body)+n]
+		if int64(len(a.Body)) > a.door.bodyLimit {
 			return errBodyLimit
 		}
 		if err == io.EOF {
@@ -117,18 +103,27 @@ func (b *Body) fill(q *http.Request) error {
 	}
 }
 
-// grow quadruples the buffer and wipes the old buffer.
-func (b *Body) grow(q *http.Request) error {
-	size := min(4*cap(b.Bytes), int(b.door.bodyLimit)+1)
-	if size > maxSmallBody && b.largeBodySlot == nil {
-		if b.largeBodySlot = b.door.Acquire(b.door.largeBodies, q); b.largeBodySlot == nil {
-			return errLargeBusy
+// grow quadruples the buffer, up to the length that the request announced, and wipes the old buffer.
+func (a *Admission) grow() error {
+	most := a.door.bodyLimit
+	if announced := a.request.ContentLength; announced >= int64(len(a.Body)) {
+		most = announced
+	}
+	size := min(4*cap(a.Body), int(most)+1) // The extra byte lets fill see the end of the body, or that it is too long.
+	if size > maxSmallBody {
+		if a.largeBodySlot == nil {
+			if a.largeBodySlot = a.door.acquire(a.door.largeBodies, a.request); a.largeBodySlot == nil {
+				return errLargeBusy
+			}
+		}
+		if !a.reserveMemory(size, size) {
+			return errShortOfMemory
 		}
 	}
-	larger := make([]byte, len(b.Bytes), max(size, cap(b.Bytes)+1))
-	copy(larger, b.Bytes)
-	clear(b.Bytes)
-	b.Bytes = larger
+	larger := make([]byte, len(a.Body), size)
+	copy(larger, a.Body)
+	clear(a.Body)
+	a.Body = larger
 	return nil
 }
 
@@ -142,6 +137,8 @@ func (d *Door) bodyError(w http.ResponseWriter, err error) error {
 	switch {
 	case errors.Is(err, errBodyLimit):
 		return d.tooLarge(w)
+	case err == errShortOfMemory:
+		return err
 	case errors.Is(err, errLargeBusy):
 		return kms.Errorf(kms.CodeThrottled, "Too many large requests are being read; try again later.")
 	case errors.Is(err, os.ErrDeadlineExceeded):

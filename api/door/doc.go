@@ -1,8 +1,9 @@
-// Package door holds the code that all HTTP doors of a node share: the checks before routing, body limits, strict JSON
-// decoding, the error body, request ids and the server's timeouts.
+// Package door holds the code that all HTTP doors of a node share: the checks before routing, the bounds on what a
+// request may cost, strict JSON decoding, the error body, request ids and the server's timeouts.
 //
 // It guarantees bounded memory whatever a client sends, a JSON response for every request that it rejects, and no
-// redirects. It knows nothing about operations or identities.
+// redirects. A door gets a request's body and calls the gate only through an Admission, which bounds the request's
+// memory, time and audit records. The package knows nothing about identities.
 //
 // Requests that net/http cannot parse never reach this package. Examples are broken percent-encoding in the request
 // line, control characters in a header, two different lengths and a missing Host. net/http responds in plain text

@@ -52,6 +52,9 @@ type Config struct {
 	// Concurrency is the number of requests that all doors together serve at a time. A request counts once its body is
 	// read. Further requests are throttled. The default is 4096.
 	Concurrency int
+	// SpareMemory returns how many bytes the requests in progress may use together. It is called for every request. If
+	// it is nil, only the number of requests is limited.
+	SpareMemory func() int64
 }
 
 // Door holds the state and limits that all HTTP doors of a node share. It is safe for concurrent use.
@@ -67,6 +70,7 @@ type Door struct {
 	bodyTimeout     time.Duration
 	largeBodies     *Limiter          // limits requests with a large body
 	unsentBudget    *connlimit.Budget // limits large responses that are being written
+	memory          *memoryBudget
 	buffers         buffers
 	jsonContentType []string // Content-Type header value; shared and never modified
 	noStore         []string // Cache-Control header value; shared and never modified
@@ -100,7 +104,7 @@ func New(c Config) *Door {
 	if c.Concurrency <= 0 {
 		c.Concurrency = 4096
 	}
-	d.Serving = NewLimiter(c.Concurrency)
+	d.Serving, d.memory = NewLimiter(c.Concurrency), newMemoryBudget(c.SpareMemory)
 	return d
 }
 

@@ -30,13 +30,13 @@ func start(t *testing.T, c Config) (*Door, *httptest.Server) {
 	d := New(c)
 	r := d.Router()
 	echo := func(w http.ResponseWriter, q *http.Request) {
-		body, err := d.ReadBody(w, q)
-		if err != nil {
+		in := d.Admit(w, q)
+		defer in.Release()
+		if err := in.Refusal(); err != nil {
 			d.Error(w, q, err)
 			return
 		}
-		defer body.Release()
-		d.Answer(w, q, http.StatusOK, 1, 7, map[string]string{"name": mux.Vars(q)["name"], "body": string(body.Bytes)})
+		d.Answer(w, q, http.StatusOK, 1, 7, map[string]string{"name": mux.Vars(q)["name"], "body": string(in.Body)})
 	}
 	r.Path("/v1/echo/{name}").Handler(d.Methods(map[string]http.HandlerFunc{"GET": echo, "POST": echo}))
 	r.Path("/v1/panic").HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("secret plaintext") })
@@ -302,12 +302,12 @@ func TestSlowSender(t *testing.T) {
 func TestBodyDeadlineEnds(t *testing.T) {
 	d := New(Config{BodyTimeout: 20 * time.Millisecond})
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		body, err := d.ReadBody(w, q)
-		if err != nil {
+		in := d.Admit(w, q)
+		defer in.Release()
+		if err := in.Refusal(); err != nil {
 			d.Error(w, q, err)
 			return
 		}
-		defer body.Release()
 		select {
 		case <-q.Context().Done():
 			d.Error(w, q, kms.Errorf(kms.CodeInternal, "The request was cancelled."))
@@ -336,6 +336,11 @@ func TestBodyCutShort(t *testing.T) {
 	}
 }
 
+func admit(d *Door, q *http.Request) (*Admission, error) {
+	in := d.Admit(httptest.NewRecorder(), q)
+	return in, in.Refusal()
+}
+
 // endless is an infinite body that counts the bytes read from it.
 type endless struct{ read int64 }
 
@@ -356,7 +361,8 @@ func TestBodyLimit(t *testing.T) {
 		body := &endless{}
 		q := httptest.NewRequest("POST", "/", body)
 		q.ContentLength = -1
-		_, err := d.ReadBody(httptest.NewRecorder(), q)
+		in, err := admit(d, q)
+		defer in.Release()
 		if kms.CodeOf(err) != kms.CodeTooLarge {
 			t.Errorf("got %v", err)
 		}
@@ -365,9 +371,9 @@ func TestBodyLimit(t *testing.T) {
 		}
 	})
 	t.Run("at the limit", func(t *testing.T) {
-		body, err := d.ReadBody(httptest.NewRecorder(), httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("x", 1<<20))))
-		if err != nil || len(body.Bytes) != 1<<20 {
-			t.Errorf("%d bytes, %v", len(body.Bytes), err)
+		body, err := admit(d, httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("x", 1<<20))))
+		if err != nil || len(body.Body) != 1<<20 {
+			t.Errorf("%d bytes, %v", len(body.Body), err)
 		}
 		body.Release()
 	})
@@ -378,8 +384,8 @@ func TestBodyLimit(t *testing.T) {
 
 func TestFewLargeBodiesAtATime(t *testing.T) {
 	d := New(Config{LargeBodies: 1})
-	read := func(n int) (Body, error) {
-		return d.ReadBody(httptest.NewRecorder(), httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("x", n))))
+	read := func(n int) (*Admission, error) {
+		return admit(d, httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("x", n))))
 	}
 	first, err := read(100 << 10)
 	if err != nil {
@@ -403,16 +409,15 @@ func TestFewLargeBodiesAtATime(t *testing.T) {
 
 func TestReleaseWipes(t *testing.T) {
 	d := New(Config{})
-	body, err := d.ReadBody(httptest.NewRecorder(), httptest.NewRequest("POST", "/", strings.NewReader(`{"plaintext":"c2VjcmV0"}`)))
+	body, err := admit(d, httptest.NewRequest("POST", "/", strings.NewReader(`{"plaintext":"c2VjcmV0"}`)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := body.Bytes
+	seen := body.Body
 	body.Release()
 	if !bytes.Equal(seen, make([]byte, len(seen))) {
 		t.Errorf("the body is still there: %q", seen)
 	}
-	body.Release() // A second Release does nothing.
 }
 
 func TestRequestIDs(t *testing.T) {

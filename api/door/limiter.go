@@ -17,7 +17,7 @@ type Limiter struct {
 	limit        int64
 	inUse        atomic.Int64
 	refusedCount atomic.Uint64
-	reserve      connCounter // counts the extra slots that Door.Acquire hands out once limit is reached
+	reserve      connCounter // counts the extra slots that Door.acquire hands out once limit is reached
 }
 
 // NewLimiter returns a Limiter that allows limit concurrent requests.
@@ -27,7 +27,7 @@ func NewLimiter(limit int) *Limiter {
 }
 
 // Acquire takes a slot and reports whether one was free. If so, the caller must call Release. HTTP requests use
-// Door.Acquire instead.
+// Door.Admit instead.
 func (g *Limiter) Acquire() bool {
 	if g.inUse.Add(1) <= g.limit {
 		return true
@@ -39,10 +39,10 @@ func (g *Limiter) Acquire() bool {
 // Slot is the capacity that a request holds in a Limiter.
 type Slot interface{ Release() }
 
-// Acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, Acquire takes one of
+// acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, acquire takes one of
 // g's reserve slots, so that one client address that fills g cannot lock out all other clients. The reserve has half as
 // many slots as g's limit, and each address may use an eighth of the reserve.
-func (d *Door) Acquire(g *Limiter, q *http.Request) Slot {
+func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 	if g.Acquire() {
 		return g
 	}
@@ -69,8 +69,8 @@ func (g *Limiter) InUse() int { return int(min(g.inUse.Load(), g.limit)) }
 // Refused returns the number of requests that got no slot.
 func (g *Limiter) Refused() uint64 { return g.refusedCount.Load() }
 
-// Busy returns the error for a request that got no slot.
-func Busy() error {
+// errBusy returns the error for a request that got no slot.
+func errBusy() error {
 	return kms.Errorf(kms.CodeThrottled, "The node is busy: it serves as many requests as it may. Try again later, or another node.")
 }
 

@@ -20,7 +20,7 @@ func TestAFullGateHasPlacesForOthers(t *testing.T) {
 		for source, want := range []int{34, 2, 2, 2, 2, 2, 2, 2, 0} {
 			before := len(places)
 			for range 40 {
-				if p := d.Acquire(g, &http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", source)}); p != nil {
+				if p := d.acquire(g, &http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", source)}); p != nil {
 					places = append(places, p)
 				}
 			}

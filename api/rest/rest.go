@@ -8,7 +8,6 @@ package rest
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"sync"
 
@@ -21,9 +20,7 @@ import (
 )
 
 // Service is the interface that the door calls. *service.Service implements it.
-type Service interface {
-	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
-}
+type Service = door.Service
 
 // Config configures a Door.
 type Config struct {
@@ -86,46 +83,36 @@ func (d *Door) Mount(r *mux.Router) {
 func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 	b := bind(rt)
 	return func(w http.ResponseWriter, q *http.Request) {
-		body, err := d.door.ReadBody(w, q)
-		defer body.Release()
-		place := d.door.Acquire(d.door.Serving, q)
-		if place == nil {
-			d.refuse(w, q, b, door.Busy())
-			return
+		in := d.door.Admit(w, q)
+		defer in.Release()
+		in.Expect(rt.Operation)
+		call, err := d.prepareCall(in, w, q, b)
+		if err != nil { // The service writes the audit record of the refusal.
+			call = b.newCall(d.door, w, q)
+			call.Refused = err
 		}
-		defer func() { place.Release() }()
-		if err != nil {
-			d.refuse(w, q, b, err)
-			return
-		}
-		call, err := b.decodeCall(d.door, w, q, body.Bytes)
-		if err != nil {
-			d.refuse(w, q, b, err)
-			return
-		}
-		call.MaxPlaintext = d.maxPlaintext
-		if call.Wait == gate.WaitAll {
-			waiting := d.door.Acquire(d.waitAllLimiter, q)
-			if waiting == nil {
-				d.refuse(w, q, b, door.Busy())
-				return
-			}
-			place.Release()
-			place = waiting
-			door.Extend(w, cmp.Or(call.Timeout, door.MaxResponseTime))
-		}
-		result, err := d.service.Do(q.Context(), call)
+		result, err := in.Do(q.Context(), d.service, call)
 		d.respond(w, q, b, result, err)
 	}
 }
 
-// refuse responds with err to a request that could not be decoded, or for which the node is too busy. It first passes
-// the refusal to the service, which writes the audit record.
-func (d *Door) refuse(w http.ResponseWriter, q *http.Request, b *binding, err error) {
-	c := b.newCall(d.door, w, q)
-	c.Refused = err
-	result, err := d.service.Do(q.Context(), c)
-	d.respond(w, q, b, result, err)
+// prepareCall decodes a request. It returns an error if that fails, or if the node is too busy for the request.
+func (d *Door) prepareCall(in *door.Admission, w http.ResponseWriter, q *http.Request, b *binding) (*gate.Call, error) {
+	if err := in.Refusal(); err != nil {
+		return nil, err
+	}
+	call, err := b.decodeCall(d.door, w, q, in.Body)
+	if err != nil {
+		return nil, err
+	}
+	call.MaxPlaintext = d.maxPlaintext
+	if call.Wait == gate.WaitAll {
+		if err := in.MoveTo(d.waitAllLimiter); err != nil {
+			return nil, err
+		}
+		door.Extend(w, cmp.Or(call.Timeout, door.MaxResponseTime))
+	}
+	return call, nil
 }
 
 func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, result *gate.Result, err error) {

@@ -87,7 +87,7 @@ type Node interface {
 type Config struct {
 	Node Node
 	Door *door.Door
-	// Concurrency limits the requests with a body that are served at once, counted after the body is read. Further
+	// Concurrency limits the changes that are served at once, counted after the body is read. Further
 	// requests get status 429. The default is 64.
 	Concurrency int
 
@@ -101,7 +101,7 @@ type Config struct {
 type Door struct {
 	node    Node
 	door    *door.Door
-	limiter *door.Limiter // limits the requests that have a body
+	limiter *door.Limiter // limits the requests that change something
 
 	metrics   http.Handler
 	mayScrape func(bearer string) error
@@ -116,7 +116,7 @@ func New(c Config) *Door {
 		mayScrape: c.MayScrape}
 }
 
-// Limiter returns the limiter for requests that have a body.
+// Limiter returns the limiter for requests that change something.
 func (d *Door) Limiter() *door.Limiter { return d.limiter }
 
 // Mount adds the system routes to r. Call it before the REST door's Mount, because on a sealed node this door serves
@@ -294,6 +294,13 @@ func (d *Door) createRootAccessKey(w http.ResponseWriter, q *http.Request) {
 }
 
 func (d *Door) cancelUnseal(w http.ResponseWriter, q *http.Request) {
+	admitted := d.door.AdmitTo(d.limiter, w, q)
+	defer admitted.Release()
+	admitted.MarkEssential()
+	if err := admitted.Refusal(); err != nil {
+		d.refuse(w, q, wire.CancelUnseal, err)
+		return
+	}
 	attempts := q.URL.Query()["attempt"]
 	if len(attempts) != 1 || attempts[0] == "" {
 		d.refuse(w, q, wire.CancelUnseal, kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"attempt\" must be given once; it is the attempt_id that the answer to a share gave."))
@@ -316,19 +323,14 @@ func (d *Door) refuse(w http.ResponseWriter, q *http.Request, name string, err e
 // the name of the route. Only a few such requests run at a time, because anyone may send them and they cost more than a
 // health check.
 func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in any, f func() (any, error)) {
-	body, err := d.door.ReadBody(w, q)
+	admitted := d.door.AdmitTo(d.limiter, w, q)
+	defer admitted.Release()
+	admitted.MarkEssential()
+	err := admitted.Refusal()
+	if err == nil {
+		err = door.Decode(admitted.Body, in)
+	}
 	if err != nil {
-		d.refuse(w, q, name, err)
-		return
-	}
-	defer body.Release()
-	place := d.door.Acquire(d.limiter, q)
-	if place == nil {
-		d.refuse(w, q, name, kms.Errorf(kms.CodeThrottled, "The node is serving as many of these requests as it may; try again later."))
-		return
-	}
-	defer place.Release()
-	if err := door.Decode(body.Bytes, in); err != nil {
 		d.refuse(w, q, name, err)
 		return
 	}

@@ -9,7 +9,6 @@
 package vault
 
 import (
-	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -19,16 +18,13 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // doorName is the door's name in audit records and metrics.
 const doorName = "vault"
 
 // Service is the interface that the door calls. *service.Service implements it.
-type Service interface {
-	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
-}
+type Service = door.Service
 
 // Node provides the status that clients may read without a token, even while the node is sealed.
 type Node interface {
@@ -145,14 +141,12 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 		d.fail(w, q, err)
 		return
 	}
-	body, err := d.shared.ReadBody(w, q)
-	defer body.Release()
-	if place := d.shared.Acquire(d.shared.Serving, q); place != nil {
-		defer place.Release()
-	} else {
-		err = door.Busy()
+	in := d.shared.Admit(w, q)
+	defer in.Release()
+	if isRevocation(q) {
+		in.MarkEssential()
 	}
-	r := d.newRequest(w, q, vars, body.Bytes, err)
+	r := d.newRequest(w, q, vars, in)
 	defer r.wipe()
 	a, err := serve(r)
 	if err != nil {
@@ -160,4 +154,12 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 		return
 	}
 	r.respond(a)
+}
+
+// isRevocation reports whether a request deletes a key or a secret, or may disable versions of one.
+func isRevocation(q *http.Request) bool {
+	mount, rest, _ := strings.Cut(strings.TrimPrefix(q.URL.Path, "/v1/"), "/")
+	kind, _, _ := strings.Cut(rest, "/")
+	return verbOf(q) == remove || verbOf(q) == write && (kind == "delete" || kind == "destroy" ||
+		mount == "transit" && kind == "keys" && strings.HasSuffix(rest, "/config"))
 }

@@ -17,6 +17,7 @@ import (
 type request struct {
 	*fields
 	door      *Door
+	admission *door.Admission
 	w         http.ResponseWriter
 	http      *http.Request
 	vars      map[string]string // values of the route's path variables
@@ -25,11 +26,13 @@ type request struct {
 	responses []any // responses from the gate, which must be wiped
 }
 
-func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, vars map[string]string, body []byte, refused error) *request {
+func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, vars map[string]string, in *door.Admission) *request {
+	body, refused := in.Body, in.Refusal()
 	if refused != nil {
 		body = nil
 	}
-	r := &request{fields: parseFields(body), door: d, w: w, http: q, vars: vars, token: tokenOf(q.Header), refused: refused}
+	r := &request{fields: parseFields(body), door: d, w: w, http: q, vars: vars, token: tokenOf(q.Header),
+		admission: in, refused: refused}
 	if ttl := q.Header.Get("X-Vault-Wrap-TTL"); ttl != "" && ttl != "0" {
 		r.refuse("response wrapping is not supported: send the request without X-Vault-Wrap-TTL")
 	}
@@ -77,7 +80,7 @@ func call[A any](r *request, op *kms.Operation, message any, options ...func(*ga
 	for _, option := range options {
 		option(c)
 	}
-	result, err := r.door.service.Do(q.Context(), c)
+	result, err := r.admission.Do(q.Context(), r.door.service, c)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,6 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/lockstep-kms/lockstep/api/aws"
-	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -125,20 +124,13 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 		d.refuse(w, q, nil, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes POST."))
 		return
 	}
-	body, err := d.edge.ReadBody(w, q)
-	defer body.Release()
-	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
-		defer place.Release()
-	} else {
-		err = door.Busy()
-	}
+	in := d.edge.Admit(w, q)
+	defer in.Release()
 	r := aws.Request{Operation: a.operation, Region: region}
-	if err != nil {
-		r.Refused = err
-	} else if r.Request, err = a.decode(body.Bytes, key); err != nil {
-		r.Malformed = err
+	if in.Refusal() == nil {
+		r.Request, r.Malformed = a.decode(in.Body, key)
 	}
-	result, err := d.edge.Do(w, q.WithContext(ctx), body.Bytes, scopeOf(q), r)
+	result, err := d.edge.Do(w, q.WithContext(ctx), in, scopeOf(q), r)
 	if err != nil {
 		d.refuse(w, q, result, err)
 		return

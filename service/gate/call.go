@@ -50,6 +50,12 @@ type Call struct {
 	Wait               WaitMode
 	// Timeout limits the wait under WaitAll. When it expires, Result.Awaiting names the members that are still behind.
 	Timeout time.Duration
+
+	// NoCreate keeps the call from creating anything on first use, such as a managed key. The call fails instead.
+	NoCreate bool
+
+	// AuditBytes is set by Do to the size of the call's audit records.
+	AuditBytes int
 }
 
 // Result is the response to a call. If the call failed, only Epoch and Index are set.

@@ -81,6 +81,7 @@ func (r *Request) auditParts(call audit.Record) error {
 	blocked := r.gate.Audit.AppendAll(records)
 	for i := range records {
 		r.parts[i].eventID = records[i].EventID
+		r.Call.AuditBytes += records[i].Size
 	}
 	r.eventID = records[0].EventID
 	return blocked

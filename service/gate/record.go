@@ -64,7 +64,7 @@ func (r *Request) audit(answer any, err error) error {
 	if blocked != nil && (r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown) {
 		r.gate.Audit.Later(rec)
 	}
-	r.eventID = rec.EventID
+	r.eventID, r.Call.AuditBytes = rec.EventID, rec.Size
 	return blocked
 }
 

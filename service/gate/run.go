@@ -134,6 +134,8 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 		}
 		if !r.confirmed { // The resource may already exist in a newer view.
 			err = r.confirm(ctx)
+		} else if r.Call.NoCreate {
+			err = first.Refusal
 		} else if !created {
 			created, err = true, first.Make(ctx)
 		} else {
