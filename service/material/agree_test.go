@@ -288,3 +288,16 @@ func TestGeneratePair(t *testing.T) {
 		wantCode(t, string(spec), err, kms.CodeValidation)
 	}
 }
+
+func BenchmarkGeneratePair(b *testing.B) {
+	for _, spec := range []kms.KeySpec{kms.ECCNISTP256, kms.ECCNISTP384, kms.ECCSECGP256K1, kms.ECCNISTEdwards25519} {
+		b.Run(string(spec), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, err := GeneratePair(spec); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

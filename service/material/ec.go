@@ -33,21 +33,14 @@ func nistCurve(spec kms.KeySpec) (elliptic.Curve, asn1.ObjectIdentifier) {
 	}
 }
 
+// generateNIST returns a new key without its ECDH form, which would cost as much again and is not needed for encoding.
 func generateNIST(spec kms.KeySpec) (*nistKey, error) {
 	curve, _ := nistCurve(spec)
 	key, err := ecdsa.GenerateKey(curve, rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	return newNIST(key)
-}
-
-func newNIST(key *ecdsa.PrivateKey) (*nistKey, error) {
-	agree, err := key.ECDH()
-	if err != nil {
-		return nil, err
-	}
-	return &nistKey{key, agree}, nil
+	return &nistKey{key: key}, nil
 }
 
 func parseNIST(spec kms.KeySpec, der []byte) (*nistKey, error) {
@@ -61,7 +54,7 @@ func parseNIST(spec kms.KeySpec, der []byte) (*nistKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	k, err := newNIST(key)
+	agree, err := key.ECDH()
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +62,7 @@ func parseNIST(spec kms.KeySpec, der []byte) (*nistKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k, raw.checkPublic(point)
+	return &nistKey{key, agree}, raw.checkPublic(point)
 }
 
 // oid returns the OID of the key's curve.

@@ -56,7 +56,8 @@ func Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	return p.encode()
 }
 
-// generatePrivate returns a new private key of a spec whose stored encoding is PKCS#8.
+// generatePrivate returns a new private key of one of kms.DataKeyPairSpecs. The key is only for encoding; Open makes
+// a usable key from the encoding.
 func generatePrivate(spec kms.KeySpec) (privateKey, error) {
 	switch spec {
 	case kms.RSA2048, kms.RSA3072, kms.RSA4096:
@@ -67,6 +68,10 @@ func generatePrivate(spec kms.KeySpec) (privateKey, error) {
 		return generateKoblitz()
 	case kms.ECCNISTEdwards25519:
 		return generateEd25519()
+	case kms.MLKEM512, kms.MLKEM768, kms.MLKEM1024:
+		seed := randomBytes(mlkemSeedSize)
+		defer seed.Wipe()
+		return parseMLKEM(spec, seed)
 	default:
 		return nil, fmt.Errorf("material: nothing makes keys of spec %s", spec)
 	}

@@ -19,24 +19,22 @@ func GeneratePair(spec kms.KeySpec) (Pair, error) {
 	if !slices.Contains(kms.DataKeyPairSpecs, spec) {
 		return Pair{}, kms.Errorf(kms.CodeValidation, "There are no data key pairs of key spec %q.", spec)
 	}
-	encoding, err := Generate(spec)
-	if err != nil {
+	if err := CheckSupported(spec); err != nil {
 		return Pair{}, err
 	}
-	p, err := parsePrivate(spec, encoding)
+	p, err := generatePrivate(spec)
 	if err != nil {
-		encoding.Wipe()
 		return Pair{}, err
 	}
 	defer p.wipe()
 	public, err := p.spki()
 	if err != nil {
-		encoding.Wipe()
 		return Pair{}, err
 	}
-	if seeded, ok := p.(*mlkemKey); ok { // Generate returns an ML-KEM key as a seed, but the caller needs PKCS#8.
-		encoding.Wipe()
-		encoding, err = seeded.pkcs8()
+	encode := p.encode
+	if seeded, ok := p.(*mlkemKey); ok { // An ML-KEM key is stored as a seed, but the caller needs PKCS#8.
+		encode = seeded.pkcs8
 	}
-	return Pair{Private: encoding, Public: public}, err
+	private, err := encode()
+	return Pair{Private: private, Public: public}, err
 }
