@@ -99,6 +99,51 @@ func (c *Client) GenerateDataKeyBatch(ctx context.Context, r *kms.GenerateDataKe
 	return do[kms.BatchAnswer](ctx, c, c.routes["GenerateDataKeyBatch"][0], r, opts)
 }
 
+// GetSecret returns the value of one version of a secret.
+func (c *Client) GetSecret(ctx context.Context, r *kms.GetSecretRequest, opts ...Option) (*kms.GetSecretAnswer, error) {
+	return do[kms.GetSecretAnswer](ctx, c, c.routes["GetSecret"][0], r, opts)
+}
+
+// PutSecret adds a version to a secret, and creates the secret if it does not exist.
+func (c *Client) PutSecret(ctx context.Context, r *kms.PutSecretRequest, opts ...Option) (*kms.PutSecretAnswer, error) {
+	return do[kms.PutSecretAnswer](ctx, c, c.routes["PutSecret"][0], r, opts)
+}
+
+// ListSecrets returns one page of the names of secrets.
+func (c *Client) ListSecrets(ctx context.Context, r *kms.ListSecretsRequest, opts ...Option) (*kms.ListSecretsAnswer, error) {
+	return do[kms.ListSecretsAnswer](ctx, c, c.routes["ListSecrets"][0], r, opts)
+}
+
+// DescribeSecret describes a secret and its versions, without their values.
+func (c *Client) DescribeSecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) (*kms.SecretAnswer, error) {
+	return do[kms.SecretAnswer](ctx, c, c.routes["DescribeSecret"][0], r, opts)
+}
+
+// UpdateSecret changes the settings of a secret.
+func (c *Client) UpdateSecret(ctx context.Context, r *kms.UpdateSecretRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["UpdateSecret"][0], r, new(kms.Empty), opts)
+}
+
+// DeleteSecretVersions hides versions of a secret until they are undeleted.
+func (c *Client) DeleteSecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DeleteSecretVersions"][0], r, new(kms.Empty), opts)
+}
+
+// UndeleteSecretVersions makes deleted versions of a secret readable again.
+func (c *Client) UndeleteSecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["UndeleteSecretVersions"][0], r, new(kms.Empty), opts)
+}
+
+// DestroySecretVersions destroys versions of a secret immediately and permanently.
+func (c *Client) DestroySecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DestroySecretVersions"][0], r, new(kms.Empty), opts)
+}
+
+// DestroySecret destroys a secret and all its versions immediately and permanently.
+func (c *Client) DestroySecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DestroySecret"][0], r, new(kms.Empty), opts)
+}
+
 // CreateKey creates a key.
 func (c *Client) CreateKey(ctx context.Context, r *kms.CreateKeyRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["CreateKey"][0], r, opts)
@@ -912,49 +957,4 @@ func (c *Client) UpdateTrustAnchor(ctx context.Context, r *kms.UpdateTrustAnchor
 // DeleteTrustAnchor deletes a trust anchor.
 func (c *Client) DeleteTrustAnchor(ctx context.Context, r *kms.ProviderRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteTrustAnchor"][0], r, new(kms.Empty), opts)
-}
-
-// GetSecret returns the value of one version of a secret.
-func (c *Client) GetSecret(ctx context.Context, r *kms.GetSecretRequest, opts ...Option) (*kms.GetSecretAnswer, error) {
-	return do[kms.GetSecretAnswer](ctx, c, c.routes["GetSecret"][0], r, opts)
-}
-
-// PutSecret adds a version to a secret, and creates the secret if it does not exist.
-func (c *Client) PutSecret(ctx context.Context, r *kms.PutSecretRequest, opts ...Option) (*kms.PutSecretAnswer, error) {
-	return do[kms.PutSecretAnswer](ctx, c, c.routes["PutSecret"][0], r, opts)
-}
-
-// ListSecrets returns one page of the names of secrets.
-func (c *Client) ListSecrets(ctx context.Context, r *kms.ListSecretsRequest, opts ...Option) (*kms.ListSecretsAnswer, error) {
-	return do[kms.ListSecretsAnswer](ctx, c, c.routes["ListSecrets"][0], r, opts)
-}
-
-// DescribeSecret describes a secret and its versions, without their values.
-func (c *Client) DescribeSecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) (*kms.SecretAnswer, error) {
-	return do[kms.SecretAnswer](ctx, c, c.routes["DescribeSecret"][0], r, opts)
-}
-
-// UpdateSecret changes the settings of a secret.
-func (c *Client) UpdateSecret(ctx context.Context, r *kms.UpdateSecretRequest, opts ...Option) error {
-	return c.call(ctx, c.routes["UpdateSecret"][0], r, new(kms.Empty), opts)
-}
-
-// DeleteSecretVersions hides versions of a secret until they are undeleted.
-func (c *Client) DeleteSecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
-	return c.call(ctx, c.routes["DeleteSecretVersions"][0], r, new(kms.Empty), opts)
-}
-
-// UndeleteSecretVersions makes deleted versions of a secret readable again.
-func (c *Client) UndeleteSecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
-	return c.call(ctx, c.routes["UndeleteSecretVersions"][0], r, new(kms.Empty), opts)
-}
-
-// DestroySecretVersions destroys versions of a secret immediately and permanently.
-func (c *Client) DestroySecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
-	return c.call(ctx, c.routes["DestroySecretVersions"][0], r, new(kms.Empty), opts)
-}
-
-// DestroySecret destroys a secret and all its versions immediately and permanently.
-func (c *Client) DestroySecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) error {
-	return c.call(ctx, c.routes["DestroySecret"][0], r, new(kms.Empty), opts)
 }

@@ -36,8 +36,8 @@ type Route struct {
 func Routes() []Route { return append(operationRoutes(), SystemRoutes()...) }
 
 func operationRoutes() []Route {
-	return slices.Concat(cryptoRoutes(), batchRoutes(), keyRoutes(), aliasRoutes(), storeRoutes(), clusterRoutes(),
-		identityRoutes(), secretRoutes())
+	return slices.Concat(cryptoRoutes(), batchRoutes(), secretRoutes(), keyRoutes(), aliasRoutes(), storeRoutes(),
+		clusterRoutes(), identityRoutes())
 }
 
 func cryptoRoutes() []Route {

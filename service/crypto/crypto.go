@@ -106,11 +106,7 @@ func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 // checkUsable returns nil if the key's state and usage allow the operation. It also records the key as used. For an
 // asymmetric key, whose operations are slow, it waits for the account's turn on a CPU core.
 func checkUsable(r *gate.Request, k *catalog.Key) error {
-	state := k.State
-	// Only imported material expires. Other keys skip the check, because reading the clock costs a system call.
-	if k.Origin == kms.OriginExternal {
-		state = k.StateAt(r.LogNow())
-	}
+	state := r.KeyState(k)
 	if err := kms.CheckState(r.Op.States, state, k.ARN); err != nil {
 		if state == kms.StatePendingDeletion || state == kms.StatePendingReplicaDeletion {
 			r.NotePendingDeletion(k)

@@ -125,6 +125,15 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 	return nil, kms.ARN(r.Partition, s, "key/"+id), err
 }
 
+// KeyState returns the present state of k, in which a key with expired material is pending import. Only imported
+// material expires, so other keys are spared the system call that reads the clock.
+func (r *Request) KeyState(k *catalog.Key) kms.KeyState {
+	if k.Origin != kms.OriginExternal {
+		return k.State
+	}
+	return k.StateAt(r.LogNow())
+}
+
 // AllowMissingKey checks whether the caller may learn that a key does not exist. The caller may if it could use such a
 // key in its own account under the default key policy. Otherwise the error is the same as for a key that the caller may
 // not use. A missing alias could point to any key, so the check then uses key/*.

@@ -457,6 +457,18 @@ func TestExpiredMaterialIsNotUsed(t *testing.T) {
 	do.WantState(t, key, kms.StatePendingImport)
 }
 
+func TestExpiredMaterialOpensNoSecret(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	w.TakeLevel()
+	do := w.In("")
+	key := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
+	do.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32), until(w.After(time.Hour)))
+	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/1", key, 1))
+	do.WantSecret(t, "db/1", 1, 1)
+	w.Advance(time.Hour)
+	w.WantRefused(t, "read", do, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/1"}, kms.CodeInvalidState)
+}
+
 func TestImportAgain(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")

@@ -46,7 +46,7 @@ func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias strin
 		return kms.Errorf(kms.CodeInvalidKeyUsage, "%s key spec is %s: secrets need a symmetric encryption key.", k.ARN, k.Spec)
 	}
 	r.NoteOnlyKeyUsed(k)
-	return kms.CheckState(kms.StatesUse, k.StateAt(r.LogNow()), k.ARN)
+	return kms.CheckState(kms.StatesUse, r.KeyState(k), k.ARN)
 }
 
 // keyFor chooses the key for a secret's next version. Naming a key in the request requires the UpdateSecret permission,
