@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -18,7 +19,7 @@ import (
 // and writes work again by themselves.
 func TestLeaderKilledUnderLoad(t *testing.T) {
 	t.Parallel()
-	leaderKills(t, rounds(2, 20))
+	leaderKills(t, effort.Pick(2, 20))
 }
 
 func leaderKills(t *testing.T, count int) {
@@ -56,7 +57,7 @@ func leaderKills(t *testing.T, count int) {
 func TestAllKilledUnderWriteLoad(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
-	for range rounds(1, 5) {
+	for range effort.Pick(1, 5) {
 		acknowledged := writeUntilKilled(t, c, 40)
 		for _, n := range c.Nodes {
 			n.Start()

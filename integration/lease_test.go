@@ -21,6 +21,13 @@ func setRevocationBound(t *testing.T, c *testcluster.Cluster, value string) {
 	if _, err := c.Client().PutSetting(background(t), &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: value}, client.WaitAll(0)); err != nil {
 		t.Fatalf("setting the bound: %v", err)
 	}
+	// The leader assumes the old bound for a node's lease until that node polls again. A read makes the node poll.
+	for _, n := range c.Nodes {
+		c.Eventually(20*time.Second, "a read at "+n.Name, func(ctx context.Context) error {
+			_, err := n.Client().ListKeys(ctx, &kms.ListRequest{})
+			return err
+		})
+	}
 }
 
 // longRaftTimeouts keeps a busy machine from causing an election. A new leader would have to assume leases of the

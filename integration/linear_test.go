@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
@@ -516,8 +517,8 @@ func TestLinearizable(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) {
 		s.Timing = func(t *cluster.Timing) { testcluster.FastTiming(t); t.Propose = 300 * time.Millisecond }
 	}})
-	for range rounds(1, 10) {
-		faults := cutFaults()[:rounds(3, len(cutFaults()))]
+	for range effort.Pick(1, 10) {
+		faults := cutFaults()[:effort.Pick(3, len(cutFaults()))]
 		rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		if linearRound(t, c, faults); t.Failed() {
 			return

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	// Clusters mostly wait, so many tests can run at once.
 	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue {
-		perProcessor := rounds(4, 2) // With the build tag long, loads run at full speed.
+		perProcessor := effort.Pick(4, 2) // With the build tag long, loads run at full speed.
 		_ = parallel.Value.Set(strconv.Itoa(min(perProcessor*runtime.GOMAXPROCS(0), 24)))
 	}
 	debug.SetGCPercent(400)
@@ -75,7 +76,7 @@ func roundTrip(ctx context.Context, key string, on, back *client.Client) error {
 
 // pause returns how long a load worker sleeps between calls. Without the build tag long, the pause leaves the
 // processors to the other tests, most of which wait.
-func pause() time.Duration { return time.Duration(rounds(10, 0)) * time.Millisecond }
+func pause() time.Duration { return time.Duration(effort.Pick(10, 0)) * time.Millisecond }
 
 // load sends cryptographic requests to some nodes until it is stopped.
 type load struct {

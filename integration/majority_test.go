@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 )
 
 // TestOneDirectoryIsLeft permanently destroys the disks of two of three nodes, and runs each command of
@@ -97,7 +99,9 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 	release, merge := commands[3], commands[4]
 	o := operator{t, c, t.TempDir(), nil}
 	o.must(nil, release...)
-	o.must(nil, append(merge[:len(merge)-1], other)...)
+	if effort.Long { // The merge waits up to a minute, until the leases of the lost nodes have ended.
+		o.must(nil, append(merge[:len(merge)-1], other)...)
+	}
 	for _, key := range []string{early, late} {
 		if err := roundTrip(background(t), key, left.Client(), behind.Client()); err != nil {
 			t.Error(err)
@@ -125,4 +129,29 @@ func runForJSON(t *testing.T, into any, args ...string) {
 	if err != nil {
 		t.Fatalf("lockstep %s: %v: %s", strings.Join(args, " "), err, problem.Bytes())
 	}
+}
+
+// waitForVoters waits until exactly these nodes are members and all of them vote.
+func waitForVoters(t *testing.T, c *testcluster.Cluster, nodes ...*testcluster.Node) {
+	t.Helper()
+	var want []string
+	for _, n := range nodes {
+		want = append(want, n.Name)
+	}
+	c.Eventually(90*time.Second, "votes of "+strings.Join(want, ", "), func(ctx context.Context) error {
+		answer, err := c.Client().Members(ctx)
+		if err != nil {
+			return err
+		}
+		var have []string
+		for _, m := range answer.Members {
+			if m.Voter && m.Healthy {
+				have = append(have, m.Name)
+			}
+		}
+		if len(answer.Members) != len(want) || !slices.Equal(have, want) {
+			return notYet("%+v", answer.Members)
+		}
+		return nil
+	})
 }

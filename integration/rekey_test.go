@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -166,7 +167,8 @@ func TestRekeyCeremony(t *testing.T) {
 func TestRekeyKilled(t *testing.T) {
 	t.Parallel()
 	r := newRekeying(t)
-	taken, times := 0, []time.Duration{20 * time.Millisecond, 300 * time.Millisecond, 0, 5 * time.Millisecond, 80 * time.Millisecond}[:rounds(2, 5)]
+	taken, times := 0, []time.Duration{20 * time.Millisecond, 300 * time.Millisecond, 0, 5 * time.Millisecond,
+		80 * time.Millisecond}[:effort.Pick(2, 5)]
 	for _, after := range times {
 		answer, err := r.c.Client().Rekey(background(t), &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(r.c.Shares[:3])})
 		check(t, err)

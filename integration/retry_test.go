@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -88,7 +89,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 			return ambushedStore{inner, func(logs []*raft.Log) { a.intercept(i, int(leads.Load()), logs) }}
 		}
 	}})
-	for round := range rounds(2, 12) {
+	for round := range effort.Pick(2, 12) {
 		replicated := round%2 == 0
 		old := c.Leader()
 		leads.Store(int32(indexOf(c, old)))

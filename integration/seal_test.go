@@ -22,6 +22,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
@@ -72,7 +73,7 @@ func TestSealingUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
 	key := createKey(t, c.Client(), "under load")
-	for range rounds(2, 20) {
+	for range effort.Pick(2, 20) {
 		n := c.Followers()[0]
 		var mu sync.Mutex
 		var answered [][]byte

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -85,7 +86,7 @@ func TestRollingRestart(t *testing.T) {
 	for _, n := range c.Nodes {
 		restart(n)
 	}
-	for range rounds(2, 10) {
+	for range effort.Pick(2, 10) {
 		restart(c.Leader())
 	}
 	l.end(t)

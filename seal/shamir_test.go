@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 )
 
 func TestField(t *testing.T) {
@@ -103,7 +105,7 @@ func TestFewerTellNothing(t *testing.T) {
 			}
 		}
 	}
-	for secret := range 256 {
+	for secret := 0; secret < 256; secret += effort.Pick(17, 1) {
 		var seen [1 << 16]bool
 		for c := range 1 << 16 {
 			coefficients := []byte{byte(secret), byte(c), byte(c >> 8)}

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 )
 
 // newFilledTrail returns a trail of two files with n records each, and its index.
@@ -67,7 +69,7 @@ func (p countdownContext) Err() error {
 // TestEndedContext checks that an interrupted search reports its position, and that resuming from there neither repeats
 // nor skips records.
 func TestEndedContext(t *testing.T) {
-	m, x := newFilledTrail(t, 3*maxRows+100)
+	m, x := newFilledTrail(t, effort.Pick(2, 3)*maxRows+100)
 	q := Query{All: true, Error: "c1", Limit: 700, Bytes: math.MaxInt}
 	x.upToDate(t)
 	var got []string

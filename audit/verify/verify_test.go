@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 )
 
 // small returns a trail of 30 records, and its two files. The trail has two heads, a rotation after the first head and
@@ -56,7 +57,8 @@ func TestEveryBit(t *testing.T) {
 				seq := numbers[which][number-1]
 				// The file then begins with another node.
 				inNode := number == 1 && strings.Contains(text[max(first, i-9):i], `"node":"`)
-				for bit := range 8 {
+				for k := range effort.Pick(1, 8) {
+					bit := (i + k) % 8
 					changed := []byte(text)
 					changed[i] ^= 1 << bit
 					given[which] = string(changed)

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -558,10 +559,10 @@ func TestCommitAllocations(t *testing.T) {
 			l.view()
 		})
 	}
-	few, many := perCommit(1000), perCommit(100_000)
-	t.Logf("allocations of one commit: %.0f at 1,000 keys, %.0f at 100,000", few, many)
+	keys := effort.Pick(200, 1000)
+	few, many := perCommit(keys), perCommit(100*keys)
 	if many >= 3*few {
-		t.Errorf("one commit allocates %.0f times at 100,000 keys and %.0f at 1,000", many, few)
+		t.Errorf("one commit allocates %.0f times at %d keys and %.0f at %d", many, 100*keys, few, keys)
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/material"
@@ -138,6 +139,10 @@ func TestImportOfEverySpec(t *testing.T) {
 			for _, a := range kms.WrappingAlgorithms {
 				sha1 := a == kms.WrapRSAESOAEPSHA1 || a == kms.WrapRSAAESSHA1
 				if sha1 && fips140.Enabled() {
+					continue
+				}
+				// Each import generates an RSA key, so an ordinary run tries all algorithms for two specs only.
+				if !effort.Long && spec != kms.SymmetricDefault && spec != kms.RSA2048 && a != kms.WrapRSAAESSHA256 {
 					continue
 				}
 				key := do.Must(t, kms.OpCreateKey, create).(*kms.KeyAnswer).Key.KeyID

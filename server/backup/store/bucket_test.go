@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -71,17 +72,21 @@ func TestStoresThatFail(t *testing.T) {
 		}, func(err error) bool { return errors.Is(err, io.ErrUnexpectedEOF) }},
 	} {
 		for _, size := range []int{5, partSize + 5} {
-			s := s3test.Start(t)
-			s.Intercept(tt.meddle)
-			b := bucket(t, s)
-			b.timeout = 3 * time.Second
-			err := b.Put(t.Context(), "a", func(w io.Writer) error { _, err := w.Write(make([]byte, size)); return err }, func(r io.ReaderAt, size int64) error {
-				_, err := io.Copy(io.Discard, io.NewSectionReader(r, 0, size))
-				return err
+			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
+				t.Parallel()
+				s := s3test.Start(t)
+				s.Intercept(tt.meddle)
+				b := bucket(t, s)
+				b.timeout = 3 * time.Second
+				write := func(w io.Writer) error { _, err := w.Write(make([]byte, size)); return err }
+				err := b.Put(t.Context(), "a", write, func(r io.ReaderAt, size int64) error {
+					_, err := io.Copy(io.Discard, io.NewSectionReader(r, 0, size))
+					return err
+				})
+				if objects, uploads := s.Keys(); !tt.want(err) || len(objects)+len(uploads) != 0 {
+					t.Errorf("%v; the store has %q and %q", err, objects, uploads)
+				}
 			})
-			if objects, uploads := s.Keys(); !tt.want(err) || len(objects)+len(uploads) != 0 {
-				t.Errorf("%s, %d bytes: %v; the store has %q and %q", name, size, err, objects, uploads)
-			}
 		}
 	}
 }

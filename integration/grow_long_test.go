@@ -1,11 +1,10 @@
+//go:build long
+
 package integration
 
 import (
-	"context"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/server"
@@ -81,29 +80,4 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 	waitForVoters(t, c, c.Leader())
 	l.end(t)
-}
-
-// waitForVoters waits until exactly these nodes are members and all of them vote.
-func waitForVoters(t *testing.T, c *testcluster.Cluster, nodes ...*testcluster.Node) {
-	t.Helper()
-	var want []string
-	for _, n := range nodes {
-		want = append(want, n.Name)
-	}
-	c.Eventually(90*time.Second, "votes of "+strings.Join(want, ", "), func(ctx context.Context) error {
-		answer, err := c.Client().Members(ctx)
-		if err != nil {
-			return err
-		}
-		var have []string
-		for _, m := range answer.Members {
-			if m.Voter && m.Healthy {
-				have = append(have, m.Name)
-			}
-		}
-		if len(answer.Members) != len(want) || !slices.Equal(have, want) {
-			return notYet("%+v", answer.Members)
-		}
-		return nil
-	})
 }
