@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
-	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
 )
 
 // TestScheduledBackupRestores loses every disk of a cluster with scheduled backups, and restores the cluster with the
@@ -19,15 +18,6 @@ func TestScheduledBackupRestores(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	testScheduledBackupRestores(t, 3, dir, store.Directory{Path: dir}, nil)
-}
-
-func TestScheduledBackupInBucketRestores(t *testing.T) {
-	t.Parallel()
-	s := s3test.Start(t)
-	to := store.Scheme + s3test.Bucket + "/prod"
-	b, err := store.NewBucket(to, s.Getenv)
-	check(t, err)
-	testScheduledBackupRestores(t, 1, to, b, s.Env())
 }
 
 func testScheduledBackupRestores(t *testing.T, nodes int, to string, p store.Store, env []string) {

@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -452,5 +453,13 @@ func TestWhereMetricsAreServed(t *testing.T) {
 	audit, err := os.ReadFile(n.Config.Audit.File)
 	if err != nil || len(audit) == 0 || bytes.Contains(audit, []byte("etrics")) || bytes.Contains(audit, []byte(token)) {
 		t.Errorf("scrapes are audited: %v\n%s", err, audit)
+	}
+}
+
+// production configures nodes to require a token and to serve metrics on separate addresses, which it stores in own.
+func production(t *testing.T, token string, own []string) func(int, *server.Config) {
+	return func(i int, c *server.Config) {
+		own[i] = freeport.Addr(t)
+		c.Dev, c.MetricsToken, c.MetricsListen = false, token, own[i]
 	}
 }

@@ -4,6 +4,8 @@ package integration
 
 import (
 	"context"
+	"crypto/tls"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // TestRenewalBesideRelease1 renews keys while a member runs release 1, which would refuse them. The nodes keep their
@@ -186,4 +189,63 @@ func changeLoad(t *testing.T, nodes ...*testcluster.Node) (end func()) {
 	})
 	t.Cleanup(end)
 	return end
+}
+
+// TestNewCAByItsPage replaces the CA of a running cluster with the commands in docs/operations/certificates.md. The
+// certificates keep their keys.
+func TestNewCAByItsPage(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
+	const page, section = "operations/certificates.md", "Rotating the CA"
+	dir := t.TempDir()
+	check(t, c.CA.Save(filepath.Join(dir, "ca")))
+	check(t, os.Mkdir(filepath.Join(dir, "certs"), 0o700))
+	certificate := func(i int) string { return filepath.Join(dir, "certs", fmt.Sprintf("kms%d.pem", i+1)) }
+	install := func(from string, to func(*testcluster.Node) string) {
+		t.Helper()
+		for i, n := range c.Nodes {
+			if from == "" {
+				copyFile(t, certificate(i), to(n))
+			} else {
+				copyFile(t, filepath.Join(dir, from), to(n))
+			}
+			n.Renew()
+		}
+	}
+	keys := map[string][32]byte{}
+	for i, n := range c.Nodes {
+		copyFile(t, n.Config.PeerTLS.CertFile, certificate(i))
+		key, err := presentedKey(n)
+		check(t, err)
+		keys[n.Name] = key
+	}
+	caFile := func(n *testcluster.Node) string { return n.Config.PeerTLS.CAFile }
+
+	followIn(t, c, dir, page, section, 0)
+	install("new/both.pem", caFile)
+	followIn(t, c, dir, page, section, 1)
+	install("", func(n *testcluster.Node) string { return n.Config.PeerTLS.CertFile })
+	install("new/ca.pem", caFile)
+	next, err := transport.LoadPool(filepath.Join(dir, "new", "ca.pem"))
+	check(t, err)
+	c.Eventually(time.Minute, "every node shows a certificate of the new CA, and the old one is forgotten", func(ctx context.Context) error {
+		for _, n := range c.Nodes {
+			n.Renew()
+			conn, err := tls.Dial("tcp", n.PeerAddr(), &tls.Config{RootCAs: next, ServerName: "127.0.0.1", NextProtos: []string{string(transport.ChannelRPC)}})
+			if err != nil {
+				return notYet("%s: %v", n.Name, err)
+			}
+			conn.Close()
+			if h, err := n.Client().Health(ctx); err != nil || h.Warning != "" {
+				return notYet("%s: %+v, %v", n.Name, h, err)
+			}
+		}
+		return nil
+	})
+	for _, n := range c.Nodes {
+		if key, err := presentedKey(n); err != nil || key != keys[n.Name] {
+			t.Errorf("%s has another key, %v", n.Name, err)
+		}
+	}
+	oneCluster(t, c)
 }

@@ -15,7 +15,7 @@ import (
 func BenchmarkPropose(b *testing.B) {
 	for _, clients := range []int{1, 32, 256} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
-			c := newCluster(b, names(3)...)
+			c := newRealCluster(b, names(3)...)
 			for _, n := range c.nodes {
 				n.timing = Timing{}
 			}
@@ -48,7 +48,7 @@ func BenchmarkPropose(b *testing.B) {
 
 // BenchmarkConfirm measures confirmations on a follower when many rejected requests share them.
 func BenchmarkConfirm(b *testing.B) {
-	c := newCluster(b, names(3)...)
+	c := newRealCluster(b, names(3)...)
 	c.start()
 	c.settled()
 	f := c.follower()
@@ -63,7 +63,7 @@ func BenchmarkConfirm(b *testing.B) {
 }
 
 func BenchmarkLease(b *testing.B) {
-	c := newCluster(b, names(1)...)
+	c := newRealCluster(b, names(1)...)
 	c.start()
 	c.settled()
 	n := c.leader()

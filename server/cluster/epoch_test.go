@@ -270,38 +270,40 @@ func TestNodeThatWasAwayDuringARestore(t *testing.T) {
 }
 
 func TestWhoIsHeededAboutALaterEpoch(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	leader := c.settled()
-	f := c.follower()
-	if err := errors.Join(leader.data.SetEpochs(5, 0), leader.data.SetClusterID("00ff")); err != nil {
-		t.Fatal(err)
-	}
-	p := peerOf(f, f.r.nodeID)
-	p.ClusterID = "00ff"
-	// Release 1 sends no epoch. A node with an older epoch must be admitted, so that it can learn of the new epoch.
-	for _, epoch := range []uint64{0, 4, 5} {
-		p.Epoch = epoch
-		if err := leader.r.id.Check(p); err != nil {
-			t.Errorf("epoch %d: %v", epoch, err)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		leader := c.settled()
+		f := c.follower()
+		if err := errors.Join(leader.data.SetEpochs(5, 0), leader.data.SetClusterID("00ff")); err != nil {
+			t.Fatal(err)
 		}
-	}
-	p.Epoch = 6
-	removed := p
-	removed.Name, removed.NodeID = "node9", "9"
-	removed.KeyHash[0]++
-	v := leader.opened.f.View()
-	gone := membership.Node{Schema: 1, Name: removed.Name, NodeID: removed.NodeID, KeyHash: removed.KeyHash[:],
-		Removed: true}
-	if out, err := leader.r.Propose(t.Context(), membership.Replace(v, gone, 0, "node.removed",
-		leader.r.LogNow())); err != nil || out.Status != fsm.Applied {
-		t.Fatal(out, err)
-	}
-	if err := leader.r.id.Check(removed); !rpc.WasRemoved(err) || leader.r.whyQuarantined() != "" {
-		t.Errorf("a removed machine has put an end to a node: %v, %q", err, leader.r.whyQuarantined())
-	}
-	wantKind(t, leader.r.id.Check(p), rpc.KindQuarantined)
-	if leader.r.Lease() == nil || leader.r.whyQuarantined() == "" {
-		t.Error("it goes on")
-	}
+		p := peerOf(f, f.r.nodeID)
+		p.ClusterID = "00ff"
+		// Release 1 sends no epoch. A node with an older epoch must be admitted, so that it can learn of the new epoch.
+		for _, epoch := range []uint64{0, 4, 5} {
+			p.Epoch = epoch
+			if err := leader.r.id.Check(p); err != nil {
+				t.Errorf("epoch %d: %v", epoch, err)
+			}
+		}
+		p.Epoch = 6
+		removed := p
+		removed.Name, removed.NodeID = "node9", "9"
+		removed.KeyHash[0]++
+		v := leader.opened.f.View()
+		gone := membership.Node{Schema: 1, Name: removed.Name, NodeID: removed.NodeID, KeyHash: removed.KeyHash[:],
+			Removed: true}
+		if out, err := leader.r.Propose(t.Context(), membership.Replace(v, gone, 0, "node.removed",
+			leader.r.LogNow())); err != nil || out.Status != fsm.Applied {
+			t.Fatal(out, err)
+		}
+		if err := leader.r.id.Check(removed); !rpc.WasRemoved(err) || leader.r.whyQuarantined() != "" {
+			t.Errorf("a removed machine has put an end to a node: %v, %q", err, leader.r.whyQuarantined())
+		}
+		wantKind(t, leader.r.id.Check(p), rpc.KindQuarantined)
+		if leader.r.Lease() == nil || leader.r.whyQuarantined() == "" {
+			t.Error("it goes on")
+		}
+	})
 }

@@ -82,46 +82,48 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 		}, func(n *testNode, kept string) { n.rewind(kept) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := newCluster(t, names(3)...)
-			c.start()
-			c.settled()
-			knows, forgets, behind := c.nodes["node1"], c.nodes["node2"], c.nodes["node3"]
-			kept := tt.before(forgets)
-			behind.kill()
-			knows.put("acknowledged")
-			knows.kill()
-			forgets.kill()
-			tt.forget(forgets, kept)
+			inSimulatedTime(t, func(t *testing.T) {
+				c := newCluster(t, names(3)...)
+				c.start()
+				c.settled()
+				knows, forgets, behind := c.nodes["node1"], c.nodes["node2"], c.nodes["node3"]
+				kept := tt.before(forgets)
+				behind.kill()
+				knows.put("acknowledged")
+				knows.kill()
+				forgets.kill()
+				tt.forget(forgets, kept)
 
-			c.start("node2", "node3")
-			c.until("they say whom they wait for", func() bool {
-				why := behind.r.Status().Reason
-				return strings.Contains(why, "1 of these nodes are back with their own data: node1") || strings.HasSuffix(why, "Start node1")
-			})
-			if forgets.r.raft.LeaderName() != "" || behind.r.raft.LeaderName() != "" {
-				t.Fatal("a leader was elected by a majority that forgot")
-			}
-			c.start("node1")
-			c.settled()
-			c.until("everyone is a sure voter", func() bool {
+				c.start("node2", "node3")
+				c.until("they say whom they wait for", func() bool {
+					why := behind.r.Status().Reason
+					return strings.Contains(why, "1 of these nodes are back with their own data: node1") || strings.HasSuffix(why, "Start node1")
+				})
+				if forgets.r.raft.LeaderName() != "" || behind.r.raft.LeaderName() != "" {
+					t.Fatal("a leader was elected by a majority that forgot")
+				}
+				c.start("node1")
+				c.settled()
+				c.until("everyone is a sure voter", func() bool {
+					for _, n := range c.nodes {
+						if n.r.raft.Doubt() != consensus.NoDoubt || !n.r.raft.HasServer(n.r.nodeID) {
+							return false
+						}
+					}
+					return true
+				})
 				for _, n := range c.nodes {
-					if n.r.raft.Doubt() != consensus.NoDoubt || !n.r.raft.HasServer(n.r.nodeID) {
-						return false
+					if err := n.r.Confirm(context.Background()); err != nil {
+						t.Fatalf("%s: %v", n.name, err)
+					}
+					if !c.has(n, "acknowledged") {
+						t.Errorf("%s lacks an acknowledged write", n.name)
 					}
 				}
-				return true
+				// The node that lost data counts towards the quorum again.
+				knows.kill()
+				c.leader("node1").put("without the one that knew")
 			})
-			for _, n := range c.nodes {
-				if err := n.r.Confirm(context.Background()); err != nil {
-					t.Fatalf("%s: %v", n.name, err)
-				}
-				if !c.has(n, "acknowledged") {
-					t.Errorf("%s lacks an acknowledged write", n.name)
-				}
-			}
-			// The node that lost data counts towards the quorum again.
-			knows.kill()
-			c.leader("node1").put("without the one that knew")
 		})
 	}
 }
@@ -142,59 +144,63 @@ func (c *testCluster) waitRemembered(n *testNode) {
 // All directories are moved to other disks at once, file by file. Together the nodes still have all the data, so no
 // operator has to intervene.
 func TestMovedClusterGoesOn(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	c.settled().put("kept")
-	for _, n := range c.nodes {
-		n.stop()
-	}
-	for _, n := range c.nodes {
-		n.restore(n.copyDataDir())
-	}
-	c.start()
-	c.settled()
-	for _, n := range c.nodes {
-		if err := n.r.Confirm(context.Background()); err != nil || !c.has(n, "kept") {
-			t.Fatalf("%s: %v", n.name, err)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		c.settled().put("kept")
+		for _, n := range c.nodes {
+			n.stop()
 		}
-	}
+		for _, n := range c.nodes {
+			n.restore(n.copyDataDir())
+		}
+		c.start()
+		c.settled()
+		for _, n := range c.nodes {
+			if err := n.r.Confirm(context.Background()); err != nil || !c.has(n, "kept") {
+				t.Fatalf("%s: %v", n.name, err)
+			}
+		}
+	})
 }
 
 // Two of three disks are lost. An operator recovers the remaining node, and the other nodes join it.
 func TestRecover(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	c.settled().put("kept")
-	last := c.nodes["node2"]
-	c.until("node2 has it", func() bool { return c.has(last, "kept") })
-	for _, n := range c.nodes {
-		n.kill()
-		if n != last {
-			n.wipe()
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		c.settled().put("kept")
+		last := c.nodes["node2"]
+		c.until("node2 has it", func() bool { return c.has(last, "kept") })
+		for _, n := range c.nodes {
+			n.kill()
+			if n != last {
+				n.wipe()
+			}
 		}
-	}
-	c.start()
-	c.until("the node says what is left to do", func() bool { return strings.Contains(last.r.Status().Reason, "operator recover") })
-	for _, n := range c.nodes {
-		n.kill()
-	}
-	recover := last.recover
-	if r := recover(false); r.Name != "node2" || r.Term == 0 ||
-		!slices.Equal(r.OtherVoters, []string{"node1", "node3"}) {
-		t.Fatalf("it would recover %+v", r)
-	}
-	recover(true)
-	if r := recover(true); r.Name != "node2" || len(r.OtherVoters) != 0 {
-		t.Fatalf("after it was recovered there is %+v", r)
-	}
-	c.start()
-	c.settled()
-	for _, n := range c.nodes {
-		c.until(n.name+" is confirmed", func() bool { return n.r.Confirm(context.Background()) == nil })
-		if !c.has(n, "kept") {
-			t.Fatalf("%s lacks what was kept", n.name)
+		c.start()
+		c.until("the node says what is left to do", func() bool { return strings.Contains(last.r.Status().Reason, "operator recover") })
+		for _, n := range c.nodes {
+			n.kill()
 		}
-	}
+		recover := last.recover
+		if r := recover(false); r.Name != "node2" || r.Term == 0 ||
+			!slices.Equal(r.OtherVoters, []string{"node1", "node3"}) {
+			t.Fatalf("it would recover %+v", r)
+		}
+		recover(true)
+		if r := recover(true); r.Name != "node2" || len(r.OtherVoters) != 0 {
+			t.Fatalf("after it was recovered there is %+v", r)
+		}
+		c.start()
+		c.settled()
+		for _, n := range c.nodes {
+			c.until(n.name+" is confirmed", func() bool { return n.r.Confirm(context.Background()) == nil })
+			if !c.has(n, "kept") {
+				t.Fatalf("%s lacks what was kept", n.name)
+			}
+		}
+	})
 }
 
 func TestLack(t *testing.T) {
@@ -258,50 +264,52 @@ func (n *testNode) recover(do bool) consensus.Recovery {
 func TestOldDirectoryBesideARecoveredNode(t *testing.T) {
 	for name, snapshot := range map[string]bool{"by log": false, "by snapshot": true} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, names(3)...)
-			for _, n := range c.nodes {
-				n.timing.TrailingLogs = 1
-			}
-			c.start()
-			c.settled().put("kept")
-			alone, old := c.nodes["node1"], c.nodes["node2"]
-			c.until("node1 has it", func() bool { return c.has(alone, "kept") })
-			alone.stop()
-			leader := c.settled()
-			for i := range 3 {
-				leader.put(fmt.Sprint("late ", i))
-			}
-			c.until("node2 has it", func() bool { return c.has(old, "late 2") })
-			old.stop()
-			c.nodes["node3"].stop()
-			alone.recover(true)
-			alone.start()
-			c.until("node1 leads alone", func() bool { return alone.r.Status().CanWrite && alone.r.Lease() == nil })
-			for i := range 9 {
-				alone.put(fmt.Sprint("new ", i))
-			}
-			if snapshot {
-				if err := alone.r.raft.Snapshot().Error(); err != nil {
-					t.Fatal(err)
+			inSimulatedTime(t, func(t *testing.T) {
+				c := newCluster(t, names(3)...)
+				for _, n := range c.nodes {
+					n.timing.TrailingLogs = 1
 				}
-			}
-			old.start()
-			c.until("node2 keeps apart what it has", func() bool {
-				return strings.Contains(old.r.whyQuarantined(), "move the directory away and keep it")
+				c.start()
+				c.settled().put("kept")
+				alone, old := c.nodes["node1"], c.nodes["node2"]
+				c.until("node1 has it", func() bool { return c.has(alone, "kept") })
+				alone.stop()
+				leader := c.settled()
+				for i := range 3 {
+					leader.put(fmt.Sprint("late ", i))
+				}
+				c.until("node2 has it", func() bool { return c.has(old, "late 2") })
+				old.stop()
+				c.nodes["node3"].stop()
+				alone.recover(true)
+				alone.start()
+				c.until("node1 leads alone", func() bool { return alone.r.Status().CanWrite && alone.r.Lease() == nil })
+				for i := range 9 {
+					alone.put(fmt.Sprint("new ", i))
+				}
+				if snapshot {
+					if err := alone.r.raft.Snapshot().Error(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				old.start()
+				c.until("node2 keeps apart what it has", func() bool {
+					return strings.Contains(old.r.whyQuarantined(), "move the directory away and keep it")
+				})
+				if c.has(old, "new 0") || c.has(alone, "late 0") || old.r.Lease() == nil {
+					t.Error("the two states were mixed")
+				}
+				alone.put("it goes on")
+				old.stop()
+				state := fsm.New(fsm.Options{})
+				_, err := storage.Fsck(old.dir, storage.FsckOptions{Command: func(index uint64, data []byte) error {
+					state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
+					return state.Err()
+				}})
+				if n := state.View().Count(fsm.KindSetting); err != nil || n != 4 {
+					t.Errorf("node2 has %d of the four that it had: %v", n, err)
+				}
 			})
-			if c.has(old, "new 0") || c.has(alone, "late 0") || old.r.Lease() == nil {
-				t.Error("the two states were mixed")
-			}
-			alone.put("it goes on")
-			old.stop()
-			state := fsm.New(fsm.Options{})
-			_, err := storage.Fsck(old.dir, storage.FsckOptions{Command: func(index uint64, data []byte) error {
-				state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
-				return state.Err()
-			}})
-			if n := state.View().Count(fsm.KindSetting); err != nil || n != 4 {
-				t.Errorf("node2 has %d of the four that it had: %v", n, err)
-			}
 		})
 	}
 }
@@ -309,49 +317,53 @@ func TestOldDirectoryBesideARecoveredNode(t *testing.T) {
 // The followers are moved to other disks in quick succession while the leader stays up. Afterwards every node can
 // confirm its state again.
 func TestMovedOneAfterTheOther(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	leader := c.settled()
-	leader.put("kept")
-	for _, n := range c.others(leader) {
-		n.stop()
-		n.restore(n.copyDataDir())
-		n.start()
-	}
-	c.until("everyone is sure", func() bool {
-		for _, n := range c.nodes {
-			if n.r.raft.Doubt() != consensus.NoDoubt || n.r.Confirm(context.Background()) != nil {
-				return false
-			}
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		leader := c.settled()
+		leader.put("kept")
+		for _, n := range c.others(leader) {
+			n.stop()
+			n.restore(n.copyDataDir())
+			n.start()
 		}
-		return true
+		c.until("everyone is sure", func() bool {
+			for _, n := range c.nodes {
+				if n.r.raft.Doubt() != consensus.NoDoubt || n.r.Confirm(context.Background()) != nil {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 
 // The first leader stopped before it replicated anything. The other nodes are empty, and its log has more than the
 // formation entry.
 func TestFormingGoesOn(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	var servers []raft.Server
-	for _, name := range names(3) {
-		dir, err := storage.Open(c.nodes[name].dir)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		var servers []raft.Server
+		for _, name := range names(3) {
+			dir, err := storage.Open(c.nodes[name].dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			servers = append(servers, raft.Server{ID: raft.ServerID(dir.NodeID()), Address: raft.ServerAddress(name)})
+			if err := dir.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		log, err := storage.OpenLog(filepath.Join(c.nodes["node1"].dir, "raft"), storage.LogOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		servers = append(servers, raft.Server{ID: raft.ServerID(dir.NodeID()), Address: raft.ServerAddress(name)})
-		if err := dir.Close(); err != nil {
+		formed := raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}
+		err = errors.Join(log.SetUint64([]byte("CurrentTerm"), 2), log.StoreLogs([]*raft.Log{&formed, {Index: 2, Term: 2, Type: raft.LogNoop}, {Index: 3, Term: 2, Type: raft.LogBarrier}}), log.Close())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	log, err := storage.OpenLog(filepath.Join(c.nodes["node1"].dir, "raft"), storage.LogOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	formed := raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}
-	err = errors.Join(log.SetUint64([]byte("CurrentTerm"), 2), log.StoreLogs([]*raft.Log{&formed, {Index: 2, Term: 2, Type: raft.LogNoop}, {Index: 3, Term: 2, Type: raft.LogBarrier}}), log.Close())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.start()
-	c.settled().put("it formed")
+		c.start()
+		c.settled().put("it formed")
+	})
 }

@@ -180,12 +180,10 @@ func fastTiming() Timing {
 	}
 }
 
-func newCluster(t testing.TB, names ...string) *testCluster {
-	t.Helper()
-	if p, ok := t.(*testing.T); ok {
-		p.Parallel() // These tests mostly wait.
-	}
-	return newClusterIn(t, thisMachine(t), names...)
+// newRealCluster returns a cluster on loopback and in real time, for benchmarks.
+func newRealCluster(b *testing.B, names ...string) *testCluster {
+	b.Helper()
+	return newClusterIn(b, thisMachine(b), names...)
 }
 
 func newClusterIn(t testing.TB, w world, names ...string) *testCluster {

@@ -36,37 +36,39 @@ func corrupt(l *raft.Log) {
 func TestDigestMinorityQuarantinesItself(t *testing.T) {
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {
-			c := newCluster(t, names(3)...)
-			bad := c.nodes["node2"]
-			bad.mangle = corrupt
-			for _, n := range c.nodes {
-				n.timing.Checkpoint = 100 * time.Millisecond
-			}
-			c.start()
-			c.settled()
-			if who == "leader" {
-				c.lead(bad)
-			}
-			for _, n := range c.nodes {
-				if s := n.r.Status(); s.Quarantined != "" {
-					t.Fatalf("quarantined before anything differs: %+v", s)
+			inSimulatedTime(t, func(t *testing.T) {
+				c := newCluster(t, names(3)...)
+				bad := c.nodes["node2"]
+				bad.mangle = corrupt
+				for _, n := range c.nodes {
+					n.timing.Checkpoint = 100 * time.Millisecond
 				}
-			}
-			c.leader().put("bad")
-			c.until("the minority is quarantined", func() bool { return bad.r.Status().Quarantined != "" })
-			wantKind(t, bad.r.Lease(), rpc.KindQuarantined)
-			wantKind(t, bad.r.Confirm(context.Background()), rpc.KindQuarantined)
-			_, err := bad.r.Propose(context.Background(), bad.txn("x", []byte("x")))
-			wantKind(t, err, rpc.KindQuarantined)
-			if err := bad.r.raft.Snapshot().Error(); err == nil || !strings.Contains(err.Error(), "differs from the majority's") {
-				t.Fatalf("a snapshot of a quarantined state: %v", err)
-			}
-			c.leader(bad.name).put("goes on")
-			for _, n := range c.nodes {
-				if s := n.r.Status(); n != bad && (s.Quarantined != "" || s.Split) {
-					t.Fatalf("%s: %+v", n.name, s)
+				c.start()
+				c.settled()
+				if who == "leader" {
+					c.lead(bad)
 				}
-			}
+				for _, n := range c.nodes {
+					if s := n.r.Status(); s.Quarantined != "" {
+						t.Fatalf("quarantined before anything differs: %+v", s)
+					}
+				}
+				c.leader().put("bad")
+				c.until("the minority is quarantined", func() bool { return bad.r.Status().Quarantined != "" })
+				wantKind(t, bad.r.Lease(), rpc.KindQuarantined)
+				wantKind(t, bad.r.Confirm(context.Background()), rpc.KindQuarantined)
+				_, err := bad.r.Propose(context.Background(), bad.txn("x", []byte("x")))
+				wantKind(t, err, rpc.KindQuarantined)
+				if err := bad.r.raft.Snapshot().Error(); err == nil || !strings.Contains(err.Error(), "differs from the majority's") {
+					t.Fatalf("a snapshot of a quarantined state: %v", err)
+				}
+				c.leader(bad.name).put("goes on")
+				for _, n := range c.nodes {
+					if s := n.r.Status(); n != bad && (s.Quarantined != "" || s.Split) {
+						t.Fatalf("%s: %+v", n.name, s)
+					}
+				}
+			})
 		})
 	}
 }
@@ -85,41 +87,43 @@ func (c *testCluster) lead(n *testNode) {
 }
 
 func TestDigestSplitStopsWrites(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	for _, n := range c.nodes {
-		n.timing.Checkpoint = 100 * time.Millisecond
-		if n.name != "node3" {
-			n.mangle = corrupt
-		}
-	}
-	c.start()
-	c.settled()
-	c.leader().put("bad")
-	c.until("every node says so", func() bool {
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
 		for _, n := range c.nodes {
-			if s := n.r.Status(); !s.Split || s.Quarantined != "" || s.CanWrite || s.Reason != splitReason {
-				return false
+			n.timing.Checkpoint = 100 * time.Millisecond
+			if n.name != "node3" {
+				n.mangle = corrupt
 			}
 		}
-		return true
-	})
-	for _, n := range c.nodes {
-		_, err := n.r.Propose(context.Background(), n.txn("x", []byte("x")))
-		wantKind(t, err, rpc.KindSplit)
-	}
+		c.start()
+		c.settled()
+		c.leader().put("bad")
+		c.until("every node says so", func() bool {
+			for _, n := range c.nodes {
+				if s := n.r.Status(); !s.Split || s.Quarantined != "" || s.CanWrite || s.Reason != splitReason {
+					return false
+				}
+			}
+			return true
+		})
+		for _, n := range c.nodes {
+			_, err := n.r.Propose(context.Background(), n.txn("x", []byte("x")))
+			wantKind(t, err, rpc.KindSplit)
+		}
 
-	// An operator wipes one of the diverged nodes. It gets the correct state, which then has a majority.
-	wiped, wrong := c.nodes["node1"], c.nodes["node2"]
-	if c.leader() == wiped {
-		wiped, wrong = wrong, wiped
-	}
-	wiped.kill()
-	wiped.wipe()
-	wiped.mangle = nil
-	wiped.start()
-	c.until("the other wrong node is quarantined", func() bool { return wrong.r.Status().Quarantined != "" })
-	c.until("writes go on", func() bool { s := wiped.r.Status(); return s.CanWrite && !s.Split })
-	wiped.put("again")
+		// An operator wipes one of the diverged nodes. It gets the correct state, which then has a majority.
+		wiped, wrong := c.nodes["node1"], c.nodes["node2"]
+		if c.leader() == wiped {
+			wiped, wrong = wrong, wiped
+		}
+		wiped.kill()
+		wiped.wipe()
+		wiped.mangle = nil
+		wiped.start()
+		c.until("the other wrong node is quarantined", func() bool { return wrong.r.Status().Quarantined != "" })
+		c.until("writes go on", func() bool { s := wiped.r.Status(); return s.CanWrite && !s.Split })
+		wiped.put("again")
+	})
 }
 
 func TestJudge(t *testing.T) {
@@ -167,50 +171,52 @@ func TestJudge(t *testing.T) {
 }
 
 func TestLeaderWithWrongClock(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	wrong := c.nodes["node2"]
-	for _, n := range c.nodes {
-		n.timing.Schedule = 50 * time.Millisecond
-	}
-	c.start()
-	c.settled()
-	c.leader().put("before")
-	c.delete("gone")
-	before := wrong.opened.f.View().LogTime()
-	wrong.clock.wall.Store(int64(40 * 24 * time.Hour))
-	c.lead(wrong)
-	var ran atomic.Bool
-	wrong.r.Schedule("never", func(context.Context) error { ran.Store(true); return nil })
-	c.until("the wrong clock is noticed", func() bool { s := wrong.r.Status(); return !s.ClockOK && s.Reason != "" })
-	for i := range 10 {
-		c.until("a write by the leader with the wrong clock", func() bool {
-			c.lead(wrong)
-			_, err := wrong.r.Propose(context.Background(), wrong.txn(fmt.Sprint(i), []byte("x")))
-			return err == nil
-		})
-	}
-	for range 3 { // Wait through three rounds of scheduled work.
-		looked := func() time.Duration {
-			c.lead(wrong)
-			if g := wrong.r.leadership.Load(); g != nil {
-				g.mu.Lock()
-				defer g.mu.Unlock()
-				return g.lastScheduledRun
-			}
-			return 0
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		wrong := c.nodes["node2"]
+		for _, n := range c.nodes {
+			n.timing.Schedule = 50 * time.Millisecond
 		}
-		before := looked()
-		c.until("another look for work", func() bool { return looked() > before })
-	}
-	if moved := wrong.opened.f.View().LogTime() - before; moved > patience.Milliseconds() {
-		t.Fatalf("log time jumped by %d ms", moved)
-	}
-	if wrong.r.Due(time.Now().Add(20 * 24 * time.Hour).UnixMilli()) {
-		t.Fatal("one clock made something due")
-	}
-	if n, _ := wrong.opened.f.View().Tombstones(); ran.Load() || n != 1 {
-		t.Fatal("a leader with a wrong clock did scheduled work")
-	}
+		c.start()
+		c.settled()
+		c.leader().put("before")
+		c.delete("gone")
+		before := wrong.opened.f.View().LogTime()
+		wrong.clock.wall.Store(int64(40 * 24 * time.Hour))
+		c.lead(wrong)
+		var ran atomic.Bool
+		wrong.r.Schedule("never", func(context.Context) error { ran.Store(true); return nil })
+		c.until("the wrong clock is noticed", func() bool { s := wrong.r.Status(); return !s.ClockOK && s.Reason != "" })
+		for i := range 10 {
+			c.until("a write by the leader with the wrong clock", func() bool {
+				c.lead(wrong)
+				_, err := wrong.r.Propose(context.Background(), wrong.txn(fmt.Sprint(i), []byte("x")))
+				return err == nil
+			})
+		}
+		for range 3 { // Wait through three rounds of scheduled work.
+			looked := func() time.Duration {
+				c.lead(wrong)
+				if g := wrong.r.leadership.Load(); g != nil {
+					g.mu.Lock()
+					defer g.mu.Unlock()
+					return g.lastScheduledRun
+				}
+				return 0
+			}
+			before := looked()
+			c.until("another look for work", func() bool { return looked() > before })
+		}
+		if moved := wrong.opened.f.View().LogTime() - before; moved > patience.Milliseconds() {
+			t.Fatalf("log time jumped by %d ms", moved)
+		}
+		if wrong.r.Due(time.Now().Add(20 * 24 * time.Hour).UnixMilli()) {
+			t.Fatal("one clock made something due")
+		}
+		if n, _ := wrong.opened.f.View().Tombstones(); ran.Load() || n != 1 {
+			t.Fatal("a leader with a wrong clock did scheduled work")
+		}
+	})
 }
 
 // delete deletes a record, which leaves a tombstone.
@@ -226,36 +232,38 @@ func (c *testCluster) delete(id string) {
 }
 
 func TestOldTombstonesAreDropped(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	for _, n := range c.nodes {
-		n.timing.Schedule = 50 * time.Millisecond
-	}
-	c.start()
-	c.settled()
-	c.delete("gone")
-	ran := make(chan struct{}, 1)
-	for _, n := range c.nodes {
-		n.r.Schedule("look", func(context.Context) error {
-			select {
-			case ran <- struct{}{}:
-			default:
-			}
-			return nil
-		})
-	}
-	<-ran
-	if n, _ := c.leader().opened.f.View().Tombstones(); n != 1 {
-		t.Fatalf("%d tombstones, want 1 that is too young to drop", n)
-	}
-	c.pass(8 * 24 * time.Hour)
-	gaps := 0
-	c.until("the tombstone is dropped", func() bool {
-		v := c.leader().opened.f.View()
-		if noted := len(v.Clock().Gaps); noted > gaps { // Days with an election do not count.
-			gaps = noted
-			c.pass(8 * 24 * time.Hour)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		for _, n := range c.nodes {
+			n.timing.Schedule = 50 * time.Millisecond
 		}
-		n, _ := v.Tombstones()
-		return n == 0
+		c.start()
+		c.settled()
+		c.delete("gone")
+		ran := make(chan struct{}, 1)
+		for _, n := range c.nodes {
+			n.r.Schedule("look", func(context.Context) error {
+				select {
+				case ran <- struct{}{}:
+				default:
+				}
+				return nil
+			})
+		}
+		<-ran
+		if n, _ := c.leader().opened.f.View().Tombstones(); n != 1 {
+			t.Fatalf("%d tombstones, want 1 that is too young to drop", n)
+		}
+		c.pass(8 * 24 * time.Hour)
+		gaps := 0
+		c.until("the tombstone is dropped", func() bool {
+			v := c.leader().opened.f.View()
+			if noted := len(v.Clock().Gaps); noted > gaps { // Days with an election do not count.
+				gaps = noted
+				c.pass(8 * 24 * time.Hour)
+			}
+			n, _ := v.Tombstones()
+			return n == 0
+		})
 	})
 }

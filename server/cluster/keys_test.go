@@ -46,77 +46,80 @@ func (c *testCluster) refused(n *testNode) (err error) {
 
 // A removed node's certificate stays rejected, even after its name is allowed again for another machine.
 func TestKeyOfARemovedNodeIsRefused(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	c.settled()
-	ctx := context.Background()
-	f := c.follower()
-	first := f.recertify() // a renewal, which an operator accepts
-	f.stop()
-	f.start()
-	if _, err := c.leader(f.name).r.Allow(ctx, f.name); err != nil {
-		t.Fatal(err)
-	}
-	c.settled()
-	if _, err := c.leader(f.name).r.Remove(ctx, f.name); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.leader(f.name).r.Allow(ctx, f.name); err != nil {
-		t.Fatal(err)
-	}
-	f.stop()
-	f.wipe()
-	second := f.cert
-	for name, cert := range map[string]*transport.Pair{"its last certificate": second, "an earlier one": first} {
-		f.cert = cert
-		f.start()
-		err := c.refused(f)
-		if want := "'lockstep operator allow " + f.name + " --key " + membership.Fingerprint(f.r.id.cfg.KeyHash[:]) +
-			"'"; !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: the refusal %q does not say %s", name, err, want)
-		}
-		hello := peerOf(f, f.r.nodeID)
-		hello.Name = "node9"
-		wantKind(t, c.leader(f.name).r.id.Check(hello), rpc.KindRefused) // The key is rejected under any name.
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		c.settled()
+		ctx := context.Background()
+		f := c.follower()
+		first := f.recertify() // a renewal, which an operator accepts
 		f.stop()
-		f.wipe()
-	}
-
-	// The rightful node joins with a new certificate, and the old certificates stay rejected.
-	f.recertify()
-	f.start()
-	c.settled()
-	for _, cert := range []*transport.Pair{first, second} {
-		if membership.CheckKeyNotRemoved(c.leader().opened.f.View(), "node9", keyHash(t, cert)) == nil {
-			t.Error("the key of a removed node is forgotten once its name has another node")
-		}
-	}
-
-	// An operator can allow an old key by its fingerprint. That permission ends with the next removal.
-	if _, err := f.r.Remove(ctx, f.name); err != nil {
-		t.Fatal(err)
-	}
-	f.stop()
-	f.cert = second
-	f.wipe()
-	f.start()
-	c.refused(f)
-	leader := c.leader(f.name)
-	own := f.r.id.cfg.KeyHash[:]
-	_, err := leader.r.AllowKey(ctx, f.name, membership.Fingerprint(make([]byte, 32)))
-	wantKind(t, err, rpc.KindNotFound)
-	_, err = leader.r.AllowKey(ctx, f.name, "SHA256:00")
-	wantKind(t, err, rpc.KindInvalid)
-	for range 2 { // AllowKey is idempotent.
-		if _, err := c.others(f)[0].r.AllowKey(ctx, f.name, membership.Fingerprint(own)); err != nil {
+		f.start()
+		if _, err := c.leader(f.name).r.Allow(ctx, f.name); err != nil {
 			t.Fatal(err)
 		}
-	}
-	c.settled()
-	if _, err := c.leader(f.name).r.Remove(ctx, f.name); err != nil {
-		t.Fatal(err)
-	}
-	if membership.CheckKeyNotRemoved(c.leader(f.name).opened.f.View(), "node9", own) == nil {
-		t.Error("a key that was allowed once is allowed for ever")
-	}
+		c.settled()
+		if _, err := c.leader(f.name).r.Remove(ctx, f.name); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.leader(f.name).r.Allow(ctx, f.name); err != nil {
+			t.Fatal(err)
+		}
+		f.stop()
+		f.wipe()
+		second := f.cert
+		for name, cert := range map[string]*transport.Pair{"its last certificate": second, "an earlier one": first} {
+			f.cert = cert
+			f.start()
+			err := c.refused(f)
+			if want := "'lockstep operator allow " + f.name + " --key " +
+				membership.Fingerprint(f.r.id.cfg.KeyHash[:]) +
+				"'"; !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: the refusal %q does not say %s", name, err, want)
+			}
+			hello := peerOf(f, f.r.nodeID)
+			hello.Name = "node9"
+			wantKind(t, c.leader(f.name).r.id.Check(hello), rpc.KindRefused) // The key is rejected under any name.
+			f.stop()
+			f.wipe()
+		}
+
+		// The rightful node joins with a new certificate, and the old certificates stay rejected.
+		f.recertify()
+		f.start()
+		c.settled()
+		for _, cert := range []*transport.Pair{first, second} {
+			if membership.CheckKeyNotRemoved(c.leader().opened.f.View(), "node9", keyHash(t, cert)) == nil {
+				t.Error("the key of a removed node is forgotten once its name has another node")
+			}
+		}
+
+		// An operator can allow an old key by its fingerprint. That permission ends with the next removal.
+		if _, err := f.r.Remove(ctx, f.name); err != nil {
+			t.Fatal(err)
+		}
+		f.stop()
+		f.cert = second
+		f.wipe()
+		f.start()
+		c.refused(f)
+		leader := c.leader(f.name)
+		own := f.r.id.cfg.KeyHash[:]
+		_, err := leader.r.AllowKey(ctx, f.name, membership.Fingerprint(make([]byte, 32)))
+		wantKind(t, err, rpc.KindNotFound)
+		_, err = leader.r.AllowKey(ctx, f.name, "SHA256:00")
+		wantKind(t, err, rpc.KindInvalid)
+		for range 2 { // AllowKey is idempotent.
+			if _, err := c.others(f)[0].r.AllowKey(ctx, f.name, membership.Fingerprint(own)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.settled()
+		if _, err := c.leader(f.name).r.Remove(ctx, f.name); err != nil {
+			t.Fatal(err)
+		}
+		if membership.CheckKeyNotRemoved(c.leader(f.name).opened.f.View(), "node9", own) == nil {
+			t.Error("a key that was allowed once is allowed for ever")
+		}
+	})
 }

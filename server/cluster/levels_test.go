@@ -14,34 +14,38 @@ import (
 )
 
 func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	c.settled()
-	c.until("every node sees the newest level", func() bool {
-		for _, n := range c.nodes {
-			if n.opened.f.View().Level() != level.Newest {
-				return false
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		c.settled()
+		c.until("every node sees the newest level", func() bool {
+			for _, n := range c.nodes {
+				if n.opened.f.View().Level() != level.Newest {
+					return false
+				}
 			}
+			return true
+		})
+		f := c.follower()
+		if err := f.r.SettleLevel(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-		return true
+		if s := f.r.Levels(t.Context()); s.Level != level.Newest || s.Next != 0 || s.Held || s.Waiting != nil || s.Reason != "" {
+			t.Errorf("%+v", s)
+		}
+		if n := f.opened.f.View().Count(fsm.KindLevel); n != level.Newest-1 {
+			t.Errorf("%d levels were taken", n)
+		}
 	})
-	f := c.follower()
-	if err := f.r.SettleLevel(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if s := f.r.Levels(t.Context()); s.Level != level.Newest || s.Next != 0 || s.Held || s.Waiting != nil || s.Reason != "" {
-		t.Errorf("%+v", s)
-	}
-	if n := f.opened.f.View().Count(fsm.KindLevel); n != level.Newest-1 {
-		t.Errorf("%d levels were taken", n)
-	}
 }
 
 // An init before the cluster has formed is rejected, because it would run before the format level is set.
 func TestLevelIsNotSettledWithoutALeader(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start("node1")
-	wantKind(t, c.nodes["node1"].r.SettleLevel(t.Context()), rpc.KindNoQuorum)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start("node1")
+		wantKind(t, c.nodes["node1"].r.SettleLevel(t.Context()), rpc.KindNoQuorum)
+	})
 }
 
 // startMixedCluster starts an initialized cluster in which one follower runs the first release.
@@ -79,109 +83,119 @@ func (c *testCluster) taken() bool { return c.leader().opened.f.View().Level() =
 
 // While a member runs an earlier release, nobody can raise the format level.
 func TestLevelWaitsForOldNodes(t *testing.T) {
-	c, old := startMixedCluster(t)
-	f := c.follower()
-	c.pass(1000 * time.Hour)
-	c.settled()
-	early := f.r.levelTxn(f.opened.f.View(), fsm.FirstLevel+1) // a record of a kind that node3 does not know
-	if _, err := f.r.Propose(t.Context(), early); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), "node3 runs release 1 (test)") || c.taken() {
-		t.Errorf("a record of the next level: %v", err)
-	}
-	_, err := f.r.TakeLevel(t.Context())
-	if rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node3 runs release 1 (test)") {
-		t.Errorf("taking the level: %v", err)
-	}
-	s := f.r.Levels(t.Context())
-	if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name || s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
-		t.Errorf("%+v", s)
-	}
-	// Even a leader with outdated information does not raise the level, because it asks every member first.
-	leader := c.leader()
-	if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), true); rpc.KindOf(err) != rpc.KindRefused || c.taken() {
-		t.Errorf("the roll was not called: %v", err)
-	}
+	inSimulatedTime(t, func(t *testing.T) {
+		c, old := startMixedCluster(t)
+		f := c.follower()
+		c.pass(1000 * time.Hour)
+		c.settled()
+		early := f.r.levelTxn(f.opened.f.View(), fsm.FirstLevel+1) // a record of a kind that node3 does not know
+		if _, err := f.r.Propose(t.Context(), early); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), "node3 runs release 1 (test)") || c.taken() {
+			t.Errorf("a record of the next level: %v", err)
+		}
+		_, err := f.r.TakeLevel(t.Context())
+		if rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node3 runs release 1 (test)") {
+			t.Errorf("taking the level: %v", err)
+		}
+		s := f.r.Levels(t.Context())
+		if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name || s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
+			t.Errorf("%+v", s)
+		}
+		// Even a leader with outdated information does not raise the level, because it asks every member first.
+		leader := c.leader()
+		if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), true); rpc.KindOf(err) != rpc.KindRefused || c.taken() {
+			t.Errorf("the roll was not called: %v", err)
+		}
+	})
 }
 
 func TestLevelIsTakenAfterAWhile(t *testing.T) {
-	c, old := startMixedCluster(t)
-	c.upgrade(old)
-	leader := c.leader()
-	s := leader.r.Levels(t.Context())
-	if left := time.Duration(s.Due-leader.r.LogNow()) * time.Millisecond; left < 23*time.Hour || left > 24*time.Hour || !strings.Contains(s.Reason, "24h") {
-		t.Errorf("%v are left: %+v", left, s)
-	}
-	c.pass(22 * time.Hour)
-	c.settled()
-	if c.taken() {
-		t.Error("it was taken early")
-	}
-	c.pass(3 * time.Hour)
-	c.until("the level is taken", c.taken)
+	inSimulatedTime(t, func(t *testing.T) {
+		c, old := startMixedCluster(t)
+		c.upgrade(old)
+		leader := c.leader()
+		s := leader.r.Levels(t.Context())
+		if left := time.Duration(s.Due-leader.r.LogNow()) * time.Millisecond; left < 23*time.Hour || left > 24*time.Hour || !strings.Contains(s.Reason, "24h") {
+			t.Errorf("%v are left: %+v", left, s)
+		}
+		c.pass(22 * time.Hour)
+		c.settled()
+		if c.taken() {
+			t.Error("it was taken early")
+		}
+		c.pass(3 * time.Hour)
+		c.until("the level is taken", c.taken)
+	})
 }
 
 func TestHeldLevel(t *testing.T) {
-	c, old := startMixedCluster(t)
-	c.upgrade(old)
-	f := c.follower()
-	v := f.opened.f.View()
-	if _, err := f.r.HoldLevel(t.Context(), true); err != nil {
-		t.Fatal(err)
-	}
-	c.pass(1000 * time.Hour)
-	leader := c.settled()
-	if s := f.r.Levels(t.Context()); !s.Held || s.Due != 0 || !strings.Contains(s.Reason, "holds") {
-		t.Errorf("%+v", s)
-	}
-	if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), false); err != nil || c.taken() {
-		t.Errorf("it was taken by itself: %v", err)
-	}
-	// A transaction that was planned before the level was held must fail.
-	if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil || out.Status == fsm.Applied {
-		t.Errorf("it was taken although it is held: %+v, %v", out, err)
-	}
-	index, err := f.r.TakeLevel(t.Context())
-	if err != nil || f.opened.f.View().Level() != level.Newest || f.opened.f.View().Index() < index {
-		t.Errorf("an operator asked for it: %v", err)
-	}
-	if s := f.r.Levels(t.Context()); s.Held || s.Next != 0 {
-		t.Errorf("%+v", s)
-	}
+	inSimulatedTime(t, func(t *testing.T) {
+		c, old := startMixedCluster(t)
+		c.upgrade(old)
+		f := c.follower()
+		v := f.opened.f.View()
+		if _, err := f.r.HoldLevel(t.Context(), true); err != nil {
+			t.Fatal(err)
+		}
+		c.pass(1000 * time.Hour)
+		leader := c.settled()
+		if s := f.r.Levels(t.Context()); !s.Held || s.Due != 0 || !strings.Contains(s.Reason, "holds") {
+			t.Errorf("%+v", s)
+		}
+		if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), false); err != nil || c.taken() {
+			t.Errorf("it was taken by itself: %v", err)
+		}
+		// A transaction that was planned before the level was held must fail.
+		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil || out.Status == fsm.Applied {
+			t.Errorf("it was taken although it is held: %+v, %v", out, err)
+		}
+		index, err := f.r.TakeLevel(t.Context())
+		if err != nil || f.opened.f.View().Level() != level.Newest || f.opened.f.View().Index() < index {
+			t.Errorf("an operator asked for it: %v", err)
+		}
+		if s := f.r.Levels(t.Context()); s.Held || s.Next != 0 {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 func TestHoldEnds(t *testing.T) {
-	c, old := startMixedCluster(t)
-	c.upgrade(old)
-	for _, hold := range []bool{true, true, false, false} {
-		if _, err := c.follower().r.HoldLevel(t.Context(), hold); err != nil {
-			t.Fatal(err)
+	inSimulatedTime(t, func(t *testing.T) {
+		c, old := startMixedCluster(t)
+		c.upgrade(old)
+		for _, hold := range []bool{true, true, false, false} {
+			if _, err := c.follower().r.HoldLevel(t.Context(), hold); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	c.pass(25 * time.Hour)
-	c.until("the level is taken", c.taken)
+		c.pass(25 * time.Hour)
+		c.until("the level is taken", c.taken)
+	})
 }
 
 // Once the level is raised, a node with an earlier release can neither join nor rejoin, and it reports why.
 func TestOldReleasesAreRefused(t *testing.T) {
-	c, old := startMixedCluster(t)
-	c.upgrade(old)
-	if _, err := c.leader().r.TakeLevel(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	old.stop()
-	old.level = fsm.FirstLevel
-	old.start()
-	why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read what this cluster writes: install release %d or later there; node", fsm.NewestLevel)
-	c.until("the node that went back says why it is refused", func() bool { return strings.Contains(old.r.Status().Reason, why) })
+	inSimulatedTime(t, func(t *testing.T) {
+		c, old := startMixedCluster(t)
+		c.upgrade(old)
+		if _, err := c.leader().r.TakeLevel(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		old.stop()
+		old.level = fsm.FirstLevel
+		old.start()
+		why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read what this cluster writes: install release %d or later there; node", fsm.NewestLevel)
+		c.until("the node that went back says why it is refused", func() bool { return strings.Contains(old.r.Status().Reason, why) })
 
-	for _, n := range c.others(old) {
-		c.until(n.name+" refuses it, too", func() bool {
-			err := n.r.id.Check(peerOf(old, old.r.nodeID))
-			return rpc.KindOf(err) == rpc.KindRefused && strings.Contains(err.Error(), why)
-		})
-	}
-	leader := c.leader()
-	applicant := old.r.id.record() // as if over a connection that was opened earlier
-	if err := leader.r.join(context.Background(), applicant); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), why) {
-		t.Errorf("a join: %v", err)
-	}
+		for _, n := range c.others(old) {
+			c.until(n.name+" refuses it, too", func() bool {
+				err := n.r.id.Check(peerOf(old, old.r.nodeID))
+				return rpc.KindOf(err) == rpc.KindRefused && strings.Contains(err.Error(), why)
+			})
+		}
+		leader := c.leader()
+		applicant := old.r.id.record() // as if over a connection that was opened earlier
+		if err := leader.r.join(context.Background(), applicant); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), why) {
+			t.Errorf("a join: %v", err)
+		}
+	})
 }

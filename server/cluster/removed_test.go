@@ -11,46 +11,50 @@ import (
 // Secrets are sent only to current members, identified by name, node ID and key. They are sent to nobody while the
 // membership is unknown.
 func TestTrusted(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	leader := c.settled()
-	f := c.follower()
-	good := peerOf(f, f.r.nodeID)
-	c.until("a member is trusted", func() bool { return leader.r.Trusted(good) == nil })
-	key, id, name := good, good, good
-	key.KeyHash[0]++
-	id.NodeID = "00000000000000000000000000000000"
-	name.Name = "node9"
-	for what, p := range map[string]transport.Peer{"another key": key, "another incarnation": id, "another name": name} {
-		if err := leader.r.Trusted(p); rpc.KindOf(err) != rpc.KindRefused {
-			t.Errorf("%s: %v", what, err)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		leader := c.settled()
+		f := c.follower()
+		good := peerOf(f, f.r.nodeID)
+		c.until("a member is trusted", func() bool { return leader.r.Trusted(good) == nil })
+		key, id, name := good, good, good
+		key.KeyHash[0]++
+		id.NodeID = "00000000000000000000000000000000"
+		name.Name = "node9"
+		for what, p := range map[string]transport.Peer{"another key": key, "another incarnation": id, "another name": name} {
+			if err := leader.r.Trusted(p); rpc.KindOf(err) != rpc.KindRefused {
+				t.Errorf("%s: %v", what, err)
+			}
 		}
-	}
-	for _, n := range c.others(leader) {
-		c.isolate(n.name, true)
-	}
-	c.until("nobody is trusted by who hears nothing", func() bool { return rpc.KindOf(leader.r.Trusted(good)) == rpc.KindCannotConfirm })
+		for _, n := range c.others(leader) {
+			c.isolate(n.name, true)
+		}
+		c.until("nobody is trusted by who hears nothing", func() bool { return rpc.KindOf(leader.r.Trusted(good)) == rpc.KindCannotConfirm })
+	})
 }
 
 // A peer that was admitted on a stale view is checked again once the view is fresh.
 func TestStaleAdmissionIsTakenBack(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	leader := c.settled()
-	f := c.follower()
-	ctx := context.Background()
-	if _, err := leader.r.Remove(ctx, f.name); err != nil {
-		t.Fatal(err)
-	}
-	ask := func() bool {
-		_, err := rpc.Call[statusAnswer](ctx, f.r.transport, leader.name, methodStatus, empty{})
-		return err == nil
-	}
-	c.until("the removed node is refused", func() bool { return !ask() })
-	real := leader.r.id.stateIsRecent.Load()
-	stale := func() bool { return false }
-	leader.r.id.stateIsRecent.Store(&stale)
-	c.until("the removed node comes in", ask)
-	leader.r.id.stateIsRecent.Store(real)
-	c.until("it is refused again", func() bool { return !ask() })
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		leader := c.settled()
+		f := c.follower()
+		ctx := context.Background()
+		if _, err := leader.r.Remove(ctx, f.name); err != nil {
+			t.Fatal(err)
+		}
+		ask := func() bool {
+			_, err := rpc.Call[statusAnswer](ctx, f.r.transport, leader.name, methodStatus, empty{})
+			return err == nil
+		}
+		c.until("the removed node is refused", func() bool { return !ask() })
+		real := leader.r.id.stateIsRecent.Load()
+		stale := func() bool { return false }
+		leader.r.id.stateIsRecent.Store(&stale)
+		c.until("the removed node comes in", ask)
+		leader.r.id.stateIsRecent.Store(real)
+		c.until("it is refused again", func() bool { return !ask() })
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 )
 
@@ -35,25 +36,41 @@ const settleTime = 30 * time.Second
 // simulate runs f in simulated time on a cluster of size nodes, none of which is started.
 func simulate(t *testing.T, seed uint64, size int, f func(c *simCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		// Simulated time stops when this function returns, so let the stopped nodes' timers expire first.
-		t.Cleanup(func() { time.Sleep(time.Minute) })
-		dir, err := os.MkdirTemp(memoryDir(), "replica-sim-")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = os.RemoveAll(dir) })
 		c := &simCluster{
 			network: simnet.New(seed), dying: map[string]chan struct{}{}, ends: map[string]uint64{},
 		}
-		begun := time.Now()
-		w := world{
-			dir: dir, addr: func(name string) string { return name }, listen: c.network.Listen, dial: c.network.Dial,
-			boot: func() time.Duration { return time.Hour + time.Since(begun) },
-		}
-		c.testCluster = newClusterIn(t, w, names(size)...)
+		c.testCluster = newClusterIn(t, simulatedWorld(t, c.network), names(size)...)
 		t.Cleanup(c.killAll)
 		f(c)
 	})
+}
+
+// inSimulatedTime runs f beside other tests, with a clock that advances only when all of f's goroutines wait. A busy
+// machine therefore cannot cause an election or a timeout.
+func inSimulatedTime(t *testing.T, f func(t *testing.T)) {
+	t.Parallel()
+	synctest.Test(t, f)
+}
+
+// newCluster returns a cluster on a simulated network. The test must run in simulated time.
+func newCluster(t *testing.T, names ...string) *testCluster {
+	return newClusterIn(t, simulatedWorld(t, simnet.New(1)), names...)
+}
+
+// simulatedWorld returns a world on the given network, for a test that runs in simulated time.
+func simulatedWorld(t *testing.T, network *simnet.Network) world {
+	// Simulated time stops when the test returns, so let the stopped nodes' timers expire first.
+	t.Cleanup(func() { time.Sleep(time.Minute) })
+	dir, err := os.MkdirTemp(memoryDir(), "cluster-sim-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	begun := time.Now()
+	return world{
+		dir: dir, addr: func(name string) string { return name }, listen: network.Listen, dial: network.Dial,
+		boot: func() time.Duration { return time.Hour + time.Since(begun) },
+	}
 }
 
 // memoryDir returns a directory on an in-memory file system, or "".
@@ -384,4 +401,12 @@ func (c *simCluster) isVoter(n *testNode) bool {
 	return slices.ContainsFunc(c.running(), func(m *testNode) bool {
 		return m.r.raft.State() == raft.Leader && m.r.raft.GetConfiguration().Index() <= m.r.raft.CommitIndex() && knows(m)
 	})
+}
+
+// clusterSizes returns the numbers of voters with which the scenarios are played.
+func clusterSizes() []int {
+	if effort.Long {
+		return []int{3, 5}
+	}
+	return []int{3}
 }

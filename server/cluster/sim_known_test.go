@@ -32,7 +32,7 @@ func TestNodesSetBackWhileTheyWereStoppedDoNotOutvoteTheOneThatRemembers(t *test
 // last.
 func testDataLoss(t *testing.T, before, forget func(c *simCluster, name string)) {
 	t.Parallel()
-	for _, size := range []int{3, 5} {
+	for _, size := range clusterSizes() {
 		for _, place := range []int{0, size / 2, size - 1} {
 			t.Run(fmt.Sprintf("%d nodes, it comes as number %d", size, place+1), func(t *testing.T) {
 				t.Parallel()

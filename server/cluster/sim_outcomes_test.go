@@ -22,7 +22,7 @@ const electionTime = 5 * time.Second
 // outdated. The list few has as many nodes as may fail, and most has the rest.
 func bothSizes(t *testing.T, f func(c *simCluster, few, most []string)) {
 	t.Parallel()
-	for _, size := range []int{3, 5} {
+	for _, size := range clusterSizes() {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			simulate(t, uint64(size), size, func(c *simCluster) {

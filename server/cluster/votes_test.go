@@ -10,64 +10,68 @@ import (
 // A demoted member stays without a vote until it is promoted, even if the leader changes or the member returns without
 // its data.
 func TestVotesAreTakenAndGiven(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	old := c.settled()
-	ctx := context.Background()
-	if _, err := c.follower().r.SetVote(ctx, old.name, false); err != nil { // Demote the leader itself.
-		t.Fatal(err)
-	}
-	next := c.leader(old.name)
-	votes := func(n *testNode) bool { return memberOf(t, next, n.name).Voter }
-	if m := memberOf(t, next, old.name); m.Voter || !m.Demoted {
-		t.Fatalf("the demoted node: %+v", m)
-	}
-	next.put("x")
-	c.until("it still serves", func() bool { return old.r.Lease() == nil })
-	old.kill()
-	old.wipe()
-	old.start()
-	c.until("it is back, and stable for long enough to be promoted", func() bool {
-		g := next.r.leadership.Load()
-		if g == nil {
-			return false
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		old := c.settled()
+		ctx := context.Background()
+		if _, err := c.follower().r.SetVote(ctx, old.name, false); err != nil { // Demote the leader itself.
+			t.Fatal(err)
 		}
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		m := g.members[old.r.nodeID]
-		return m != nil && m.lastPollAt-m.firstPollAt > 2*next.timing.PromotionDelay
+		next := c.leader(old.name)
+		votes := func(n *testNode) bool { return memberOf(t, next, n.name).Voter }
+		if m := memberOf(t, next, old.name); m.Voter || !m.Demoted {
+			t.Fatalf("the demoted node: %+v", m)
+		}
+		next.put("x")
+		c.until("it still serves", func() bool { return old.r.Lease() == nil })
+		old.kill()
+		old.wipe()
+		old.start()
+		c.until("it is back, and stable for long enough to be promoted", func() bool {
+			g := next.r.leadership.Load()
+			if g == nil {
+				return false
+			}
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			m := g.members[old.r.nodeID]
+			return m != nil && m.lastPollAt-m.firstPollAt > 2*next.timing.PromotionDelay
+		})
+		if votes(old) {
+			t.Error("a node that was demoted got a vote by coming back empty")
+		}
+		_, err := next.r.SetVote(ctx, "nobody", true)
+		wantKind(t, err, rpc.KindNotFound)
+		if _, err := old.r.SetVote(ctx, old.name, true); err != nil {
+			t.Fatal(err)
+		}
+		c.until("it votes again", func() bool { return votes(old) })
+		next.put("y")
 	})
-	if votes(old) {
-		t.Error("a node that was demoted got a vote by coming back empty")
-	}
-	_, err := next.r.SetVote(ctx, "nobody", true)
-	wantKind(t, err, rpc.KindNotFound)
-	if _, err := old.r.SetVote(ctx, old.name, true); err != nil {
-		t.Fatal(err)
-	}
-	c.until("it votes again", func() bool { return votes(old) })
-	next.put("y")
 }
 
 // A voter cannot be demoted if the majority needs its vote, or if it is the last voter.
 func TestNeededVotesStay(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	leader := c.settled()
-	ctx := context.Background()
-	far, near := c.others(leader)[0], c.others(leader)[1]
-	c.isolate(far.name, true)
-	c.until("one member is out of contact", func() bool { return !leader.r.inContact(leader.r.leadership.Load(), far.r.nodeID) })
-	_, err := leader.r.SetVote(ctx, near.name, false)
-	wantKind(t, err, rpc.KindRefused)
-	for _, name := range []string{far.name, near.name} {
-		if _, err := leader.r.SetVote(ctx, name, false); err != nil {
-			t.Fatal(err)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		leader := c.settled()
+		ctx := context.Background()
+		far, near := c.others(leader)[0], c.others(leader)[1]
+		c.isolate(far.name, true)
+		c.until("one member is out of contact", func() bool { return !leader.r.inContact(leader.r.leadership.Load(), far.r.nodeID) })
+		_, err := leader.r.SetVote(ctx, near.name, false)
+		wantKind(t, err, rpc.KindRefused)
+		for _, name := range []string{far.name, near.name} {
+			if _, err := leader.r.SetVote(ctx, name, false); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	_, err = near.r.SetVote(ctx, leader.name, false)
-	wantKind(t, err, rpc.KindRefused)
-	leader.put("x")
+		_, err = near.r.SetVote(ctx, leader.name, false)
+		wantKind(t, err, rpc.KindRefused)
+		leader.put("x")
+	})
 }
 
 // If the leader does not respond to an operator's request, the error does not blame this node, and says that the
@@ -93,23 +97,25 @@ func TestOrdersWithoutAnAnswer(t *testing.T) {
 // Leadership moves to the named node, or to some other node if none is named. It never moves to a node that could not
 // lead.
 func TestLeadershipIsTransferred(t *testing.T) {
-	c := newCluster(t, names(3)...)
-	c.start()
-	first := c.settled()
-	ctx := context.Background()
-	named, third := c.others(first)[0], c.others(first)[1]
-	third.opened.sealed.Store(true)
-	c.until("the leader knows that one is sealed", func() bool { return memberOf(t, first, third.name).Sealed })
-	_, err := named.r.TransferLeadership(ctx, third.name)
-	wantKind(t, err, rpc.KindRefused)
-	_, err = named.r.TransferLeadership(ctx, "nobody")
-	wantKind(t, err, rpc.KindNotFound)
-	for _, name := range []string{named.name, named.name, ""} {
-		leader, err := third.r.TransferLeadership(ctx, name)
-		if want := map[string]string{"": first.name, named.name: named.name}[name]; err != nil || leader != want {
-			t.Fatalf("%q: %q leads, %v", name, leader, err)
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		first := c.settled()
+		ctx := context.Background()
+		named, third := c.others(first)[0], c.others(first)[1]
+		third.opened.sealed.Store(true)
+		c.until("the leader knows that one is sealed", func() bool { return memberOf(t, first, third.name).Sealed })
+		_, err := named.r.TransferLeadership(ctx, third.name)
+		wantKind(t, err, rpc.KindRefused)
+		_, err = named.r.TransferLeadership(ctx, "nobody")
+		wantKind(t, err, rpc.KindNotFound)
+		for _, name := range []string{named.name, named.name, ""} {
+			leader, err := third.r.TransferLeadership(ctx, name)
+			if want := map[string]string{"": first.name, named.name: named.name}[name]; err != nil || leader != want {
+				t.Fatalf("%q: %q leads, %v", name, leader, err)
+			}
+			c.until(leader+" leads", func() bool { return c.nodes[leader].r.Status().Leader })
 		}
-		c.until(leader+" leads", func() bool { return c.nodes[leader].r.Status().Leader })
-	}
-	first.put("x")
+		first.put("x")
+	})
 }

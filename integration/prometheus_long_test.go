@@ -1,3 +1,5 @@
+//go:build long
+
 package integration
 
 import (
@@ -17,16 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
 )
-
-// production configures nodes to require a token and to serve metrics on separate addresses, which it stores in own.
-func production(t *testing.T, token string, own []string) func(int, *server.Config) {
-	return func(i int, c *server.Config) {
-		own[i] = freeport.Addr(t)
-		c.Dev, c.MetricsToken, c.MetricsListen = false, token, own[i]
-	}
-}
 
 // prometheus is a running Prometheus.
 type prometheus struct {
