@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
@@ -164,7 +165,8 @@ func (s *server) createKey(ctx context.Context, body string) (string, error) {
 			ID string `json:"key_id"`
 		} `json:"key"`
 	}
-	err := s.post(ctx, "/v1/keys", body, &created)
+	// On a slow machine, generating an RSA key can take longer than other calls may.
+	err := s.cluster.CallWithin(ctx, time.Minute, http.MethodPost, s.URL+"/v1/keys", body, &created)
 	return created.Key.ID, err
 }
 

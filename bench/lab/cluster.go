@@ -337,7 +337,12 @@ func (e *StatusError) Error() string {
 
 // Call makes one request as root and decodes the response.
 func (c *Cluster) Call(ctx context.Context, method, url, body string, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	return c.CallWithin(ctx, callTimeout, method, url, body, answer)
+}
+
+// CallWithin is Call with another time limit.
+func (c *Cluster) CallWithin(ctx context.Context, limit time.Duration, method, url, body string, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
