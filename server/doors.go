@@ -30,7 +30,8 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
 		Source:      sourceResolver(cfg.TrustedProxies),
-		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
+		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused, SpareMemory: s.node.memory.Spare})
+	s.node.doors = d
 	router := d.Router()
 	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
 	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.checkMetricsToken})

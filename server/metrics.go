@@ -88,6 +88,11 @@ func (n *node) metricsState() metrics.State {
 	for _, q := range stats.Queues {
 		s.Queues = append(s.Queues, metrics.Queue{Name: q.Name, Depth: q.Depth, Limit: q.Limit, Refused: q.Refused})
 	}
+	usage := n.memory.Usage()
+	s.Memory = metrics.Memory{Limit: usage.Limit, Used: usage.Used, Shed: n.memory.Refused()}
+	if n.doors != nil {
+		s.Memory.Shed += n.doors.Shed()
+	}
 	n.addKeyMetrics(&s)
 	return s
 }

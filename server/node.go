@@ -30,6 +30,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/collect"
 	"github.com/lockstep-kms/lockstep/server/disk"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -61,6 +62,8 @@ type node struct {
 	gossip       *transport.Gossip
 	metrics      *metrics.Metrics
 	disks        *disk.Disks
+	memory       *memory.Monitor
+	doors        *door.Door           // set when the API opens
 	autoUnsealer *autounseal.Unsealer // nil unless the node has an auto-unseal provider
 	peerUnsealer *peerunseal.Sponsor
 	limiters     map[string]*door.Limiter // by queue name in the metrics; not modified once the API is open

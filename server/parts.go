@@ -135,6 +135,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		MaxKeys:         uint64(cfg.Limits.MaxKeysPerAccount),
 		Backoff:         limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}),
 		Quota:           limit.NewQuota(quota),
+		CheckGrowth:     n.memory.CheckGrowth,
 		Observer:        n.metrics,
 		Watch:           watch,
 		OIDC:            issuers,

@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -94,7 +95,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	}
 	n := &node{cfg: cfg, version: hooks.Version, log: s.log, files: files, barrierLock: make(chan struct{}, 1),
 		refusalLogLimit: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
-	n.anchors, n.watch = anchor.New(), newProblemWatcher(n)
+	n.anchors, n.watch, n.memory = anchor.New(), newProblemWatcher(n), memory.NewMonitor()
 	s.node = n
 	n.metrics = n.newMetrics(s.logs.Lost)
 	// Lock the data directory first, so that a second process with the same configuration fails before it touches any

@@ -95,8 +95,8 @@ func (w *problemWatcher) wake() {
 }
 
 func (w *problemWatcher) check(ctx context.Context, now time.Time) {
-	notes := append(append(w.node.reloadTLSFiles(ctx, now), expiryWarnings(w.node.files.expiries(), now)...),
-		w.node.regionWarnings()...)
+	notes := slices.Concat(w.node.reloadTLSFiles(ctx, now), expiryWarnings(w.node.files.expiries(), now),
+		w.node.regionWarnings(), w.node.memoryWarnings())
 	for _, n := range notes {
 		if !slices.Contains(*w.warnings.Load(), n) {
 			level := slog.LevelWarn
@@ -133,4 +133,13 @@ func (n *node) regionWarnings() []warning {
 	}
 	return []warning{{text: "some keys cannot be reached on this node: their region is missing from the setting " +
 		"regions", urgent: true, detail: strings.Join(lost, ", ")}}
+}
+
+// memoryWarnings warns while the node has no spare memory.
+func (n *node) memoryWarnings() []warning {
+	if n.memory.Spare() > 0 {
+		return nil
+	}
+	return []warning{{text: "this node is short of memory: it stores nothing new and serves few requests at a time",
+		urgent: true, detail: "raise its memory limit"}}
 }

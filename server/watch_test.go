@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -21,7 +22,9 @@ func watched(t *testing.T, cfg Config, log io.Writer) *problemWatcher {
 		t.Fatal(err)
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	n := &node{cfg: cfg, files: files, log: slog.New(slog.NewTextHandler(log, nil)), catalog: catalog.New(fsm.New(fsm.Options{Logger: quiet}), "aws", quiet)}
+	n := &node{cfg: cfg, files: files, memory: memory.NewMonitor(),
+		log:     slog.New(slog.NewTextHandler(log, nil)),
+		catalog: catalog.New(fsm.New(fsm.Options{Logger: quiet}), "aws", quiet)}
 	n.watch = newProblemWatcher(n)
 	return n.watch
 }

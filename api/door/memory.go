@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A request reserves memoryPerRequest bytes, and memoryPerByte more for each byte of its URL and body.
+// A request reserves memoryPerRequest bytes, and memoryPerByte more for each byte of its URL and body. This estimates
+// what it holds at one time, which is less than all that it allocates.
 const (
 	memoryPerRequest = 64 << 10
 	memoryPerByte    = 32

@@ -7,12 +7,14 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
 
@@ -80,7 +82,9 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		// Register before the node starts, so that an early SIGHUP does not kill it.
 		signal.Notify(hangups, syscall.SIGHUP)
 		defer signal.Stop(hangups)
-		ballast := make([]byte, ballastSize)
+		memory.FollowCgroup(ctx)
+		// The ballast counts against the memory limit, so a small limit gets a small ballast.
+		ballast := make([]byte, min(ballastSize, debug.SetMemoryLimit(-1)/16))
 		defer runtime.KeepAlive(ballast)
 		s, err := server.New(cfg, server.TestHooks{Version: version})
 		if err != nil {

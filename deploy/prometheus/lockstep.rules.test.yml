@@ -754,6 +754,80 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 65m
         exp_samples: []
+  - name: LockstepMemoryLow fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_memory_used_bytes{job="lockstep",instance="a"}'
+        values: '81e7x20'
+      - series: 'lockstep_memory_limit_bytes{job="lockstep",instance="a"}'
+        values: '1e9x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples:
+          - labels: '{alertname="LockstepMemoryLow"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepMemoryLow
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, instance: a}
+            exp_annotations:
+              summary: "Little memory is left on a"
+              description: "Over four fifths of what the node may use are in use. At the limit it stores nothing new and serves few requests at a time."
+              runbook: "Raise the memory limit of the container or unit (docs/operations/README.md), or destroy secrets that are not needed."
+  - name: LockstepMemoryLow is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_memory_used_bytes{job="lockstep",instance="a"}'
+        values: '79e7x20'
+      - series: 'lockstep_memory_limit_bytes{job="lockstep",instance="a"}'
+        values: '1e9x20'
+      - series: 'lockstep_memory_used_bytes{job="lockstep",instance="b"}'
+        values: '79e7x20'
+      - series: 'lockstep_memory_limit_bytes{job="lockstep",instance="b"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples: []
+  - name: LockstepMemoryShort fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_memory_shed_total{job="lockstep",instance="a"}'
+        values: '0+1x10'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - labels: '{alertname="LockstepMemoryShort"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepMemoryShort
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: lockstep, instance: a}
+            exp_annotations:
+              summary: "a refuses requests for lack of memory"
+              description: "Clients get 429 and can retry. Health, metrics, unsealing and revocations are still served."
+              runbook: "If lockstep_memory_used_bytes stays near lockstep_memory_limit_bytes, raise the memory limit. Otherwise find the sender of large requests in the audit trail."
+  - name: LockstepMemoryShort is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_memory_shed_total{job="lockstep",instance="a"}'
+        values: '7x10'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples: []
   - name: LockstepDiskFull fires
     interval: 15s
     input_series:

@@ -190,6 +190,21 @@ groups:
           summary: "Almost no space is left for the {{ $labels.directory }} directory of {{ $labels.instance }}"
           description: "Under 256 MB are free. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
           runbook: "Free or add space now. Never delete files in the data directory."
+      - alert: LockstepMemoryLow
+        expr: lockstep_memory_used_bytes / (lockstep_memory_limit_bytes > 0) > 0.8
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Little memory is left on {{ $labels.instance }}"
+          description: "Over four fifths of what the node may use are in use. At the limit it stores nothing new and serves few requests at a time."
+          runbook: "Raise the memory limit of the container or unit (docs/operations/README.md), or destroy secrets that are not needed."
+      - alert: LockstepMemoryShort
+        expr: increase(lockstep_memory_shed_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests for lack of memory"
+          description: "Clients get 429 and can retry. Health, metrics, unsealing and revocations are still served."
+          runbook: "If lockstep_memory_used_bytes stays near lockstep_memory_limit_bytes, raise the memory limit. Otherwise find the sender of large requests in the audit trail."
       - alert: LockstepLogTrouble
         expr: lockstep_log_trouble == 1
         for: 30s

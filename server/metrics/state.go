@@ -29,6 +29,7 @@ type State struct {
 	Raft      Raft
 	Bolt      Bolt
 	Gossip    Gossip
+	Memory    Memory
 	Queues    []Queue
 	Scheduler []Due
 	Keys      []KeyCount
@@ -89,6 +90,13 @@ type Bolt struct {
 type Gossip struct {
 	Members int // members believed to be up, including this node
 	Score   int // 0 is healthy
+}
+
+// Memory describes the node's memory.
+type Memory struct {
+	Limit int64  // bytes that the node may have in use; 0 if there is no limit
+	Used  int64  // bytes in use, without garbage
+	Shed  uint64 // requests refused for lack of memory
 }
 
 // Queue describes a queue or limiter that holds requests or log entries.

@@ -194,6 +194,9 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 		return nil, nil
 	}
 	c, err := r.handler.Change(r)
+	if err == nil && r.handler.grows && r.gate.CheckGrowth != nil {
+		err = r.gate.CheckGrowth()
+	}
 	if err != nil {
 		return nil, err
 	}

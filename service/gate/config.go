@@ -139,6 +139,9 @@ type Config struct {
 	Backoff *limit.Backoff // delays responses to failed authentications; nil means no delay
 	Quota   *limit.Quota   // limits the request rate of each identity; nil means no limit
 
+	// CheckGrowth returns an error while the node has no memory for further stored data; see Grows. It may be nil.
+	CheckGrowth func() error
+
 	Observer Observer // may be nil
 	Watch    Watch    // for GetClusterStatus
 

@@ -64,6 +64,7 @@ type Handler struct {
 	urgent   bool // see Urgent
 	lasting  bool // see Lasting
 	fresh    bool // see Fresh
+	grows    bool // see Grows
 	itemized bool // see Itemized
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns its argument refusal.
@@ -99,6 +100,10 @@ func Lasting(u *Handler) { u.lasting = true }
 // Fresh marks a change whose handler has side effects, such as fetching key shares. The gate catches up with the leader
 // before it runs such a handler. Other changes are first tried on whatever state the node has.
 func Fresh(u *Handler) { u.fresh = true }
+
+// Grows marks a change that can add much to the stored data. A node refuses it while it has no spare memory, because
+// every node keeps the data in memory and could not even be unsealed with too much of it.
+func Grows(u *Handler) { u.grows = true }
 
 // WithFieldParser overrides a FieldParser for one operation. It applies to the fields whose `is` struct tag names
 // shape.

@@ -18,7 +18,7 @@ import (
 )
 
 func aliasHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateAlias] = gate.Write(nil, createAlias, gate.Replay(replayedAlias, aliasAnswer))
+	all[kms.OpCreateAlias] = gate.Write(nil, createAlias, gate.Replay(replayedAlias, aliasAnswer), gate.Grows)
 	all[kms.OpUpdateAlias] = gate.Write(nil, updateAlias, gate.Replay(replayedAlias, aliasAnswer))
 	all[kms.OpDeleteAlias] = gate.Write(nil, deleteAlias, gate.Replay(replayedAlias, gate.EmptyResponse))
 	all[kms.OpListAliases] = gate.Read(nil, listAliases)

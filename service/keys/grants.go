@@ -20,7 +20,7 @@ import (
 )
 
 func grantHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateGrant] = gate.Write(checkCreateGrant, createGrant, replayGrant,
+	all[kms.OpCreateGrant] = gate.Write(checkCreateGrant, createGrant, replayGrant, gate.Grows,
 		gate.RequestConditions(createGrantConditions), gate.WithinGrant(isNarrowerGrant),
 		gate.AuditResponse(createGrantAudit))
 	all[kms.OpListGrants] = gate.Read(nil, listGrants, gate.Conditions(grantConditions))

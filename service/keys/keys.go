@@ -56,7 +56,7 @@ const (
 
 func keyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateKey] = gate.Write(checkCreateKey, createKey, replayKey, gate.RequestConditions(createKeyConditions),
-		gate.AuditResponse(createKeyAudit))
+		gate.AuditResponse(createKeyAudit), gate.Grows)
 	all[kms.OpDescribeKey] = gate.Read(nil, DescribeKey, CreatesManagedKey("kms:DescribeKey"))
 	all[kms.OpGetKeyLastUsage] = gate.Read(nil, getKeyLastUsage)
 	all[kms.OpListKeys] = gate.Read(nil, listKeys)

@@ -17,7 +17,7 @@ import (
 // property writes all regional keys in one transaction.
 
 func regionHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpReplicateKey] = gate.Write(nil, replicateKey, replayReplicate,
+	all[kms.OpReplicateKey] = gate.Write(nil, replicateKey, replayReplicate, gate.Grows,
 		gate.RequestConditions(replicateConditions), gate.AuditResponse(replicateAudit))
 	all[kms.OpUpdatePrimaryRegion] = gate.Write(nil, updatePrimaryRegion, replayKey,
 		gate.ConditionKey("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string {

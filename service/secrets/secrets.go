@@ -30,10 +30,10 @@ func Bind(t *gate.Table) {
 	t.Parsers["SecretName"] = gate.StringParser(parseName)
 	t.Handlers[kms.OpGetSecret] = gate.Read(nil, get, gate.AuditResponse(getSecretAudit))
 	t.Handlers[kms.OpPutSecret] = gate.Write(checkPut, put, replayPut, gate.WithFieldParser("SecretVersion", parseCAS),
-		gate.AuditResponse(putSecretAudit))
+		gate.AuditResponse(putSecretAudit), gate.Grows)
 	t.Handlers[kms.OpDescribeSecret] = gate.Read(nil, describe)
 	t.Handlers[kms.OpListSecrets] = gate.Read(nil, list)
-	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replayEmpty)
+	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replayEmpty, gate.Grows)
 	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", softDeleteVersion),
 		replayEmpty)
 	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", undeleteVersion),

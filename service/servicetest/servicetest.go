@@ -253,6 +253,8 @@ type Options struct {
 	Backoff *limit.Backoff   // optional
 	Quota   *limit.Quota     // optional
 
+	CheckGrowth func() error // optional
+
 	Observer gate.Observer // optional
 	Trail    gate.Trail    // replaces the trail that searches the in-memory records
 
@@ -286,7 +288,7 @@ func (c *Cluster) Node(o Options) *Node {
 			OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
 		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
-		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider,
+		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
 	})
 	if !o.Sealed {
 		n.Unseal()
