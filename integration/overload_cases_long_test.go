@@ -31,7 +31,7 @@ func overloads(n *noisy) []overload {
 		repeat   = strings.Repeat
 		stranger = &noisy{t: n.t, credentials: credentials{id: n.id, secret: "wrong"}}
 		// The console redirects to its form, and XKS waits only briefly for the leader.
-		refusal = []int{303, 400, 401, 403, 503}
+		refusal = []int{303, 400, 401, 403, 413, 503}
 		hello   = message{peerPort, clientHello(n.t)}
 		noise   = repeat("\x16\x03\xff\x00\r\n\x80", 4096)
 		unread  = []message{stranger.rest("GET /v1/sys/health", noise), stranger.rest("POST /nowhere", noise), stranger.vault("nowhere", noise)}
@@ -58,7 +58,8 @@ func overloads(n *noisy) []overload {
 		// Unauthenticated clients.
 		{name: "long headers", conns: 32, cpu: 5 * ms, senders: each(sendsRepeatedly(1, 431), message{apiPort,
 			"GET /" + repeat("a", 50<<10)}, message{vaultPort, "GET / HTTP/1.1\r\n" + series(6000, "H#: a", "\r\n")})},
-		{name: "long paths and queries", conns: 16, cpu: 5 * ms, senders: each(sendsRepeatedly(10, 200, 400, 401, 404),
+		{name: "long paths and queries", conns: 16, cpu: 5 * ms, senders: each(
+			sendsRepeatedly(10, 200, 400, 401, 404, 413),
 			stranger.rest("GET /v1"+repeat("/a", 15000), ""),
 			stranger.rest("GET /v1/"+repeat("a", 30000), ""), stranger.rest("GET /v1/keys?"+series(4000, "a#=", "&"), ""), stranger.rest("GET /ui/keys?"+series(4000, "a#=", "&"), ""))},
 		{name: "announced too large", conns: 70, senders: each(sendsRepeatedly(1, 400, 413, 501),

@@ -71,7 +71,8 @@ func TestConstraints(t *testing.T) {
 func TestFindingsAreBounded(t *testing.T) {
 	tags := func(n int) string { return strings.Repeat(`{},`, n-1) + `{}` }
 	for _, tt := range []struct{ operation, body, starts, ends string }{
-		{"TagResource", `{"KeyId":"x","Tags":[` + tags(49_000) + `]}`, "1 validation error detected: ", "Value at 'tags' failed to satisfy constraint: Member must have length less than or equal to 200"},
+		{"TagResource", `{"KeyId":"x","Tags":[` + tags(1000) + `]}`, "1 validation error detected: ",
+			"Value at 'tags' failed to satisfy constraint: Member must have length less than or equal to 200"},
 		{"TagResource", `{"KeyId":"x","Tags":[` + tags(200) + `]}`, "20 validation errors detected: ", "Value null at 'tags.10.member.tagValue' failed to satisfy constraint: Member must not be null"},
 		{"TagResource", `{"Tags":[` + tags(200) + `]}`, "20 validation errors detected: Value null at 'keyId'", "Value null at 'tags.10.member.tagKey' failed to satisfy constraint: Member must not be null"},
 		{"Encrypt", `{"KeyId":"x","Plaintext":"AA==","GrantTokens":[` + strings.Repeat(`"",`, 49_000) + `""]}`, "1 validation error detected: ", "less than or equal to 10"},

@@ -44,6 +44,10 @@ func (n *node) Init(_ context.Context, who sys.Caller, _ *sys.InitRequest) (*sys
 	return &sys.InitAnswer{Shares: []kms.SensitiveString{"share-one", "share-two"}, SecretAccessKey: "root-secret"}, nil
 }
 
+func (n *node) Unseal(context.Context, sys.Caller, string, bool, string) (*sys.UnsealAnswer, error) {
+	return nil, kms.Errorf(kms.CodeInvalidShare, "The share is wrong.")
+}
+
 // site is a console in front of a real gate, with one visitor's cookies.
 type site struct {
 	*servicetest.Node
@@ -51,6 +55,7 @@ type site struct {
 	root    servicetest.Credentials
 	account string
 	system  *node
+	door    *door.Door
 	handler http.Handler
 	cookies map[string]string
 	log     bytes.Buffer
@@ -63,7 +68,7 @@ func newSite(t testing.TB) *site {
 	d := door.New(door.Config{Logger: slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	router := d.Router()
 	New(Config{Service: s.Service, Door: d, System: sys.New(sys.Config{Door: d}), Node: s.system, Partition: "aws", Regions: []string{"us-east-1"}, Operator: s.account}).Mount(router)
-	s.handler = d.Handler(router)
+	s.door, s.handler = d, d.Handler(router)
 	return s
 }
 

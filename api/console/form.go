@@ -50,7 +50,7 @@ func (v *visit) parseFields() (err error) {
 	if v.form, err = parseForm(fields); err != nil || !v.isPost() {
 		return err
 	}
-	// Anyone can craft a link with a query, so the query must not control what a form does. It only identifies the page.
+	// Anyone can craft a link with a query, so the query only identifies the page. It must not control the form.
 	for _, name := range pageIDParams {
 		if v.query.Has(name) {
 			v.form.Add(name, v.query.Get(name))

@@ -108,7 +108,8 @@ func (a *Admission) Do(ctx context.Context, s Service, c *gate.Call) (*gate.Resu
 		c.Refused = a.refusal
 	}
 	// Any web page can make a browser send a GET, together with the credentials that the browser keeps.
-	if q := a.request; q.Header["Sec-Fetch-Site"] != nil && (q.Method == http.MethodGet || q.Method == http.MethodHead) {
+	q := a.request
+	if (q.Method == http.MethodGet || q.Method == http.MethodHead) && q.Header["Sec-Fetch-Site"] != nil {
 		c.NoCreate = true
 	}
 	result, err := s.Do(ctx, c)

@@ -75,7 +75,33 @@ func checkDepthAndCount(body []byte) error {
 			depth--
 		}
 	}
+	if values > maxListedObjects {
+		return checkListedObjects(body)
+	}
 	return nil
+}
+
+// maxListedObjects is the maximum number of objects in a list that is a member of the body. It exceeds the size of any
+// batch. An empty object is sent in three bytes, but the decoder allocates a whole struct for it. Lists that are nested
+// deeper need no such limit, because they can only be part of a secret or a policy, which are not decoded.
+const maxListedObjects = 1024
+
+// checkListedObjects rejects a body with a list of too many objects. It leaves syntax errors to the decoder.
+func checkListedObjects(body []byte) error {
+	// The decoder reads a Buffer in place, so there is no copy to wipe.
+	d := jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true))
+	for {
+		token, err := d.ReadToken()
+		if err != nil {
+			return nil
+		}
+		if k := token.Kind(); k != '}' && k != 'n' || d.StackDepth() != 2 { // A null is decoded like an empty object.
+			continue
+		}
+		if kind, items := d.StackIndex(2); kind == '[' && items > maxListedObjects {
+			return kms.Errorf(kms.CodeValidation, "The body has a list of more than %d objects.", maxListedObjects)
+		}
+	}
 }
 
 func decodeError(err error) error {

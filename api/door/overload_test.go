@@ -75,3 +75,21 @@ func TestValuesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestListsOfObjectsAreBounded(t *testing.T) {
+	list := func(item string, n int) string { return "[" + strings.Repeat(item+",", n-1) + item + "]" }
+	for body, taken := range map[string]bool{
+		`{"A":` + list("{}", maxListedObjects) + `,"B":{}}`: true,
+		`{"A":` + list("{}", maxListedObjects+1) + `}`:      false,
+		`{"A":` + list("null", maxListedObjects+1) + `}`:    false,
+		`{"B":{"secret":` + list("{}", 10_000) + `}}`:       true,
+	} {
+		var v struct {
+			A []struct{}
+			B any
+		}
+		if err := Decode([]byte(body), &v); (err == nil) != taken {
+			t.Errorf("%.20s of %d bytes: %v", body, len(body), err)
+		}
+	}
+}

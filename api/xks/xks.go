@@ -71,6 +71,9 @@ var (
 	decrypt  = &endpoint{kms.OpDecrypt, decodeDecrypt, (*Door).decryptResponse}
 )
 
+// keyEndpoints holds the endpoints below a key, by the last segment of their path.
+var keyEndpoints = map[string]*endpoint{"metadata": metadata, "encrypt": encrypt, "decrypt": decrypt}
+
 // find returns the endpoint for an escaped path, along with the region and key that the path names. It does not check
 // that the key exists; the service does so after it has authenticated the caller.
 func (d *Door) find(path string) (a *endpoint, region, key string) {
@@ -87,7 +90,7 @@ func (d *Door) find(path string) (a *endpoint, region, key string) {
 	if !ours || !isKeyID(key) {
 		return nil, "", ""
 	}
-	return map[string]*endpoint{"metadata": metadata, "encrypt": encrypt, "decrypt": decrypt}[name], region, key
+	return keyEndpoints[name], region, key
 }
 
 // isKeyID reports whether s is a well-formed externalKeyId.

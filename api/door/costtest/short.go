@@ -1,0 +1,6 @@
+//go:build !long
+
+package costtest
+
+// long selects every shape at every size.
+const long = false
