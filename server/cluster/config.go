@@ -79,7 +79,7 @@ type Timing struct {
 	// failure. The default is 2 s.
 	Propose time.Duration
 	Confirm time.Duration // timeout of Confirm: 1 s
-	PollGap time.Duration // minimum time between the calls to the leader that Confirm triggers: 5 ms
+	PollGap time.Duration // time between the calls to the leader when many callers of Confirm share them: 5 ms
 
 	Join           time.Duration // interval between attempts to form or join the cluster: 250 ms
 	Contact        time.Duration // a member heard from within this time counts as alive and is not replaced: 5 s

@@ -95,8 +95,8 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.pollNow = make(chan struct{}, 1)
-	n.readIndexRounds = rpc.NewShared(n.ctx, 0, n.readIndexRound)
-	n.polls = rpc.NewShared(n.ctx, n.timing.PollGap, n.poll)
+	n.readIndexRounds = rpc.NewShared(n.ctx, rpc.Pace{}, n.readIndexRound)
+	n.polls = rpc.NewShared(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)
 	n.proposer = propose.New(n.ctx, n.proposerConfig())
 	err := n.activateRecovery()
 	if err != nil {

@@ -90,6 +90,19 @@ type pollResult struct {
 	boundDecreases uint64 // leaseKeeper.boundDecreases when the poll was sent
 }
 
+// pollShare is the part of the leader's time that is set aside for one poll.
+const pollShare = 100 * time.Microsecond
+
+// pollGap returns the average time from a poll with the given number of callers until this node's next poll.
+//
+// The gap grows with the members, so that together they send at most one poll per pollShare, or one each per
+// Timing.PollGap if that is more. In a small cluster that gap is shorter than a poll, so a single caller does not wait.
+// The gap also grows with the callers, because a crowd gains little from frequent polls and can share a few.
+func (n *Node) pollGap(callers int) time.Duration {
+	members := max(1, len(n.raft.Servers()))
+	return min(time.Duration(callers*members)*pollShare, n.timing.PollGap)
+}
+
 // poll reports this node's status to the leader, and learns up to which index it must apply the log to renew its lease.
 func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)

@@ -9,28 +9,38 @@ import (
 )
 
 // Shared runs f on behalf of concurrent callers, one run at a time. Callers share a run only if they asked before it
-// began, so a result is never older than the call. gap is the minimum time between the starts of two runs.
+// began, so a result is never older than the call.
 type Shared[T any] struct {
-	ctx context.Context
-	gap time.Duration
-	f   func(ctx context.Context) (T, error)
+	ctx  context.Context
+	pace Pace
+	f    func(ctx context.Context) (T, error)
 
-	mu        sync.Mutex
-	running   bool          // guarded by mu
-	next      *sharedRun[T] // guarded by mu: the run that has not started; nil if no caller waits
-	lastStart time.Time     // start of the last run; owned by the runAll goroutine
+	mu      sync.Mutex
+	running bool          // guarded by mu
+	next    *sharedRun[T] // guarded by mu: the run that has not started; nil if no caller waits
+	nextDue time.Time     // when the next run is due by pace.Gap; owned by the runAll goroutine
+}
+
+// Pace limits how often a Shared runs. The zero value sets no limit.
+type Pace struct {
+	// Gap returns the time from the start of a run with the given number of callers until the next run is due.
+	Gap func(callers int) time.Duration
+	// Burst is how long before it is due a run may start. The time is added to the next gap, so the average rate
+	// holds. Without it, a gap below a millisecond would last as long as the system's shortest sleep.
+	Burst time.Duration
 }
 
 // sharedRun is one run of f. value and err are set before done is closed.
 type sharedRun[T any] struct {
-	done  chan struct{}
-	value T
-	err   error
+	callers int // guarded by Shared.mu until the run starts
+	done    chan struct{}
+	value   T
+	err     error
 }
 
 // NewShared returns a Shared that passes ctx to every run of f.
-func NewShared[T any](ctx context.Context, gap time.Duration, f func(context.Context) (T, error)) *Shared[T] {
-	return &Shared[T]{ctx: ctx, gap: gap, f: f}
+func NewShared[T any](ctx context.Context, pace Pace, f func(context.Context) (T, error)) *Shared[T] {
+	return &Shared[T]{ctx: ctx, pace: pace, f: f}
 }
 
 // Ask waits for the result of a run that began after the call.
@@ -40,6 +50,7 @@ func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 		g.next = &sharedRun[T]{done: make(chan struct{})}
 	}
 	s := g.next
+	s.callers++
 	if !g.running {
 		g.running = true
 		go g.runAll()
@@ -56,14 +67,19 @@ func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 
 func (g *Shared[T]) runAll() {
 	for more := true; more; {
-		if rest := g.gap - time.Since(g.lastStart); rest > 0 {
+		if rest := time.Until(g.nextDue.Add(-g.pace.Burst)); rest > 0 {
 			transport.Pause(g.ctx, rest) // If ctx ends, waiting callers get the context's error from f.
 		}
 		g.mu.Lock()
 		s := g.next
 		g.next = nil
 		g.mu.Unlock()
-		g.lastStart = time.Now()
+		if g.pace.Gap != nil {
+			if now := time.Now(); now.After(g.nextDue) {
+				g.nextDue = now
+			}
+			g.nextDue = g.nextDue.Add(g.pace.Gap(s.callers))
+		}
 		s.value, s.err = g.f(g.ctx)
 		close(s.done)
 		g.mu.Lock()

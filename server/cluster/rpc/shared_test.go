@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // A run is shared only by the callers that asked before it began.
@@ -12,7 +13,7 @@ func TestShared(t *testing.T) { synctest.Test(t, testShared) }
 
 func testShared(t *testing.T) {
 	begin, runs := make(chan struct{}), 0
-	g := NewShared(context.Background(), 0, func(context.Context) (int, error) {
+	g := NewShared(context.Background(), Pace{}, func(context.Context) (int, error) {
 		runs++
 		n := runs
 		<-begin
@@ -41,8 +42,28 @@ func testShared(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	blocked := NewShared(context.Background(), 0, func(context.Context) (int, error) { <-t.Context().Done(); return 0, nil })
+	blocked := NewShared(context.Background(), Pace{}, func(context.Context) (int, error) {
+		<-t.Context().Done()
+		return 0, nil
+	})
 	if _, err := blocked.Ask(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
+}
+
+// An idle period earns no more runs than Pace.Burst allows.
+func TestSharedKeepsItsPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pace := Pace{Gap: func(int) time.Duration { return time.Second }, Burst: 3 * time.Second}
+		g := NewShared(t.Context(), pace, func(context.Context) (time.Time, error) { return time.Now(), nil })
+		for range 2 {
+			began := time.Now()
+			for run, want := range []time.Duration{0, 0, 0, 0, time.Second, 2 * time.Second} {
+				if at, _ := g.Ask(t.Context()); at.Sub(began) != want {
+					t.Fatalf("run %d began after %v, want %v", run, at.Sub(began), want)
+				}
+			}
+			time.Sleep(time.Hour)
+		}
+	})
 }
