@@ -89,7 +89,7 @@ func TestLogTimeIsSetBack(t *testing.T) {
 				t.Errorf("%s at level %d: log time %d, stamps %d, %d", name, level, v.LogTime(), a.Stamp, oldest)
 			}
 			if read, err := VerifySnapshot(bytes.NewReader(persist(t, n.FSM))); err != nil ||
-				read.Digest() != v.Digest() {
+				read.Digest != v.Digest() {
 				t.Errorf("%s at level %d: the snapshot is of another state: %v", name, level, err)
 			}
 		}
@@ -109,7 +109,7 @@ func TestRetryMemoryOutlastsAJump(t *testing.T) {
 			t.Errorf("at level %d it is remembered: %v", level, is)
 		}
 		read, err := VerifySnapshot(bytes.NewReader(persist(t, n.FSM)))
-		if err != nil || read.Digest() != n.View().Digest() {
+		if err != nil || read.Digest != n.View().Digest() {
 			t.Errorf("at level %d the digest is not that of the state: %v", level, err)
 		}
 		n.now += LongMemory

@@ -50,9 +50,12 @@ func (s *sum) append(b []byte) []byte {
 // Digest returns the digest of the whole state of the view.
 func (v *View) Digest() [32]byte { return v.t.digest() }
 
-func (t *tables) digest() [32]byte {
-	b := t.sum.append(append(make([]byte, 0, 256), labelState...))
-	return sha256.Sum256(t.appendMeta(b))
+func (t *tables) digest() [32]byte { return stateDigest(t.sum, t.appendMeta(nil)) }
+
+// stateDigest returns the digest of a state with the given sum of elements. meta is the result of appendMeta.
+func stateDigest(elements sum, meta []byte) [32]byte {
+	b := elements.append(append(make([]byte, 0, 256), labelState...))
+	return sha256.Sum256(append(b, meta...))
 }
 
 // appendMeta appends the parts of the state that are not in any table. The same bytes form the meta section of a
@@ -92,6 +95,12 @@ type hasher struct{ scratch []byte }
 
 func (s *hasher) hashRecord(kind Kind, id ID, e *entry) [32]byte {
 	s.scratch = e.append(append(s.scratch[:0], labelRecord...), kind, id)
+	return sha256.Sum256(s.scratch)
+}
+
+// hashEncodedRecord is like hashRecord, for a record as a snapshot holds it.
+func (s *hasher) hashEncodedRecord(encoded []byte) [32]byte {
+	s.scratch = append(append(s.scratch[:0], labelRecord...), encoded...)
 	return sha256.Sum256(s.scratch)
 }
 

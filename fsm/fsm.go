@@ -187,8 +187,8 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
-	s, err := readSnapshot(r, f.state.maxMemos, keepWholeEntry)
-	if err != nil {
+	s := newState(f.state.maxMemos)
+	if err := (&restorer{state: s}).read(r); err != nil {
 		return err
 	}
 	f.state = s

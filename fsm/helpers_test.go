@@ -136,6 +136,11 @@ func checkInvariants(t tester, v *View) {
 			return true
 		})
 	}
+	staged := 0
+	v.Ascend(KindStaged, "", func(_ ID, r Record) bool { staged += len(r.Body); return true })
+	if v.StagedBytes() != int64(staged) {
+		t.Fatalf("%d staged bytes, counted %d", v.StagedBytes(), staged)
+	}
 	if n, _ := v.Tombstones(); n != tombstones {
 		t.Fatalf("%d tombstones, counted %d", n, tombstones)
 	}

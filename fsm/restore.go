@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -179,6 +178,9 @@ func (v *View) StagedAt() (last int64) {
 	return last
 }
 
+// StagedBytes returns the size of the backups that are staged for a restore, in full or in part.
+func (v *View) StagedBytes() int64 { return v.t.stagedBytes }
+
 // BroughtID is the id of the KindRestore record that is written when the KindStaged records with the parts of a backup
 // are deleted. Its timestamp lets BroughtAt report that time even after the parts' tombstones have been dropped.
 const BroughtID ID = "brought"
@@ -282,50 +284,59 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 		return nil, err
 	}
 	hash := sha256.New()
-	from, err := readSnapshot(io.TeeReader(s.openStaged(w.Stage, w.Parts), hash), s.maxMemos, keepWholeEntry)
+	n := newState(s.maxMemos)
+	err = (&restorer{state: n, skipMemos: true}).read(io.TeeReader(s.openStaged(w.Stage, w.Parts), hash))
 	switch {
 	case err != nil:
 		return nil, err
 	case [32]byte(hash.Sum(nil)) != w.Hash:
 		return nil, errors.New("the staged state is another one")
-	case w.Epoch <= s.epoch || w.Epoch <= from.epoch:
+	case w.Epoch <= s.epoch || w.Epoch <= n.epoch:
 		return nil, errors.New("its epoch is not above both states'")
-	case from.level > s.level:
-		return nil, fmt.Errorf("the staged state has level %d, and the cluster has not taken it", from.level)
+	case n.level > s.level:
+		return nil, fmt.Errorf("the staged state has level %d, and the cluster has not taken it", n.level)
 	}
-	n := newState(s.maxMemos)
-	n.epoch, n.index, n.logTime = w.Epoch, s.index, max(s.logTime, from.logTime)
-	floor := max(s.highestRevision(), from.highestRevision(), w.Epoch)
-	var scopes []ScopeID // one element for each record in each scope
+	floor := max(s.highestRevision(), n.highestRevision(), w.Epoch)
+	n.epoch, n.index, n.logTime, n.level = w.Epoch, s.index, max(s.logTime, n.logTime), 0
 	for kind := Kind(1); kind.valid(); kind++ {
 		n.floors[kind] = floor
-		source := from
 		switch kind {
 		case KindNode, KindLevel:
-			source, n.floors[kind] = s, s.floors[kind]
+			n.floors[kind] = s.floors[kind]
+			n.dropKind(kind)
+			n.copyKind(kind, s)
 		case KindStaged, KindRestore, KindRekey:
-			continue
+			n.dropKind(kind)
 		}
-		source.records[kind].All(func(id ID, e *entry) bool {
-			n.records[kind].Load(id, e)
-			n.addDerived(kind, id, e)
-			for i := range e.numScopes() {
-				scopes = append(scopes, e.scope(i))
-			}
-			return true
-		})
 	}
-	slices.SortFunc(scopes, func(a, b ScopeID) int { return bytes.Compare(a[:], b[:]) })
-	for len(scopes) > 0 {
-		id, members := scopes[0], 0
-		for members < len(scopes) && scopes[members] == id {
-			members++
-		}
-		n.putScope(id, scope{revision: s.index, members: uint64(members)})
-		scopes = scopes[members:]
-	}
+	n.floors[0] = 0 // A snapshot has a floor for this number, although no kind has it.
+	n.scopes.Snapshot().All(func(id ScopeID, _ scope) bool { n.updateScope(id, 0); return true })
 	if !s.hasKeys() {
 		n.markLogStart()
 	}
 	return n, nil
+}
+
+// dropKind removes all records and tombstones of a kind.
+func (s *state) dropKind(kind Kind) {
+	s.records[kind].Snapshot().All(func(id ID, e *entry) bool {
+		s.records[kind].Delete(id)
+		s.removeDerived(kind, id, e)
+		for i := range e.numScopes() {
+			s.updateScope(e.scope(i), -1)
+		}
+		return true
+	})
+}
+
+// copyKind adds the records and tombstones of a kind from another state. s must have none of that kind.
+func (s *state) copyKind(kind Kind, from *state) {
+	from.records[kind].All(func(id ID, e *entry) bool {
+		s.records[kind].Load(id, e)
+		s.addDerived(kind, id, e)
+		for i := range e.numScopes() {
+			s.updateScope(e.scope(i), 1)
+		}
+		return true
+	})
 }

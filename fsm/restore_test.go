@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ func (n *node) stage(id StageID, snapshot []byte) Switch {
 	if err != nil {
 		n.t.Fatalf("%v", err)
 	}
-	w := Switch{Epoch: NextEpoch(n.now, 7, n.View().Epoch(), v.Epoch()), Stage: id, Hash: sha256.Sum256(snapshot)}
+	w := Switch{Epoch: NextEpoch(n.now, 7, n.View().Epoch(), v.Epoch), Stage: id, Hash: sha256.Sum256(snapshot)}
 	for len(snapshot) > 0 {
 		part := snapshot[:min(len(snapshot), 100)]
 		snapshot = snapshot[len(part):]
@@ -252,5 +253,30 @@ func TestSwitchHasOneForm(t *testing.T) {
 		if _, err := EncodeBatch(start, []Txn{x}); err == nil {
 			t.Errorf("%x may be proposed", bad)
 		}
+	}
+}
+
+// Nodes of different releases apply the same restore, so its result must never change.
+func TestRestoredStateIsFixed(t *testing.T) {
+	clearText := func(kind Kind, id ID, scopes ...ScopeID) Write {
+		return Write{Kind: kind, ID: id, Revision: 50, Body: []byte("clear"), Scopes: scopes}
+	}
+	old := newNode(t)
+	populate(old)
+	rekey := key("rekey", 70, scopeID(2), scopeID(4))
+	rekey.Kind, rekey.Term = KindRekey, 9
+	old.commit(Applied, txn(10, levelWrite(2, 1), rekey, clearText(KindNode, "a", scopeID(1)),
+		clearText(KindStaged, "part", scopeID(5)), clearText(KindRestore, ReleasedID), drop(clearText(KindNode, "b"))))
+	old.state.floors[0] = 3
+	old.commit(Applied, txn(11, key("e", 60)))
+
+	n := newNode(t)
+	n.commit(Applied, txn(1, levelWrite(2, 4), levelWrite(3, 5), clearText(KindNode, "c", scopeID(2), scopeID(6)),
+		drop(clearText(KindNode, "d"))))
+	n.commit(Applied, n.switchTxn(n.stage(StageID{1}, persist(t, old.FSM))))
+	checkInvariants(t, n.View())
+	const want = "3464359d7ec1f2f11760b651e2d2c71f91cea642beb337b91fa76c267dec1a4f"
+	if got := fmt.Sprintf("%x", n.View().Digest()); got != want {
+		t.Errorf("the restored state has the digest %s", got)
 	}
 }

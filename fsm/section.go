@@ -18,13 +18,15 @@ type section struct {
 	records []decodedRecord
 	memos   []decodedMemo
 	hasher
+
+	withEntries bool // whether to copy each record into an entry
 }
 
 type decodedRecord struct {
-	kind Kind
-	id   ID
-	*entry
-	hash [32]byte // the record's contribution to the state digest
+	Ref
+	Record          // The body points into the section's bytes.
+	entry  *entry   // nil unless section.withEntries is set
+	hash   [32]byte // the record's contribution to the state digest
 }
 
 type decodedMemo struct {
@@ -81,6 +83,7 @@ func (r *reader) readUntilEnd(read func(*reader) error) error {
 }
 
 func (s *section) decodeRecord(r *reader) error {
+	start := r.data
 	r.tuple(8)
 	kind := Kind(r.uint(math.MaxUint8))
 	id := ID(r.bytes(1, MaxID))
@@ -99,8 +102,15 @@ func (s *section) decodeRecord(r *reader) error {
 	if deleted && len(scopes) > 0 {
 		return errors.New("a tombstone is in a scope")
 	}
-	e := newEntry(revision, term, deleted, stamp, body, scopes)
-	s.records = append(s.records, decodedRecord{kind, id, e, s.hashRecord(kind, id, e)})
+	d := decodedRecord{
+		Ref:    Ref{kind, id},
+		Record: Record{Revision: revision, Term: term, Deleted: deleted, Stamp: stamp, Body: body, Scopes: scopes},
+		hash:   s.hashEncodedRecord(start[:len(start)-len(r.data)]),
+	}
+	if s.withEntries {
+		d.entry = newEntry(revision, term, deleted, stamp, body, scopes)
+	}
+	s.records = append(s.records, d)
 	return nil
 }
 

@@ -54,30 +54,6 @@ const (
 // ErrSnapshot is wrapped by every error about a snapshot that is damaged or that this release cannot read.
 var ErrSnapshot = errors.New("fsm: the snapshot is damaged or not of this release")
 
-// VerifySnapshot reads a snapshot and verifies every section, every record, the counts and the digest. The returned
-// view has only the record ids and the seal configuration. All other records have no body.
-func VerifySnapshot(r io.Reader) (*View, error) {
-	s, err := readSnapshot(r, 0, func(kind Kind, e *entry) *entry {
-		switch {
-		case kind == KindSealConfig:
-			return e
-		case e.deleted():
-			return &deletedStubEntry
-		}
-		return &stubEntry
-	})
-	if err != nil {
-		return nil, err
-	}
-	return s.snapshot(), nil
-}
-
-// stubEntry and deletedStubEntry are placeholders for live and deleted records of which only the id is kept.
-var stubEntry, deletedStubEntry = *newEntry(0, 0, false, 0, nil, nil), *newEntry(0, 0, true, 0, nil, nil)
-
-// keepWholeEntry is the keep function for readSnapshot that retains every entry unchanged.
-func keepWholeEntry(_ Kind, e *entry) *entry { return e }
-
 // snapshot is a raft.FSMSnapshot.
 type snapshot struct{ view *View }
 
@@ -158,12 +134,19 @@ func (s *sectionWriter) flush(kind byte) {
 	s.number++
 }
 
-// restorer builds a state from sections.
+// restorer verifies the sections of a snapshot and builds a state from them. It can leave parts of the snapshot out of
+// the state, and verifies those parts all the same.
 type restorer struct {
 	*state
-	keep       func(Kind, *entry) *entry // returns the part of a verified record that is kept in memory
-	scopeSizes map[ScopeID]uint64        // records counted in each scope; an entry is deleted once it is verified
+	// visit, if set, receives the records. The state then gets neither records nor scopes.
+	visit     func(Ref, Record) error
+	skipMemos bool // leave the remembered transactions out of the state
 
+	skippedSum   sum                // sum of the hashes of the elements that were left out
+	skippedMemos []TxnID            // ids of the remembered transactions that were left out
+	scopeSizes   map[ScopeID]uint64 // records counted in each scope; an entry is deleted once it is verified
+
+	meta                               []byte // payload of the meta section
 	recordCount, scopeCount, memoCount uint64 // counts from the meta section, decremented as items are read
 	digest                             [32]byte
 
@@ -201,32 +184,34 @@ func SnapshotTime(r io.Reader) (int64, error) {
 	return rs.logTime, nil
 }
 
-func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*state, error) {
+// read reads and verifies a whole snapshot.
+func (rs *restorer) read(r io.Reader) error {
 	if err := readHead(r); err != nil {
-		return nil, err
+		return err
 	}
-	rs := &restorer{state: newState(limit), keep: keep, scopeSizes: map[ScopeID]uint64{}}
+	rs.scopeSizes = map[ScopeID]uint64{}
 	spare := new(section)
 	sections := func(yield func(*section) bool) {
 		for number, more := uint32(0), true; more; number++ {
 			s := spare.read(r, number)
+			s.withEntries = rs.visit == nil
 			spare, more = new(section), s.err == nil && s.kind() != sectionEnd
 			more = yield(s) && more
 		}
 	}
 	for s := range parallel.Map(sections, (*section).decode) {
 		if err := rs.addSection(s); err != nil {
-			return nil, fmt.Errorf("%w: section %d: %w", ErrSnapshot, s.number, err)
+			return fmt.Errorf("%w: section %d: %w", ErrSnapshot, s.number, err)
 		}
 		spare = s
 	}
 	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || err != io.EOF {
-		return nil, fmt.Errorf("%w: it does not end where it should", ErrSnapshot)
+		return fmt.Errorf("%w: it does not end where it should", ErrSnapshot)
 	}
 	if err := rs.finish(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
+		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	return rs.state, nil
+	return nil
 }
 
 // addSection adds a decoded section to the state.
@@ -264,6 +249,7 @@ func each[T any](items []T, take func(*T) error) error {
 }
 
 func (rs *restorer) readMeta(r *reader) error {
+	rs.meta = bytes.Clone(r.data)
 	r.tuple(7)
 	rs.epoch = r.uint(math.MaxUint64)
 	rs.index = r.uint(math.MaxUint64)
@@ -282,19 +268,23 @@ func (rs *restorer) readMeta(r *reader) error {
 }
 
 func (rs *restorer) addRecord(r *decodedRecord) error {
-	if r.stamp > rs.logTime {
+	if r.Stamp > rs.logTime {
 		return errBounds
 	}
-	if r.kind < rs.lastKind || r.kind == rs.lastKind && r.id <= rs.lastID {
+	if r.Kind < rs.lastKind || r.Kind == rs.lastKind && r.ID <= rs.lastID {
 		return errors.New("records are out of order")
 	}
-	rs.lastKind, rs.lastID = r.kind, r.id
-	rs.records[r.kind].Load(r.id, rs.keep(r.kind, r.entry))
-	rs.addDerivedHashed(r.kind, r.id, r.entry, r.hash)
+	rs.lastKind, rs.lastID = r.Kind, r.ID
 	rs.recordCount--
-	for i := range r.numScopes() {
-		rs.scopeSizes[r.scope(i)]++
+	for _, id := range r.Scopes {
+		rs.scopeSizes[id]++
 	}
+	if rs.visit != nil {
+		rs.skippedSum.add(r.hash)
+		return rs.visit(r.Ref, r.Record)
+	}
+	rs.records[r.Kind].Load(r.ID, r.entry)
+	rs.addDerivedHashed(r.Kind, r.ID, r.entry, r.hash)
 	return nil
 }
 
@@ -310,8 +300,12 @@ func (rs *restorer) readScope(r *reader) error {
 		return fmt.Errorf("scope %v has %d members, counted %d", id, sc.members, rs.scopeSizes[id])
 	}
 	delete(rs.scopeSizes, id)
-	rs.putScope(id, sc)
 	rs.scopeCount--
+	if rs.visit != nil {
+		rs.skippedSum.add(rs.hashScope(id, sc))
+	} else {
+		rs.putScope(id, sc)
+	}
 	return nil
 }
 
@@ -323,9 +317,20 @@ func (rs *restorer) addMemo(m *decodedMemo) error {
 		return errors.New("remembered transactions are out of order")
 	}
 	rs.lastMemoStamp[queueIndex(m.long)] = m.stamp
-	rs.enqueue(m.memo, m.hash)
 	rs.memoCount--
+	if rs.skipMemos {
+		rs.skippedSum.add(m.hash)
+		rs.skippedMemos = append(rs.skippedMemos, m.id)
+	} else {
+		rs.enqueue(m.memo, m.hash)
+	}
 	return nil
+}
+
+// allDistinct sorts ids and reports whether they all differ.
+func allDistinct(ids []TxnID) bool {
+	slices.SortFunc(ids, func(a, b TxnID) int { return bytes.Compare(a[:], b[:]) })
+	return len(slices.Compact(ids)) == len(ids)
 }
 
 // indexMemos inserts the remembered transactions from rs.queues into the tree rs.memos, and reports whether their ids
@@ -355,10 +360,12 @@ func (rs *restorer) finish() error {
 	if rs.recordCount != 0 || rs.scopeCount != 0 || rs.memoCount != 0 || len(rs.scopeSizes) != 0 {
 		return errors.New("tables are not as long as it says")
 	}
-	if !rs.indexMemos() {
+	if !rs.indexMemos() || !allDistinct(rs.skippedMemos) {
 		return errors.New("a transaction is remembered twice")
 	}
-	if rs.state.digest() != rs.digest {
+	total := rs.sum
+	total.add([32]byte(rs.skippedSum.append(nil)))
+	if stateDigest(total, rs.meta) != rs.digest {
 		return errors.New("the state digest does not match")
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"testing"
 )
@@ -42,22 +43,23 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if again := persist(t, other.FSM); !bytes.Equal(again, data) {
 		t.Fatal("the snapshot of the restored state differs")
 	}
-	v, err := VerifySnapshot(bytes.NewReader(data))
-	if err != nil {
-		t.Fatal(err)
+	visited := uint64(0)
+	summary, err := ScanSnapshot(bytes.NewReader(data), func(ref Ref, r Record) error {
+		if want, _ := n.View().GetAny(ref.Kind, ref.ID); !reflect.DeepEqual(r, want) {
+			t.Errorf("%v is scanned as %+v, want %+v", ref, r, want)
+		}
+		visited++
+		return nil
+	})
+	if err != nil || summary != n.View().Summary() || visited != summary.Records || summary.Keys != 2 {
+		t.Fatalf("%d records scanned: %+v, %v", visited, summary, err)
 	}
-	sameState(t, n.View(), v)
 	if at, err := SnapshotTime(bytes.NewReader(data)); at != n.View().LogTime() || err != nil {
 		t.Errorf("its time is %d, %v", at, err)
 	}
 	data[len(snapshotMagic)+2+sectionHeaderSize+4] ^= 1
 	if at, err := SnapshotTime(bytes.NewReader(data)); !errors.Is(err, ErrSnapshot) {
 		t.Errorf("of a damaged one it is %d, %v", at, err)
-	}
-	config, _ := v.Get(KindSealConfig, "config")
-	a, known := v.Get(KindKey, "a")
-	if _, live := v.Get(KindKey, "c"); v.Epoch() != 1 || v.Count(KindKey) != 3 || string(config.Body) != "clear" || !known || len(a.Body) != 0 || live {
-		t.Errorf("what was verified has %d keys, %q and %q", v.Count(KindKey), config.Body, a.Body)
 	}
 	// Both nodes behave alike from here on, because guards, retries and floors were restored.
 	other.index, other.now = n.index, n.now
@@ -176,6 +178,23 @@ func assemble(list []rawSection) []byte {
 	return out.Bytes()
 }
 
+// mustRefuse checks that each way of reading a snapshot refuses it: loading it, scanning it, and restoring it through
+// the log.
+func mustRefuse(t *testing.T, name string, data []byte) {
+	t.Helper()
+	if err := restore(newNode(t).FSM, data); !errors.Is(err, ErrSnapshot) {
+		t.Errorf("%s, loaded: %v", name, err)
+	}
+	if _, err := VerifySnapshot(bytes.NewReader(data)); !errors.Is(err, ErrSnapshot) {
+		t.Errorf("%s, scanned: %v", name, err)
+	}
+	n, w := newNode(t), Switch{Epoch: 2, Parts: 1, Hash: sha256.Sum256(data)}
+	n.commit(Applied, txn(1, Write{Kind: KindStaged, ID: w.Stage.PartID(0), Revision: 1, Body: data}))
+	if _, err := n.state.buildRestoredState(w.Encode()); !errors.Is(err, ErrSnapshot) {
+		t.Errorf("%s, restored: %v", name, err)
+	}
+}
+
 // TestForgedSnapshot checks that counts, order and the digest expose a forged snapshot whose sections are each valid.
 func TestForgedSnapshot(t *testing.T) {
 	n := newNode(t)
@@ -210,10 +229,7 @@ func TestForgedSnapshot(t *testing.T) {
 		"scope count":    payload(0, func(p []byte) []byte { p[len(p)-2]++; return p }),
 		"record count":   payload(0, func(p []byte) []byte { p[len(p)-3]++; return p }),
 	} {
-		other := newNode(t)
-		if err := restore(other.FSM, assemble(forge(slices.Clone(good)))); !errors.Is(err, ErrSnapshot) {
-			t.Errorf("%s: %v", name, err)
-		}
+		mustRefuse(t, name, assemble(forge(slices.Clone(good))))
 	}
 }
 
@@ -237,6 +253,11 @@ func TestSnapshotOfAWrongState(t *testing.T) {
 			s.remember(&memo{id: txnID(90), index: 1, stamp: s.logTime})
 			s.remember(&memo{id: txnID(90), index: 2, stamp: s.logTime})
 		},
+		"transaction twice, and counted twice": func(s *state) {
+			s.remember(&memo{id: txnID(90), index: 1, stamp: s.logTime})
+			s.remember(&memo{id: txnID(90), index: 2, stamp: s.logTime})
+			s.memos.Set(txnID(91), nil)
+		},
 		"transaction of no id": func(s *state) { s.remember(&memo{index: 1, stamp: s.logTime}) },
 	} {
 		n := newNode(t)
@@ -246,9 +267,7 @@ func TestSnapshotOfAWrongState(t *testing.T) {
 		if err := n.state.snapshot().WriteSnapshot(&out); err != nil {
 			t.Fatal(err)
 		}
-		if err := restore(newNode(t).FSM, out.Bytes()); !errors.Is(err, ErrSnapshot) {
-			t.Errorf("%s: %v", name, err)
-		}
+		mustRefuse(t, name, out.Bytes())
 	}
 }
 
@@ -264,9 +283,7 @@ func TestSnapshotOutOfOrder(t *testing.T) {
 	}
 	first := list[1].payload[:len(list[1].payload)-len(r.data)]
 	list[1].payload = append(bytes.Clone(r.data), first...)
-	if err := restore(newNode(t).FSM, assemble(list)); !errors.Is(err, ErrSnapshot) {
-		t.Fatal(err)
-	}
+	mustRefuse(t, "the first record last", assemble(list))
 }
 
 func TestSnapshotOfAnotherVersion(t *testing.T) {
@@ -382,7 +399,7 @@ func TestFloorsOfLaterKinds(t *testing.T) {
 		for range floors + 3 {
 			b = appendUint(b, 0)
 		}
-		rs := &restorer{state: newState(0), keep: keepWholeEntry}
+		rs := &restorer{state: newState(0)}
 		if err := rs.readMeta(&reader{data: b}); (err == nil) != ok {
 			t.Errorf("%d floors of 0: %v", floors, err)
 		}

@@ -29,6 +29,8 @@ type tables struct {
 	level uint32
 	// oldest keyring term that may still be used (see terms.go); 0 if none has been retired
 	oldestTerm uint32
+	// size of the bodies of the live KindStaged records
+	stagedBytes int64
 
 	// checkpoint is the last checkpoint that this node has computed since it started. It is not part of the replicated
 	// state.
@@ -89,6 +91,14 @@ func (e *entry) inScope(id ScopeID) bool {
 }
 
 func (e *entry) body() string { return e.data[entryHeaderSize+e.numScopes()*len(ScopeID{}):] }
+
+// liveSize returns the length of the body, or 0 for a tombstone.
+func (e *entry) liveSize() int64 {
+	if e.deleted() {
+		return 0
+	}
+	return int64(len(e.body()))
+}
 
 func (e *entry) record() Record {
 	r := Record{Revision: e.revision, Term: e.term(), Deleted: e.deleted(), Stamp: e.stamp, Body: []byte(e.body())}
@@ -300,7 +310,7 @@ func (t *tables) snapshot() *View {
 }
 
 // addDerived accounts for a record that has been added to s.records. It updates the digest, the list of tombstones, the
-// counts by keyring term, the level and the oldest term. It does not update the scopes.
+// counts by keyring term, the level, the oldest term and the staged bytes. It does not update the scopes.
 func (s *state) addDerived(kind Kind, id ID, e *entry) {
 	s.addDerivedHashed(kind, id, e, s.hashRecord(kind, id, e))
 }
@@ -316,6 +326,8 @@ func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 		s.level = max(s.level, levelOf(id))
 	case KindOldestTerm:
 		s.oldestTerm = binary.BigEndian.Uint32([]byte(e.body()))
+	case KindStaged:
+		s.stagedBytes += e.liveSize()
 	}
 }
 
@@ -326,6 +338,9 @@ func (s *state) removeDerived(kind Kind, id ID, e *entry) {
 		s.tombstones.Delete(tombstone{e.stamp, kind, id})
 	}
 	s.countTerm(e, false)
+	if kind == KindStaged {
+		s.stagedBytes -= e.liveSize()
+	}
 }
 
 // putScope stores a scope's revision and size, or deletes the scope if it is empty.

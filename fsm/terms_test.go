@@ -35,8 +35,8 @@ func TestOldestTerm(t *testing.T) {
 	if err := n.View().WriteSnapshot(&saved); err != nil {
 		t.Fatal(err)
 	}
-	again, err := readSnapshot(&saved, DefaultRetryLimit, keepWholeEntry)
-	if err != nil || again.oldestTerm != 2 {
+	again := &restorer{state: newState(DefaultRetryLimit)}
+	if err := again.read(&saved); err != nil || again.oldestTerm != 2 {
 		t.Fatalf("the snapshot has the oldest term %v, %v", again, err)
 	}
 }

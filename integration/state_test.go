@@ -36,7 +36,7 @@ func readState(t testing.TB, dir string) *storedState {
 			}
 			v, err := fsm.VerifySnapshot(bytes.NewReader(raw))
 			if err == nil {
-				s.snapshots[v.Index()] = raw
+				s.snapshots[v.Index] = raw
 			}
 			return err
 		},

@@ -336,6 +336,7 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 	// Note now which members are unsealed, so that this node can unseal them after a restart. In a rolling restart, the
 	// next member may go down as soon as this node serves.
 	n.peerUnsealer.ProbeAll(unsealCtx, b, c.Wrappers)
+	n.freeRestoredUpload()
 	switch err := n.catalog.Unseal(unsealCtx, b); { // Unseal wipes b on failure.
 	case n.closed.Load(): // The server has shut down, so nothing else would wipe the keys.
 		n.catalog.Seal()

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -26,6 +27,17 @@ func (n *node) sealAfterRestore() {
 	n.anchors.Forget()
 	n.log.Warn("the cluster was restored from a backup: the node is sealed; unseal it with the backup's key shares")
 	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
+}
+
+// freeRestoredUpload collects the garbage of a large restore, before the catalog is built. The collector lets the heap
+// grow to twice the size that it last found in use, and it may last have seen the restored state together with the
+// uploaded backup and the replaced state.
+func (n *node) freeRestoredUpload() {
+	const largeUpload = 256 // parts, which is about 32 MB
+	v := n.fsm.View()
+	if s, _ := v.Restored(); v.Held() && s.Parts >= largeUpload {
+		runtime.GC()
+	}
 }
 
 // managePreRestoreBackups sets the directory for the backups that the node saves automatically before a restore. It

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
@@ -57,11 +58,13 @@ func run(ctx context.Context, dir string, keys, basePort int) error {
 		{"every node decrypts", func() error { return decrypt(ctx, c, ciphertext) }},
 	} {
 		start := time.Now()
-		if err := step.do(); err != nil {
+		peak, err := peakMemory(slices.Clone(c.Nodes), step.do)
+		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
-		fmt.Printf("  %-22s %7.1f s, then %5d MB in the largest node\n", step.name, time.Since(start).Seconds(),
-			maxNodeMemory(c)/1e6)
+		last := maxNodeMemory(c.Nodes)
+		fmt.Printf("  %-22s %7.1f s, at most %5d MB and then %5d MB in the largest node\n", step.name,
+			time.Since(start).Seconds(), max(peak, last)/1e6, last/1e6)
 	}
 	info, err := os.Stat(file)
 	if err == nil {
@@ -70,9 +73,23 @@ func run(ctx context.Context, dir string, keys, basePort int) error {
 	return err
 }
 
+// peakMemory runs do, and returns the highest maxNodeMemory that it saw meanwhile.
+func peakMemory(nodes []lab.Node, do func() error) (peak int64, err error) {
+	done := make(chan error, 1)
+	go func() { done <- do() }()
+	for samples := time.Tick(100 * time.Millisecond); ; {
+		select {
+		case <-samples:
+			peak = max(peak, maxNodeMemory(nodes))
+		case err := <-done:
+			return peak, err
+		}
+	}
+}
+
 // maxNodeMemory returns the highest resident anonymous memory of any node.
-func maxNodeMemory(c *lab.Cluster) (bytes int64) {
-	for _, n := range c.Nodes {
+func maxNodeMemory(nodes []lab.Node) (bytes int64) {
+	for _, n := range nodes {
 		if m, err := lab.MemoryOf(n.PID); err == nil {
 			bytes = max(bytes, m.Anonymous)
 		}

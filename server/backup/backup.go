@@ -155,11 +155,19 @@ func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, wr
 // anything.
 func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	now := k.FSM.View()
-	from, err := k.openStaged(ctx, now, q, false)
+	// Should the cluster be initialized after the view was taken, replaceState fails.
+	initialized := now.Count(fsm.KindSealConfig) > 0
+	var from *stagedBackup
+	var err error
+	if initialized {
+		from, err = k.openStaged(ctx, now, q, false)
+	} else {
+		from, err = k.checkStaged(ctx, now, q)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
-	defer from.Seal()
+	defer from.close()
 	answer, err := k.previewRestore(from)
 	switch {
 	case err != nil:
@@ -170,7 +178,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		return answer, 0, nil
 	}
 	var fence []fsm.Guard
-	if k.isInitialized() {
+	if initialized {
 		fence, err = k.fence(ctx)
 		defer func() {
 			if answer == nil || !answer.Restored {
@@ -185,6 +193,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		if err != nil || !differencesAccepted(q, answer) {
 			return answer, 0, err
 		}
+		from.close() // The state machine is about to build its own copy of the backup's state.
 		if err := k.savePrevious(ctx, answer); err != nil {
 			return nil, 0, err
 		}
@@ -237,10 +246,10 @@ func (k *Keeper) checkSameCluster(m *archive.Manifest) error {
 
 // previewRestore reports what restoring the backup would bring back and what would be lost.
 func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAnswer, error) {
-	m, then := from.manifest, from.View()
+	m := from.manifest
 	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
-		At: m.Time(), Keys: int(m.Keys), Unreadable: then.Unreadable()}
-	if !k.isInitialized() { // A new cluster has nothing to compare with.
+		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable}
+	if from.catalog == nil { // A new cluster has nothing to compare with.
 		return answer, nil
 	}
 	hold, err := k.Catalog.Hold()
@@ -248,7 +257,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 		return nil, err
 	}
 	defer hold.Release()
-	now, list := hold.View(), sha256.New()
+	then, now, list := from.catalog.View(), hold.View(), sha256.New()
 	findRevived(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "back %q\n", d)
 		if len(answer.Revived) == maxListedDifferences {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -15,16 +16,23 @@ import (
 
 // stagedBackup is an uploaded backup that has been decrypted, record by record, with its own key shares.
 type stagedBackup struct {
-	*catalog.Catalog // The caller must seal the catalog.
-	manifest         *archive.Manifest
-	id               fsm.StageID
-	parts            uint32
+	id         fsm.StageID
+	parts      uint32
+	manifest   *archive.Manifest
+	unreadable int              // number of records that cannot be decrypted
+	catalog    *catalog.Catalog // nil if the backup was only checked, and after close
 }
 
-// openStaged loads and decrypts the backup that was uploaded under the name q.Stage. If unsigned is true, the backup's
-// MAC is not checked.
-func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.RestoreSnapshotRequest, unsigned bool) (
-	*stagedBackup, error) {
+// close wipes the backup's catalog, and lets go of its memory.
+func (s *stagedBackup) close() {
+	if s.catalog != nil {
+		s.catalog.Seal()
+		s.catalog = nil
+	}
+}
+
+// findStaged finds the parts of the backup that was uploaded under the name q.Stage.
+func findStaged(now *fsm.View, q *ceremony.RestoreSnapshotRequest) (*stagedBackup, error) {
 	id, err := parseStage(q.Stage, q.Parts)
 	if err != nil {
 		return nil, err
@@ -42,38 +50,99 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 		return nil, kms.Errorf(kms.CodeConflict, "The cluster has nothing of this backup: another restore was begun "+
 			"since, or a merge, or this one was given up. Nothing was changed; begin again.")
 	}
-	state, manifest, err := archive.Load(now.OpenStaged(id, s.parts), q.Proof)
+	return s, nil
+}
+
+// openStaged loads and decrypts the backup that was uploaded under the name q.Stage. If unsigned is true, the backup's
+// MAC is not checked. The caller must close the result.
+func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.RestoreSnapshotRequest, unsigned bool) (
+	*stagedBackup, error) {
+	s, err := findStaged(now, q)
 	if err != nil {
-		return nil, kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.",
-			err)
+		return nil, err
+	}
+	state, manifest, err := archive.Load(now.OpenStaged(s.id, s.parts), q.Proof)
+	if err != nil {
+		return nil, notWholeError(err)
 	}
 	if err := k.checkSameCluster(manifest); err != nil {
 		return nil, err
 	}
-	barrier, err := k.openBarrier(state.View(), q, unsigned)
+	config, err := archive.SealConfig(state.View())
+	if err != nil {
+		return nil, notWholeError(err)
+	}
+	barrier, err := k.openBarrier(config, q, unsigned)
 	if err != nil {
 		return nil, sharesError(err, manifest)
 	}
-	s.manifest, s.Catalog = manifest, catalog.New(state, k.Partition, k.Logger)
-	if err := s.Unseal(ctx, barrier); err != nil { // Unseal has wiped the barrier.
+	s.manifest, s.catalog = manifest, catalog.New(state, k.Partition, k.Logger)
+	if err := s.catalog.Unseal(ctx, barrier); err != nil { // Unseal has wiped the barrier.
 		return nil, kms.AsError(err)
+	}
+	s.unreadable = s.catalog.View().Unreadable()
+	return s, nil
+}
+
+// checkStaged verifies and decrypts the same as openStaged, but keeps no record. That is enough for a cluster that has
+// no state to compare the backup with.
+func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.RestoreSnapshotRequest) (
+	*stagedBackup, error) {
+	s, err := findStaged(now, q)
+	if err != nil {
+		return nil, err
+	}
+	if s.manifest, err = archive.ManifestOf(q.Proof); err != nil {
+		return nil, notWholeError(err)
+	}
+	config, err := archive.ReadSealConfig(now.OpenStaged(s.id, s.parts))
+	if err != nil {
+		return nil, notWholeError(err)
+	}
+	var damage error
+	records := func(yield func(fsm.Ref, fsm.Record) bool) {
+		damage = s.manifest.Scan(now.OpenStaged(s.id, s.parts), func(ref fsm.Ref, r fsm.Record) error {
+			if ctx.Err() != nil || !yield(ref, r) {
+				return context.Canceled
+			}
+			return nil
+		})
+	}
+	barrier, locked := k.openBarrier(config, q, false)
+	if locked == nil {
+		defer barrier.Wipe()
+		s.unreadable, err = catalog.CountUnreadable(barrier, records, k.Logger)
+	} else { // The shares may be right and the backup damaged, so read it before blaming them.
+		records(func(fsm.Ref, fsm.Record) bool { return true })
+	}
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		return nil, kms.AsError(err)
+	}
+	if damage != nil {
+		return nil, notWholeError(damage)
+	}
+	if err := k.checkSameCluster(s.manifest); err != nil {
+		return nil, err
+	}
+	if locked != nil {
+		return nil, sharesError(locked, s.manifest)
 	}
 	return s, nil
 }
 
-func (k *Keeper) openBarrier(v *fsm.View, q *ceremony.RestoreSnapshotRequest, unsigned bool) (*seal.Barrier, error) {
+func notWholeError(cause error) error {
+	return kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.", cause)
+}
+
+func (k *Keeper) openBarrier(c seal.Config, q *ceremony.RestoreSnapshotRequest, unsigned bool) (*seal.Barrier, error) {
 	shares := make([]string, len(q.KeyShares))
 	for i := range q.KeyShares {
 		shares[i] = string(q.KeyShares[i])
 	}
-	if !unsigned {
-		return archive.UnlockAndAuthenticate(v, q.Proof, shares, k.AllowUnlocked)
+	if unsigned {
+		return c.Open(shares, k.AllowUnlocked)
 	}
-	c, err := archive.SealConfig(v)
-	if err != nil {
-		return nil, err
-	}
-	return c.Open(shares, k.AllowUnlocked)
+	return archive.UnlockAndAuthenticate(c, q.Proof, shares, k.AllowUnlocked)
 }
 
 // sharesError rewrites an unseal error so that it names the set of key shares that the backup needs. The original
@@ -97,8 +166,8 @@ func (k *Keeper) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotReques
 	from, err := k.openStaged(ctx, k.FSM.View(), which, q.Unsigned)
 	keep := false
 	if err == nil {
-		keep, err = read(from.View())
-		from.Seal()
+		keep, err = read(from.catalog.View())
+		from.close()
 	}
 	if !keep {
 		k.dropStage(ctx, q.Stage)

@@ -117,8 +117,8 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	})))
 }
 
-func (b *builder) logUnreadable(ref fsm.Ref, err error) {
-	b.log.Error("a record cannot be decrypted or decoded: its object is unavailable on this node",
+func logUnreadable(log *slog.Logger, ref fsm.Ref, err error) {
+	log.Error("a record cannot be decrypted or decoded: its object is unavailable on this node",
 		"record", ref.String(), "error", err)
 }
 
@@ -130,7 +130,7 @@ func (b *builder) put(f *loadedRecord) {
 		b.setReadable(f.ref, true)
 		return
 	case f.err != nil:
-		b.logUnreadable(f.ref, f.err)
+		logUnreadable(b.log, f.ref, f.err)
 		b.dropRecord(f.ref)
 		if f.ref.Kind != fsm.KindPolicy {
 			// For an unreadable policy, setKey marks the policy's key as unreadable instead.
@@ -369,7 +369,7 @@ func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	}
 	target, err := kms.KeyIDBytes(body.KeyID)
 	if err != nil {
-		b.logUnreadable(f.ref, err)
+		logUnreadable(b.log, f.ref, err)
 		b.setReadable(f.ref, false)
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"io"
 	"slices"
 	"strings"
@@ -166,6 +167,10 @@ func TestUnreadableRecord(t *testing.T) {
 		{"alias", func(l *lab, k *kms.Key) fsm.Write { return l.damaged(l.ids.Alias(scopeA, "alias/a"), aliasOf(k)) },
 			func(l *lab, k *kms.Key) fsm.Write { return l.write(l.ids.Alias(scopeA, "alias/a"), aliasOf(k)) },
 			func(v *View, k *kms.Key) error { _, err := v.Alias(scopeA, "alias/a"); return err }, nil},
+		{"alias of no key id", func(l *lab, k *kms.Key) fsm.Write {
+			return l.write(l.ids.Alias(scopeA, "alias/a"), &kms.Alias{Schema: 1, Scope: scopeA, Name: "alias/a"})
+		}, func(l *lab, k *kms.Key) fsm.Write { return l.write(l.ids.Alias(scopeA, "alias/a"), aliasOf(k)) },
+			func(v *View, k *kms.Key) error { _, err := v.Alias(scopeA, "alias/a"); return err }, nil},
 		{"account", func(l *lab, k *kms.Key) fsm.Write {
 			return l.damaged(l.ids.Account(scopeA.Account), &kms.Account{Schema: 1, ID: scopeA.Account})
 		}, func(l *lab, k *kms.Key) fsm.Write { return l.writeAccount(scopeA.Account)[0] },
@@ -218,6 +223,9 @@ func TestUnreadableRecord(t *testing.T) {
 				if row.name != "material" && row.name != "material of another key" && v.Unreadable() == 0 {
 					t.Error("the view does not count it")
 				}
+				if n := l.countUnreadable(); n != v.Unreadable() {
+					t.Errorf("CountUnreadable finds %d records, and the view %d", n, v.Unreadable())
+				}
 				if row.name == "setting" && v.RevocationBound() != kms.MinRevocationBound {
 					t.Errorf("an unreadable bound is taken for %s", v.RevocationBound())
 				}
@@ -235,6 +243,21 @@ func TestUnreadableRecord(t *testing.T) {
 			})
 		}
 	}
+}
+
+// countUnreadable runs CountUnreadable on the lab's state.
+func (l *lab) countUnreadable() int {
+	n, err := CountUnreadable(l.barrier, func(yield func(fsm.Ref, fsm.Record) bool) {
+		for _, kind := range fsm.Kinds() {
+			l.FSM.View().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
+				return yield(fsm.Ref{Kind: kind, ID: id}, r)
+			})
+		}
+	}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		l.t.Fatalf("%v", err)
+	}
+	return n
 }
 
 func raw(k *kms.Key) [16]byte {

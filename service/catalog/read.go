@@ -53,9 +53,32 @@ func selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[loadedRecord] {
 	}
 }
 
-// ingest decrypts records and inserts them into the trees in order. If there are many, other goroutines decrypt the
-// following batches in parallel. The only error is CodeSealed.
+// ingest decrypts records, with the policy of each key, and inserts them into the trees in order. The only error is
+// CodeSealed.
 func (b *builder) ingest(state *fsm.View, all iter.Seq[loadedRecord]) error {
+	return openEach(all, func(f *loadedRecord) { b.open(state, f) }, b.put)
+}
+
+// openEach calls open and then use for each record. It calls use in order, on the caller's goroutine. If there are many
+// records, other goroutines open the following batches in parallel. It stops at a record whose error is CodeSealed, and
+// returns that error.
+func openEach(all iter.Seq[loadedRecord], open, use func(*loadedRecord)) error {
+	openAll := func(part []loadedRecord) []loadedRecord {
+		for i := range part {
+			open(&part[i])
+		}
+		return part
+	}
+	useAll := func(part []loadedRecord) error {
+		for i := range part {
+			f := &part[i]
+			if f.err != nil && kms.CodeOf(f.err) == kms.CodeSealed {
+				return f.err
+			}
+			use(f)
+		}
+		return nil
+	}
 	var part, spare []loadedRecord
 	full := func(yield func([]loadedRecord) bool) {
 		for f := range all {
@@ -67,38 +90,23 @@ func (b *builder) ingest(state *fsm.View, all iter.Seq[loadedRecord]) error {
 			}
 		}
 	}
-	for opened := range parallel.Map(full, func(part []loadedRecord) []loadedRecord { return b.openAll(state, part) }) {
-		if err := b.putAll(opened); err != nil {
+	for opened := range parallel.Map(full, openAll) {
+		if err := useAll(opened); err != nil {
 			return err
 		}
 		spare = opened[:0]
 	}
-	return b.putAll(b.openAll(state, part))
+	return useAll(openAll(part))
 }
 
-func (b *builder) putAll(part []loadedRecord) error {
-	for i := range part {
-		f := &part[i]
-		if f.err != nil && kms.CodeOf(f.err) == kms.CodeSealed {
-			return f.err
-		}
-		b.put(f)
+// open decrypts a record and, if it is a key, its policy. It does not modify the builder.
+func (b *builder) open(state *fsm.View, f *loadedRecord) {
+	if f.err == nil {
+		f.body, f.err = recordCodec.open(b.session.barrier, f.ref, f.record)
 	}
-	return nil
-}
-
-// openAll decrypts a batch of records, and also the policy of each key. It does not modify the builder.
-func (b *builder) openAll(state *fsm.View, part []loadedRecord) []loadedRecord {
-	for i := range part {
-		f := &part[i]
-		if f.err == nil {
-			f.body, f.err = recordCodec.open(b.session.barrier, f.ref, f.record)
-		}
-		if k, isKey := f.body.(*kms.Key); isKey && f.err == nil && !f.record.Deleted && !k.DefaultPolicy {
-			f.policy = b.policy(state, NewIDs(b.session.barrier).Policy(k.Scope, k.ID))
-		}
+	if k, isKey := f.body.(*kms.Key); isKey && f.err == nil && !f.record.Deleted && !k.DefaultPolicy {
+		f.policy = b.policy(state, NewIDs(b.session.barrier).Policy(k.Scope, k.ID))
 	}
-	return part
 }
 
 // policy reads a key policy from its record. The result has no document if the record is missing or cannot be
@@ -110,7 +118,7 @@ func (b *builder) policy(state *fsm.View, ref fsm.Ref) Policy {
 	}
 	body, err := recordCodec.open(b.session.barrier, ref, r)
 	if err != nil {
-		b.logUnreadable(ref, err)
+		logUnreadable(b.log, ref, err)
 		return Policy{Record: ref.ID}
 	}
 	return Policy{Record: ref.ID, Revision: r.Revision, Document: newDocument(policy.KeyPolicy, body.(*kms.Policy).Document)}

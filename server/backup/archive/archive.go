@@ -15,6 +15,7 @@ package archive
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
@@ -40,6 +41,8 @@ const (
 
 // ErrFile is wrapped by every error that means that a file is not a complete backup.
 var ErrFile = errors.New("this is not a whole backup")
+
+var errNoKeys = errors.New("the state has no keys: its cluster was not initialized")
 
 // Manifest describes the contents of a backup.
 type Manifest struct {
@@ -98,9 +101,31 @@ func must[T any](v T, err error) T {
 func SealConfig(v *fsm.View) (seal.Config, error) {
 	rec, ok := v.Get(fsm.KindSealConfig, seal.RecordID)
 	if !ok {
-		return seal.Config{}, errors.New("the state has no keys: its cluster was not initialized")
+		return seal.Config{}, errNoKeys
 	}
 	return seal.DecodeConfig(rec.Body)
+}
+
+// ReadSealConfig returns the seal configuration in a backup's state. It reads only as far as that record, which is the
+// first, so it does not show that the backup is whole.
+func ReadSealConfig(snapshot io.Reader) (seal.Config, error) {
+	var body []byte
+	found := errors.New("found")
+	_, err := fsm.ScanSnapshot(snapshot, func(ref fsm.Ref, r fsm.Record) error {
+		if !isSealConfig(ref, r) {
+			return nil
+		}
+		body = bytes.Clone(r.Body)
+		return found
+	})
+	if !errors.Is(err, found) {
+		return seal.Config{}, cmp.Or(err, errNoKeys)
+	}
+	return seal.DecodeConfig(body)
+}
+
+func isSealConfig(ref fsm.Ref, r fsm.Record) bool {
+	return ref.Kind == fsm.KindSealConfig && ref.ID == seal.RecordID && !r.Deleted
 }
 
 // Write writes a backup of v while the cluster keeps running. node and version identify the node that makes the backup.
@@ -111,7 +136,7 @@ func Write(w io.Writer, v *fsm.View, made time.Time, node, version string, sign 
 	if err != nil {
 		return nil, err
 	}
-	m := manifestOf(v, c)
+	m := manifestOf(v.Summary(), c)
 	m.Made, m.Node, m.Version = made.UnixMilli(), node, version
 	if _, err := io.WriteString(w, magic); err != nil {
 		return nil, err
@@ -137,15 +162,13 @@ func Write(w io.Writer, v *fsm.View, made time.Time, node, version string, sign 
 	return m, err
 }
 
-// manifestOf builds the manifest of a state. Tombstones count as records, but not as keys.
-func manifestOf(v *fsm.View, c seal.Config) *Manifest {
-	m := &Manifest{Schema: schema, ClusterID: c.ClusterID, Epoch: v.Epoch(), Index: v.Index(), LogTime: v.LogTime(), Level: v.Level(), Digest: v.Digest(),
-		SetID: c.SetID, Threshold: c.Threshold, Shares: c.Shares}
-	for _, kind := range fsm.Kinds() {
-		m.Records += uint64(v.Count(kind))
+// manifestOf builds the manifest of a state.
+func manifestOf(s fsm.Summary, c seal.Config) *Manifest {
+	return &Manifest{
+		Schema: schema, ClusterID: c.ClusterID, SetID: c.SetID, Threshold: c.Threshold, Shares: c.Shares,
+		Epoch: s.Epoch, Index: s.Index, LogTime: s.LogTime, Level: s.Level, Records: s.Records, Keys: s.Keys,
+		Digest: s.Digest,
 	}
-	v.Ascend(fsm.KindKey, "", func(fsm.ID, fsm.Record) bool { m.Keys++; return true })
-	return m
 }
 
 type byteCounter struct{ n int64 }
@@ -218,14 +241,30 @@ func (f *File) Snapshot() io.Reader {
 	return io.NewSectionReader(f.snapshot, 0, f.snapshot.Size())
 }
 
-// Verify reads the whole backup and checks every record and the digest. It keeps only the records' ids in memory.
+// Verify reads the whole backup and checks every record and the digest. It keeps no record in memory.
 func (f *File) Verify() error {
+	return f.Manifest.Scan(f.Snapshot(), func(fsm.Ref, fsm.Record) error { return nil })
+}
+
+// Scan verifies the state of a backup, and rejects a state that does not match the manifest. It calls visit as
+// fsm.ScanSnapshot does.
+func (m *Manifest) Scan(snapshot io.Reader, visit func(fsm.Ref, fsm.Record) error) error {
+	var config []byte
 	hash := sha256.New()
-	v, err := fsm.VerifySnapshot(hashingReader(f.Snapshot(), hash))
+	s, err := fsm.ScanSnapshot(hashingReader(snapshot, hash), func(ref fsm.Ref, r fsm.Record) error {
+		if isSealConfig(ref, r) {
+			config = bytes.Clone(r.Body)
+		}
+		return visit(ref, r)
+	})
+	if err != nil || config == nil {
+		return cmp.Or(err, errNoKeys)
+	}
+	c, err := seal.DecodeConfig(config)
 	if err != nil {
 		return err
 	}
-	return f.Manifest.checkState(v, hash)
+	return m.checkState(s, c, hash)
 }
 
 // hashingReader returns a buffered reader of r that also writes the data to h.
@@ -233,13 +272,10 @@ func hashingReader(r io.Reader, h hash.Hash) io.Reader {
 	return io.TeeReader(bufio.NewReaderSize(r, 1<<20), h)
 }
 
-// checkState returns an error unless the state v, and the hash h of its snapshot, match the manifest.
-func (m *Manifest) checkState(v *fsm.View, h hash.Hash) error {
-	c, err := SealConfig(v)
-	if err != nil {
-		return err
-	}
-	is := manifestOf(v, c)
+// checkState returns an error unless a state's summary, its seal configuration and the hash of its snapshot match the
+// manifest.
+func (m *Manifest) checkState(s fsm.Summary, c seal.Config, h hash.Hash) error {
+	is := manifestOf(s, c)
 	is.Made, is.Node, is.Version, is.Size, is.Hash = m.Made, m.Node, m.Version, m.Size, [32]byte(h.Sum(nil))
 	if *is != *m {
 		return fmt.Errorf("%w: its state is not the one that its manifest names", ErrFile)
@@ -259,17 +295,17 @@ func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
 	if err := state.Restore(io.NopCloser(hashingReader(snapshot, hash))); err != nil {
 		return nil, nil, err
 	}
-	return state, m, m.checkState(state.View(), hash)
+	c, err := SealConfig(state.View())
+	if err != nil {
+		return nil, nil, err
+	}
+	return state, m, m.checkState(state.View().Summary(), c, hash)
 }
 
-// UnlockAndAuthenticate decrypts the keyring of a backup's state v with a threshold of its key shares. It then checks
-// the MAC in proof (see File.Proof), which shows that a node of the cluster made the backup. The caller must wipe the
-// returned Barrier, which holds the keyring.
-func UnlockAndAuthenticate(v *fsm.View, proof []byte, shares []string, allowUnlocked bool) (*seal.Barrier, error) {
-	c, err := SealConfig(v)
-	if err != nil {
-		return nil, err
-	}
+// UnlockAndAuthenticate decrypts the keyring in a backup's seal configuration with a threshold of its key shares. It
+// then checks the MAC in proof (see File.Proof), which shows that a node of the cluster made the backup. The caller
+// must wipe the returned Barrier, which holds the keyring.
+func UnlockAndAuthenticate(c seal.Config, proof []byte, shares []string, allowUnlocked bool) (*seal.Barrier, error) {
 	b, err := c.Open(shares, allowUnlocked)
 	if err != nil {
 		return nil, err

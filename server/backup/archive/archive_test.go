@@ -87,7 +87,7 @@ func TestBackupHasTheState(t *testing.T) {
 	if v.Digest() != c.state.View().Digest() {
 		t.Error("the state is another one")
 	}
-	b, err := UnlockAndAuthenticate(v, f.Proof, c.shares[1:], true)
+	b, err := UnlockAndAuthenticate(must(SealConfig(v)), f.Proof, c.shares[1:], true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestDamage(t *testing.T) {
 func TestWhoMadeIt(t *testing.T) {
 	c, other := newCluster(t, 1), newCluster(t, 1)
 	file, _ := c.save(t)
-	load := func(file []byte) (*fsm.View, []byte) {
+	load := func(file []byte) (seal.Config, []byte) {
 		t.Helper()
 		f, err := Open(bytes.NewReader(file), int64(len(file)))
 		if err != nil {
@@ -133,17 +133,18 @@ func TestWhoMadeIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return state.View(), f.Proof
+		return must(SealConfig(state.View())), f.Proof
 	}
-	v, proof := load(file)
-	if _, err := UnlockAndAuthenticate(v, proof, other.shares, true); kms.CodeOf(err) != kms.CodeShareOtherCluster {
+	config, proof := load(file)
+	_, err := UnlockAndAuthenticate(config, proof, other.shares, true)
+	if kms.CodeOf(err) != kms.CodeShareOtherCluster {
 		t.Errorf("shares of another cluster: %v", err)
 	}
-	if _, err := UnlockAndAuthenticate(v, proof, c.shares[:1], true); kms.CodeOf(err) != kms.CodeValidation {
+	if _, err := UnlockAndAuthenticate(config, proof, c.shares[:1], true); kms.CodeOf(err) != kms.CodeValidation {
 		t.Errorf("one share: %v", err)
 	}
 	proof[len(proof)-1] ^= 1
-	if _, err := UnlockAndAuthenticate(v, proof, c.shares, true); !errors.Is(err, ErrFile) {
+	if _, err := UnlockAndAuthenticate(config, proof, c.shares, true); !errors.Is(err, ErrFile) {
 		t.Errorf("a manifest that somebody else made: %v", err)
 	}
 	if _, err := Write(new(bytes.Buffer), c.state.View(), time.Time{}, "", "", other.barrier.BackupMAC); err == nil {
@@ -183,7 +184,7 @@ func TestFormat1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := UnlockAndAuthenticate(state.View(), f.Proof, strings.Fields(string(shares)), true)
+	b, err := UnlockAndAuthenticate(must(SealConfig(state.View())), f.Proof, strings.Fields(string(shares)), true)
 	if err != nil {
 		t.Fatal(err)
 	}

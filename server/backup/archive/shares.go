@@ -1,19 +1,13 @@
 package archive
 
-import "github.com/lockstep-kms/lockstep/fsm"
-
 // ManifestOf decodes the manifest in proof, which is the File.Proof of a backup. The manifest is not authenticated
 // until Prove succeeds.
 func ManifestOf(proof []byte) (*Manifest, error) { return decodeManifest(proof) }
 
-// SealRecord reads the whole backup and returns its encoded seal configuration. Individual key shares can be checked
-// against that configuration without the rest of the backup.
+// SealRecord returns the backup's encoded seal configuration. Individual key shares can be checked against that
+// configuration without the rest of the backup. Use Verify to check that the backup is whole.
 func (f *File) SealRecord() ([]byte, error) {
-	v, err := fsm.VerifySnapshot(f.Snapshot())
-	if err != nil {
-		return nil, err
-	}
-	c, err := SealConfig(v)
+	c, err := ReadSealConfig(f.Snapshot())
 	if err != nil {
 		return nil, err
 	}

@@ -120,8 +120,20 @@ func TestSnapshotFollowsARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	to := fsm.Switch{Epoch: 2, Parts: 1, Hash: sha256.Sum256(backup.Bytes())}
-	a.savesAt(a.commit(fsm.Write{Kind: fsm.KindStaged, ID: to.Stage.PartID(0), Body: backup.Bytes()}))
+	a.commit(fsm.Write{Kind: fsm.KindStaged, ID: to.Stage.PartID(0), Body: backup.Bytes()})
 	a.savesAt(a.commit(fsm.Write{Kind: fsm.KindRestore, ID: fsm.SwitchID, Body: to.Encode()}))
+}
+
+func TestUploadedBackupCountsWhenItIsDropped(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir(), snapshotEvery(1))
+	part := fsm.Write{Kind: fsm.KindStaged, ID: "part", Body: make([]byte, 3*recordSize)}
+	if a.commit(part); a.backlog.due() || a.newest().Index != 0 {
+		t.Fatal("an upload causes a snapshot")
+	}
+	a.savesAt(a.commit(part)) // The part that was overwritten is only in the log.
+	part.Delete, part.Body = true, []byte{0}
+	a.savesAt(a.commit(part))
 }
 
 func TestRefusedSnapshotIsTriedAgain(t *testing.T) {

@@ -65,8 +65,12 @@ func (s raftFSM) ApplyBatch(logs []*raft.Log) []any {
 			logs[i] = &changed
 		}
 	}
-	epoch := s.View().Epoch()
+	before := s.View()
+	epoch, staged := before.Epoch(), before.StagedBytes()
 	answers := s.FSM.ApplyBatch(logs)
+	// The parts of an uploaded backup count when they leave the state, not when they arrive. A snapshot in between
+	// would only write them again, and a start would read them from the snapshot instead of the log.
+	bytes -= s.View().StagedBytes() - staged
 	// One of the entries restored a backup. The entry is small, but replaying it at startup would read a whole state,
 	// so count it with the size of a snapshot.
 	if s.View().Epoch() != epoch {

@@ -1,0 +1,105 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+)
+
+// emptyCluster returns the Keeper of a cluster that has taken the newest level, but was never initialized.
+func (w *world) emptyCluster() *backup.Keeper {
+	k := *w.keeper
+	k.FSM, k.ClusterID = fsm.New(fsm.Options{}), func() string { return "" }
+	k.Catalog = catalog.New(k.FSM, k.Partition, nil)
+	k.Propose = func(_ context.Context, txn *fsm.Txn) (fsm.Outcome, error) {
+		data, err := fsm.EncodeBatch(w.Now(), []fsm.Txn{*txn})
+		if err != nil {
+			return fsm.Outcome{}, err
+		}
+		return k.FSM.Apply(&raft.Log{Index: k.FSM.View().Index() + 1, Data: data}).([]fsm.Outcome)[0], nil
+	}
+	_, err := k.Propose(w.t.Context(), &fsm.Txn{ID: fsm.TxnID{1}, Event: "test", Based: w.Now(),
+		Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: fsm.LevelID(fsm.NewestLevel), Revision: 1, Body: []byte{0}}}})
+	w.must(err)
+	return &k
+}
+
+// An empty cluster checks a backup without loading it. It must come to the same result as a running cluster.
+func TestEmptyAndRunningClustersJudgeABackupAlike(t *testing.T) {
+	w, other := newWorld(t), newWorld(t)
+	earlier, _ := io.ReadAll(w.saved.Snapshot())
+	w.Commit(&fsm.Txn{ID: fsm.TxnID{1}, Event: "test", Based: w.Now(), Writes: []fsm.Write{
+		{Kind: fsm.KindKey, ID: "damaged", Revision: 1 << 20, Term: 1, Body: []byte("no ciphertext")}}})
+	w.saved = w.save()
+	whole, _ := io.ReadAll(w.saved.Snapshot())
+	flip := func(data []byte, at int) []byte {
+		data = bytes.Clone(data)
+		data[at] ^= 1
+		return data
+	}
+	proof, share, last := w.saved.Proof, w.KeyShare(), len(whole)-1
+	for name, c := range map[string]struct {
+		state, proof []byte
+		share        kms.SensitiveString
+		cluster      string // the id that the data directory is bound to
+		refusal      string
+	}{
+		"whole":                  {whole, proof, share, "", ""},
+		"damaged at its start":   {flip(whole, 30), proof, share, "", "not the whole backup"},
+		"damaged at its end":     {flip(whole, last), proof, share, "", "not the whole backup"},
+		"cut short":              {whole[:last], proof, share, "", "not the whole backup"},
+		"another state":          {earlier, proof, share, "", "not the one that its manifest names"},
+		"no manifest":            {whole, proof[1:], share, "", "manifest cannot be read"},
+		"another MAC":            {whole, flip(proof, len(proof)-1), share, "", "not made by a node"},
+		"another share":          {whole, proof, other.KeyShare(), "", "cluster"},
+		"another share, damaged": {flip(whole, last), proof, other.KeyShare(), "", "not the whole backup"},
+		"another cluster":        {whole, proof, share, "0123", "of another cluster"},
+	} {
+		var errs []string
+		for _, k := range []*backup.Keeper{w.emptyCluster(), w.keeper} {
+			k.ClusterID = func() string { return c.cluster }
+			_, err := k.StageSnapshot(t.Context(), &ceremony.StageSnapshotRequest{Stage: stage(1), Data: c.state})
+			w.must(err)
+			answer, _, err := k.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{
+				Stage: stage(1), Parts: 1, Proof: c.proof, KeyShares: []kms.SensitiveString{c.share}, Drill: true})
+			switch {
+			case err != nil && c.refusal != "" && strings.Contains(err.Error(), c.refusal):
+				errs = append(errs, string(kms.CodeOf(err))+err.Error())
+			case err != nil || c.refusal != "" || answer.Unreadable != 1 || answer.Keys != 2:
+				t.Errorf("%s: %+v, %v", name, answer, err)
+			}
+		}
+		if len(slices.Compact(errs)) > 1 {
+			t.Errorf("%s: %q", name, errs)
+		}
+	}
+}
+
+// A restore into an empty cluster saves no previous state, so it must not replace one that came to be meanwhile.
+func TestRestoreIntoAClusterThatIsInitializedMeanwhile(t *testing.T) {
+	w := newWorld(t)
+	config, _ := w.State().Get(fsm.KindSealConfig, catalog.SealConfigID)
+	k := w.emptyCluster()
+	w.keeper = k
+	q := w.stageForRestore(w.saved)
+	k.ClusterID = func() string { // The Keeper calls this after it has read the backup.
+		_, err := k.Propose(t.Context(), &fsm.Txn{ID: fsm.TxnID{2}, Event: "test", Based: w.Now(),
+			Writes: []fsm.Write{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: 1, Body: config.Body}}})
+		w.must(err)
+		return ""
+	}
+	if _, _, err := k.RestoreSnapshot(t.Context(), q); err == nil || k.FSM.View().Epoch() != fsm.FirstEpoch {
+		t.Fatalf("the new state was replaced: %v", err)
+	}
+}
