@@ -349,13 +349,17 @@ func (c *testCluster) dialer(from string) func(context.Context, string) (net.Con
 			return nil, errors.New("the link is cut")
 		}
 		conn, err := c.world.dial(ctx, from, addr)
-		if err == nil {
-			c.mu.Lock()
-			c.net[conn] = linkEnd{from, to}
-			c.mu.Unlock()
-			conn = &silentConn{Conn: conn, c: c, end: linkEnd{from, to}}
+		if err != nil {
+			return nil, err
 		}
-		return conn, err
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.cut[from] || c.cut[to] {
+			conn.Close()
+			return nil, errors.New("the link was cut during the dial")
+		}
+		c.net[conn] = linkEnd{from, to}
+		return &silentConn{Conn: conn, c: c, end: linkEnd{from, to}}, nil
 	}
 }
 
