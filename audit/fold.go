@@ -182,7 +182,10 @@ func (t *tally) notice(node string) notice {
 func NetworkOf(addr string) string {
 	a, err := netip.ParseAddr(addr)
 	if err != nil {
-		return addr[:min(len(addr), maxSource)]
+		if len(addr) > maxSource {
+			return addr[:maxSource-len(cutMark)] + cutMark
+		}
+		return addr
 	}
 	if a = a.Unmap().WithZone(""); a.Is4() {
 		return a.String()

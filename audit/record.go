@@ -3,7 +3,6 @@ package audit
 import (
 	"crypto/tls"
 	"encoding/hex"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -104,7 +103,7 @@ type Resource struct {
 
 // Pair is one recorded parameter. The keys within one list must be unique. If Object is not nil, it replaces Value and
 // is rendered as an object with sorted keys. If Members is not nil, it replaces Value and is rendered as an object in
-// slice order. A value is truncated to 1 KiB, and an object or array to 16 KiB. Keys are never truncated.
+// slice order. A value is truncated to 1 KiB, and an object or array to 16 KiB; see encoder for how.
 type Pair struct {
 	Key, Value string
 	Object     map[string]string
@@ -149,7 +148,7 @@ func Entries(key string, entries []Pair) Pair { return Pair{Key: key, Members: e
 func FirstEntries(key string, entries []Pair) (p Pair, n int) {
 	var text []byte
 	for size := len("[]"); n < len(entries); n++ {
-		text = entries[n].appendValue(text[:0], maxRecord)
+		text = new(encoder).appendValue(text[:0], &entries[n], maxRecord)
 		if size += len(text) + len(","); size > maxDocument && n > 0 {
 			break
 		}
@@ -166,25 +165,27 @@ func Document(key, text string) Pair { return Pair{Key: key, Value: text, docume
 func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendUnclosed(b), "}}"...) }
 
 // appendUnclosed appends the record as JSON without the closing braces, so that chain.AppendLink can add the hash
-// chain's fields. If the line would exceed maxRecord, it shortens the parameters, response and details by the excess.
-// That is always enough, because all other fields take less than 40 KiB.
+// chain's fields. If the line would exceed maxRecord, it shortens the largest of the parameters, response and details
+// by the excess. That is always enough, because all other fields take less than 40 KiB.
 func (r *Record) appendUnclosed(b []byte) []byte {
-	const atLeast = len("nullnullnull") // minimum size of the three truncated fields
 	start := len(b)
-	b, lists := r.appendWithin(b, maxRecord)
+	b, sizes := r.appendWithin(b, maxRecord)
 	if over := len(b) - start + chain.LinkSize - maxRecord; over >= 0 {
-		b, _ = r.appendWithin(b[:start], lists-over-atLeast)
+		within := func(limit int) int { return min(sizes[0], limit) + min(sizes[1], limit) + min(sizes[2], limit) }
+		room := within(maxRecord) - over - len(cutField)
+		b, _ = r.appendWithin(b[:start], largest(0, maxRecord, func(limit int) bool { return within(limit) < room }))
 	}
 	return b
 }
 
-// appendWithin is like appendUnclosed, but limits the parameters, response and details to limit bytes in total. It also
-// returns the number of bytes that they took.
-func (r *Record) appendWithin(b []byte, limit int) (line []byte, lists int) {
-	pairs := func(b []byte, all []Pair) []byte {
+// appendWithin is like appendUnclosed, but limits each of the parameters, response and details to limit bytes. It also
+// returns the number of bytes that each of them took.
+func (r *Record) appendWithin(b []byte, limit int) (line []byte, sizes [3]int) {
+	e := &encoder{cut: len(r.Resources) > maxResources}
+	pairs := func(b []byte, which int, all []Pair) []byte {
 		before := len(b)
-		b = appendPairs(b, all, before+limit-lists)
-		lists += len(b) - before
+		b = e.appendPairs(b, all, limit)
+		sizes[which] = len(b) - before
 		return b
 	}
 	b = append(b, `{"eventVersion":"1.11","eventTime":"`...)
@@ -192,35 +193,35 @@ func (r *Record) appendWithin(b []byte, limit int) (line []byte, lists int) {
 	b = append(b, `","eventID":"`...)
 	b = appendUUID(b, r.EventID)
 	b = append(b, '"')
-	b = appendField(b, "requestID", r.RequestID)
+	b = e.appendField(b, "requestID", r.RequestID)
 	b = append(b, `,"eventSource":`...)
-	b = appendString(b, r.Source)
+	b = e.appendString(b, r.Source)
 	b = append(b, `,"eventName":`...)
-	b = appendString(b, r.Name)
+	b = e.appendString(b, r.Name)
 	b = append(b, `,"awsRegion":`...)
-	b = appendString(b, r.Region)
+	b = e.appendString(b, r.Region)
 	b = append(b, `,"sourceIPAddress":`...)
-	b = appendString(b, r.SourceIP)
+	b = e.appendString(b, r.SourceIP)
 	b = append(b, `,"userAgent":`...)
-	b = appendString(b, r.UserAgent)
+	b = e.appendString(b, r.UserAgent)
 	b = append(b, `,"userIdentity":`...)
-	b = r.Identity.appendJSON(b)
+	b = r.Identity.appendJSON(b, e)
 	b = append(b, `,"requestParameters":`...)
-	b = pairs(b, r.Parameters)
+	b = pairs(b, 0, r.Parameters)
 	b = append(b, `,"responseElements":`...)
-	b = pairs(b, r.Response)
+	b = pairs(b, 1, r.Response)
 	if len(r.Resources) > 0 {
 		b = append(b, `,"resources":[`...)
 		for i := range min(len(r.Resources), maxResources) {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = r.Resources[i].appendJSON(b)
+			b = r.Resources[i].appendJSON(b, e)
 		}
 		b = append(b, ']')
 	}
-	b = appendField(b, "errorCode", r.ErrorCode)
-	b = appendField(b, "errorMessage", r.ErrorMessage)
+	b = e.appendField(b, "errorCode", r.ErrorCode)
+	b = e.appendField(b, "errorMessage", r.ErrorMessage)
 	b = append(b, `,"readOnly":`...)
 	b = strconv.AppendBool(b, r.ReadOnly)
 	b = append(b, `,"eventType":"`...)
@@ -230,67 +231,70 @@ func (r *Record) appendWithin(b []byte, limit int) (line []byte, lists int) {
 		b = append(b, "AwsApiCall"...)
 	}
 	b = append(b, `","managementEvent":true,"eventCategory":"Management"`...)
-	b = appendField(b, "recipientAccountId", r.Recipient)
-	b = r.TLS.appendJSON(b)
+	b = e.appendField(b, "recipientAccountId", r.Recipient)
+	b = r.TLS.appendJSON(b, e)
 	if r.Details != nil {
 		b = append(b, `,"serviceEventDetails":`...)
-		b = pairs(b, r.Details)
+		b = pairs(b, 2, r.Details)
 	}
-	return r.appendAdditional(b), lists
+	return r.appendAdditional(b, e), sizes
 }
 
 // appendAdditional appends additionalEventData without its closing brace.
-func (r *Record) appendAdditional(b []byte) []byte {
+func (r *Record) appendAdditional(b []byte, e *encoder) []byte {
 	b = append(b, `,"additionalEventData":{"node":`...)
-	b = appendString(b, r.Node)
+	b = e.appendString(b, r.Node)
 	b = append(b, `,"index":"`...)
 	b = strconv.AppendUint(b, r.Epoch, 10)
 	b = append(b, '.')
 	b = strconv.AppendUint(b, r.Index, 10)
 	b = append(b, '"')
-	b = appendField(b, "door", r.Door)
-	return appendField(b, "traceId", r.TraceID)
+	b = e.appendField(b, "door", r.Door)
+	if b = e.appendField(b, "traceId", r.TraceID); e.cut {
+		b = append(b, cutField...)
+	}
+	return b
 }
 
-func (i *Identity) appendJSON(b []byte) []byte {
+func (i *Identity) appendJSON(b []byte, e *encoder) []byte {
 	kind := i.Type
 	if kind == "" {
 		kind = "Unknown"
 	}
 	b = append(b, `{"type":`...)
-	b = appendString(b, kind)
-	b = appendField(b, "principalId", i.PrincipalID)
-	b = appendField(b, "arn", i.ARN)
-	b = appendField(b, "accountId", i.AccountID)
-	b = appendField(b, "accessKeyId", i.AccessKeyID)
-	b = appendField(b, "userName", i.UserName)
-	b = appendField(b, "identityProvider", i.Provider)
+	b = e.appendString(b, kind)
+	b = e.appendField(b, "principalId", i.PrincipalID)
+	b = e.appendField(b, "arn", i.ARN)
+	b = e.appendField(b, "accountId", i.AccountID)
+	b = e.appendField(b, "accessKeyId", i.AccessKeyID)
+	b = e.appendField(b, "userName", i.UserName)
+	b = e.appendField(b, "identityProvider", i.Provider)
 	if !i.Session.Created.IsZero() {
-		b = i.Session.appendJSON(b)
+		b = i.Session.appendJSON(b, e)
 	}
 	return append(b, '}')
 }
 
 // appendJSON appends the sessionContext. As in CloudTrail, its time has no fractional seconds.
-func (s *Session) appendJSON(b []byte) []byte {
+func (s *Session) appendJSON(b []byte, e *encoder) []byte {
 	b = append(b, `,"sessionContext":{`...)
 	if i := &s.Issuer; i.Type != "" {
 		b = append(b, `"sessionIssuer":{"type":`...)
-		b = appendString(b, i.Type)
-		b = appendField(b, "principalId", i.PrincipalID)
-		b = appendField(b, "arn", i.ARN)
-		b = appendField(b, "accountId", i.AccountID)
-		b = appendField(b, "userName", i.UserName)
+		b = e.appendString(b, i.Type)
+		b = e.appendField(b, "principalId", i.PrincipalID)
+		b = e.appendField(b, "arn", i.ARN)
+		b = e.appendField(b, "accountId", i.AccountID)
+		b = e.appendField(b, "userName", i.UserName)
 		b = append(b, "},"...)
 	}
 	if s.Provider != "" {
 		b = append(b, `"webIdFederationData":{"federatedProvider":`...)
-		b = appendString(b, s.Provider)
+		b = e.appendString(b, s.Provider)
 		b = append(b, `,"attributes":{`...)
 		_, issuer, _ := strings.Cut(s.Provider, "/")
-		b = appendString(b, issuer)
+		b = e.appendString(b, issuer)
 		b = append(b[:len(b)-1], `:sub":`...) // The attribute has the same name as the condition key.
-		b = append(appendString(b, s.Subject), "}},"...)
+		b = append(e.appendString(b, s.Subject), "}},"...)
 	}
 	b = append(b, `"attributes":{"creationDate":"`...)
 	b = utc(s.Created).AppendFormat(b, "2006-01-02T15:04:05Z")
@@ -298,15 +302,15 @@ func (s *Session) appendJSON(b []byte) []byte {
 }
 
 // appendJSON appends tlsDetails, unless the connection had no TLS.
-func (t *TLS) appendJSON(b []byte) []byte {
+func (t *TLS) appendJSON(b []byte, e *encoder) []byte {
 	if t.Version == 0 {
 		return b
 	}
 	b = append(b, `,"tlsDetails":{"tlsVersion":"`...)
 	b = append(b, versionName(t.Version)...)
 	b = append(b, `","cipherSuite":`...)
-	b = appendString(b, cipherNames[t.Cipher])
-	b = appendField(b, "clientProvidedHostHeader", t.Host)
+	b = e.appendString(b, cipherNames[t.Cipher])
+	b = e.appendField(b, "clientProvidedHostHeader", t.Host)
 	return append(b, '}')
 }
 
@@ -331,105 +335,23 @@ var cipherNames = func() map[uint16]string {
 	return names
 }()
 
-func (r *Resource) appendJSON(b []byte) []byte {
+func (r *Resource) appendJSON(b []byte, e *encoder) []byte {
 	b = append(b, `{"ARN":`...)
-	b = appendString(b, r.ARN)
-	b = appendField(b, "accountId", r.AccountID)
-	b = appendField(b, "type", r.Type)
-	return append(b, '}')
-}
-
-// appendPairs appends pairs as an object. It stops at the first pair that would make b longer than maxLen.
-func appendPairs(b []byte, pairs []Pair, maxLen int) []byte {
-	if pairs == nil {
-		return append(b, "null"...)
-	}
-	b = append(b, '{')
-	for i := range pairs {
-		before := len(b)
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(appendKey(b, pairs[i].Key), ':')
-		if b = pairs[i].appendValue(b, maxLen-len("}")); len(b) > maxLen-len("}") {
-			b = b[:before]
-			break
-		}
-	}
-	return append(b, '}')
-}
-
-// appendList appends the values of entries as an array. It stops at the first entry that does not fit.
-func appendList(b []byte, entries []Pair, maxLen int) []byte {
-	maxLen -= len("]")
-	b = append(b, '[')
-	for i := range entries {
-		before := len(b)
-		if i > 0 {
-			b = append(b, ',')
-		}
-		if b = entries[i].appendValue(b, maxLen); len(b) > maxLen {
-			b = b[:before]
-			break
-		}
-	}
-	return append(b, ']')
-}
-
-// appendValue appends the value of a pair, truncating strings so that b stays within maxLen. Other values may exceed
-// maxLen, and the caller must then remove them.
-func (p *Pair) appendValue(b []byte, maxLen int) []byte {
-	switch {
-	case p.list && p.document:
-		return appendList(b, p.Members, min(maxLen, len(b)+maxDocument))
-	case p.list:
-		return appendList(b, p.Members, min(maxLen, len(b)+maxObject))
-	case p.Members != nil:
-		return appendPairs(b, p.Members, maxLen)
-	case p.Object != nil:
-		return appendObject(b, p.Object, maxLen)
-	case p.unquoted:
-		return append(b, p.Value...)
-	case p.document:
-		return appendText(b, p.Value, min(maxDocument, maxLen-len(b)-len(`""`)))
-	default:
-		return appendText(b, p.Value, min(maxText, maxLen-len(b)-len(`""`)))
-	}
-}
-
-// appendObject appends as many entries of m as fit, sorted by key. The last value may be truncated.
-func appendObject(b []byte, m map[string]string, maxLen int) []byte {
-	var few [8]string // avoids an allocation for small maps
-	keys := few[:0]
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	maxLen = min(maxLen, len(b)+maxObject) - len("}")
-	b = append(b, '{')
-	for i, k := range keys {
-		before := len(b)
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(appendKey(b, k), ':')
-		if b = appendText(b, m[k], maxLen-len(b)-len(`""`)); len(b) > maxLen {
-			b = b[:before]
-			break
-		}
-	}
+	b = e.appendString(b, r.ARN)
+	b = e.appendField(b, "accountId", r.AccountID)
+	b = e.appendField(b, "type", r.Type)
 	return append(b, '}')
 }
 
 // appendField appends a comma and a JSON field, or nothing if value is empty. name must not need escaping.
-func appendField(b []byte, name, value string) []byte {
+func (e *encoder) appendField(b []byte, name, value string) []byte {
 	if value == "" {
 		return b
 	}
 	b = append(b, `,"`...)
 	b = append(b, name...)
 	b = append(b, `":`...)
-	return appendString(b, value)
+	return e.appendString(b, value)
 }
 
 // noEscape marks the bytes that need no escaping in a JSON string.
@@ -441,15 +363,18 @@ var noEscape = func() (t [256]bool) {
 }()
 
 // appendString appends s as a JSON string, cut to maxText.
-func appendString(b []byte, s string) []byte { return appendText(b, s, maxText) }
+func (e *encoder) appendString(b []byte, s string) []byte { return e.appendText(b, s, maxText) }
 
-// appendKey appends s as a JSON string without truncating it, because a truncated key could duplicate another key.
-func appendKey(b []byte, s string) []byte { return appendText(b, s, 6*len(s)) }
+// appendWhole appends s as a JSON string without truncating it.
+func appendWhole(b []byte, s string) []byte {
+	b, _ = appendOpenText(b, s, 6*len(s))
+	return append(b, '"')
+}
 
-// appendText appends s as a JSON string, truncated to limit encoded bytes between the quotes. Invisible characters are
-// escaped.
-func appendText(b []byte, s string, limit int) []byte {
-	b = append(b, '"')
+// appendOpenText appends s as a JSON string without its closing quote, truncated to limit encoded bytes. Invisible
+// characters are escaped. whole reports that all of s fitted.
+func appendOpenText(b []byte, s string, limit int) (_ []byte, whole bool) {
+	b, whole = append(b, '"'), true
 	to := len(b) + max(limit, 0)
 	// Drop the input that cannot fit. This may split a character, which is harmless: every input byte takes at least
 	// one output byte, so that character is beyond the limit.
@@ -480,7 +405,7 @@ func appendText(b []byte, s string, limit int) []byte {
 			e = append(e, '\\', 'u', digits[r>>12&15], digits[r>>8&15], digits[r>>4&15], digits[r&15])
 		}
 		if len(b)+i-start+len(e) > to {
-			s = s[:i] // The text before i may already be too long; it is truncated below.
+			s, whole = s[:i], false // The text before i may already be too long; it is truncated below.
 			break
 		}
 		b = append(append(b, s[start:i]...), e...)
@@ -492,10 +417,9 @@ func appendText(b []byte, s string, limit int) []byte {
 		for n > 0 && !utf8.RuneStart(s[n]) {
 			n--
 		}
-		s = s[:n]
+		s, whole = s[:n], false
 	}
-	b = append(b, s...)
-	return append(b, '"')
+	return append(b, s...), whole
 }
 
 // appendTime appends t as 2006-01-02T15:04:05.000Z.

@@ -145,8 +145,9 @@ func checkLine(t testing.TB, r *Record) {
 	text := func(what, got, given string) {
 		t.Helper()
 		// The text is long enough to be truncated.
-		if whole := string([]rune(given)); len(appendText(nil, whole, 6*len(whole))) > maxText+len(`""`) {
-			if !strings.HasPrefix(whole, got) || len(appendString(nil, got)) <= maxText-len(`\u0000`) {
+		if whole := string([]rune(given)); len(appendWhole(nil, whole)) > maxText+len(`""`) {
+			kept, marked := strings.CutSuffix(got, cutMark)
+			if !marked || !strings.HasPrefix(whole, kept) || len(appendWhole(nil, got)) <= maxText-len(`\u0000`) {
 				t.Errorf("%s: it is cut to %q", what, got)
 			}
 			return
@@ -180,11 +181,12 @@ func checkObject(t testing.TB, got map[string]any, given map[string]string) {
 	t.Helper()
 	size := len("{")
 	for k, v := range given {
-		size += len(appendKey(appendKey(nil, k), v)) + len(":,")
+		size += len(appendWhole(appendWhole(nil, k), v)) + len(":,")
 	}
 	for k, v := range given {
 		value, there := got[validKey(k)].(string)
-		if whole := string([]rune(v)); !strings.HasPrefix(whole, value) || size <= maxObject && (!there || value != whole) {
+		whole, kept := string([]rune(v)), strings.TrimSuffix(value, cutMark)
+		if !strings.HasPrefix(whole, kept) || size <= maxObject && (!there || value != whole) {
 			t.Errorf("member %q of an object of %d bytes: got %q, want %q", k, size, value, whole)
 		}
 	}
@@ -222,7 +224,7 @@ func TestObjectsAreSorted(t *testing.T) {
 	m := map[string]string{}
 	for c := 'z'; c >= 'a'; c-- {
 		m[string(c)] = "v"
-		line := string(appendObject(nil, m, maxRecord))
+		line := string(new(encoder).appendObject(nil, m, maxRecord))
 		at := -1
 		for _, k := range slices.Sorted(maps.Keys(m)) {
 			next := strings.Index(line, `"`+k+`":`)
@@ -293,7 +295,8 @@ func TestParametersAreCut(t *testing.T) {
 		for k, v := range of.Object {
 			size += len(`"":"",`) + len(k) + len(v)
 		}
-		if size--; of.Text != long[:1024] || size != 16<<10 || of.Object["0000"] != long[:1000] || !maps.Equal(of.Context, context) {
+		if size--; of.Text != long[:1024-len(cutMark)]+cutMark || size > 16<<10 || size < 16<<10-len(many) ||
+			len(of.Object) != len(many) || !maps.Equal(of.Context, context) {
 			t.Errorf("%d: %d bytes in a text, %d in an object of %d, %d in a context", which, len(of.Text), size, len(of.Object), len(of.Context["a"]))
 		}
 	}
