@@ -68,12 +68,20 @@ func checkSplit(t, n int, allowSingle bool) error {
 // errConfig returns the error for a seal configuration that cannot be trusted. The formatted detail is meant for the
 // log.
 func errConfig(format string, args ...any) error {
-	return &kms.Error{
-		Code:    kms.CodeUnavailable,
-		Message: "The seal configuration of this cluster is damaged or was changed: " + fmt.Sprintf(format, args...) + ". Nothing was unsealed.",
-		Reason:  "seal_config",
-	}
+	damage := fmt.Sprintf(format, args...)
+	return (&kms.Error{
+		Code: kms.CodeUnavailable,
+		Message: "The seal configuration of this cluster is damaged or was changed: " + damage +
+			". Nothing was unsealed.",
+		Reason: "seal_config",
+	}).WithCause(ConfigDamage(damage))
 }
+
+// ConfigDamage says what is wrong with a seal configuration. It is the cause of every error about a damaged one.
+type ConfigDamage string
+
+// Error implements error.
+func (d ConfigDamage) Error() string { return "in its seal configuration, " + string(d) }
 
 // errMemory returns the error for refusing to hold a secret in memory that cannot be locked.
 func errMemory(err error) error {

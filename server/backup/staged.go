@@ -145,14 +145,17 @@ func (k *Keeper) openBarrier(c seal.Config, q *ceremony.RestoreSnapshotRequest, 
 	return archive.UnlockAndAuthenticate(c, q.Proof, shares, k.AllowUnlocked)
 }
 
-// sharesError rewrites an unseal error so that it names the set of key shares that the backup needs. The original
-// message would recommend the newest set.
+// sharesError rewrites an unseal error so that it is about the backup. The original would recommend the newest set of
+// key shares, or blame the cluster for a damaged seal configuration and ask for a retry.
 func sharesError(err error, m *archive.Manifest) error {
+	var damage seal.ConfigDamage
 	switch code := kms.CodeOf(err); {
 	case code == kms.CodeShareSuperseded:
 		return kms.Errorf(code, "This key share is of another set. The backup opens with the set that was "+
 			"valid on %s: %d of the %d shares that begin with %s. Nothing was changed.",
 			m.Time().Format(time.DateOnly), m.Threshold, m.Shares, m.SharePrefix())
+	case errors.As(err, &damage):
+		return kms.Errorf(kms.CodeValidation, "The backup is damaged or was changed: %v. Nothing was changed.", damage)
 	case errors.Is(err, archive.ErrFile):
 		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v.", err)
 	}
