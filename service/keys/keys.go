@@ -320,8 +320,10 @@ func newMaterialID() string {
 func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
-	if err := c.RequireBelow(r, keys, r.MaxKeys(), "The account", "keys"); err != nil {
-		return err
+	if k.Managed != SecretsAlias { // Other managed keys, which nobody can delete, may have filled the account.
+		if err := c.RequireBelow(r, keys, r.MaxKeys(), "The account", "keys"); err != nil {
+			return err
+		}
 	}
 	if err := writeKey(r, c, k); err != nil {
 		return err

@@ -15,6 +15,9 @@ import (
 // A managed key is created when an alias of the form alias/aws/NAME is first used in an account and region. Managed
 // keys rotate yearly. Callers cannot disable, delete or otherwise change them; beginKeyChange enforces this.
 
+// SecretsAlias is the alias of the managed key that encrypts secrets by default.
+const SecretsAlias = kms.ManagedAliasPrefix + "kv"
+
 // managedName matches the NAME part of a managed alias, which has the form of a service name.
 var managedName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
@@ -67,8 +70,11 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 	ids := r.View.IDs()
 	managed := ids.ManagedAliasesOf(k.Scope)
 	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k)}
-	if err := c.RequireBelow(r, managed, maxManagedKeys, "The account", "managed keys in this region"); err != nil {
-		return nil, err
+	if alias != SecretsAlias {
+		err := c.RequireBelow(r, managed, maxManagedKeys, "The account", "managed keys in this region")
+		if err != nil {
+			return nil, err
+		}
 	}
 	c.Guard(catalog.Absent(ids.Alias(k.Scope, alias)))
 	if r.DryRun {
@@ -82,7 +88,7 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 }
 
 // maxManagedKeys is the maximum number of managed keys per account and region. The limit matters because managed keys
-// cannot be deleted.
+// cannot be deleted. For the same reason the key of secrets is exempt: other names must not take its place for good.
 const maxManagedKeys = 64
 
 // createManagedKey creates the key of a managed alias, unless a concurrent request has already created it.

@@ -253,6 +253,20 @@ func TestManagedKeysAreLimited(t *testing.T) {
 	servicetest.Want(t, "in another region", err, "")
 }
 
+// Neither the limit on managed keys nor the limit on all keys keeps an account from storing its first secret.
+func TestKeyOfSecretsAlwaysHasItsPlace(t *testing.T) {
+	for _, maxKeys := range []uint64{64, 100} {
+		w, do := servicetest.NewestWorld(t, servicetest.Options{MaxKeys: maxKeys})
+		for i := range 64 {
+			w.DescribeAs(t, w.Alice, fmt.Sprintf("alias/aws/x%d", i))
+		}
+		do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
+		do.WantSecret(t, "kv/a", 1, 1)
+		_, err := w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/aws/more"})
+		servicetest.Want(t, "one more", err, kms.CodeLimitExceeded)
+	}
+}
+
 // A ciphertext that cannot be decrypted creates no managed key, neither as the destination key nor as the source key.
 func TestManagedKeysAreNotMadeForNothing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
