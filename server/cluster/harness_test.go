@@ -130,6 +130,7 @@ type testOpened struct {
 	f      *fsm.FSM
 	sealed atomic.Bool
 	held   atomic.Uint64 // if not 0, the catalog stops at this index
+	waits  atomic.Int64  // number of calls of WaitOpened
 }
 
 func (o *testOpened) OpenedIndex() uint64 {
@@ -146,6 +147,7 @@ func (o *testOpened) OpenedIndex() uint64 {
 var errSealed = errors.New("sealed")
 
 func (o *testOpened) WaitOpened(ctx context.Context, index uint64) error {
+	o.waits.Add(1)
 	for {
 		if o.sealed.Load() {
 			return errSealed

@@ -41,6 +41,7 @@ type Node struct {
 	// set while this node is the leader and has applied all previously acknowledged entries
 	leadership      atomic.Pointer[leadership]
 	readIndexRounds *rpc.Shared[uint64]     // runs readIndexRound for concurrent callers
+	awaitRounds     *rpc.Shared[uint64]     // see awaitTogether
 	polls           *rpc.Shared[pollResult] // this node's polls of the leader
 	pendingConfirms atomic.Int64            // number of Confirm calls in progress
 	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxPendingConfirms
@@ -97,6 +98,7 @@ func Open(cfg Config) (*Node, error) {
 	n.lease.pollNow = make(chan struct{}, 1)
 	n.readIndexRounds = rpc.NewShared(n.ctx, rpc.Pace{}, n.readIndexRound)
 	n.polls = rpc.NewShared(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)
+	n.awaitRounds = rpc.NewShared(n.ctx, rpc.Pace{}, n.awaitRound)
 	n.proposer = propose.New(n.ctx, n.proposerConfig())
 	err := n.activateRecovery()
 	if err != nil {

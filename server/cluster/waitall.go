@@ -16,6 +16,9 @@ import (
 // AwaitAll blocks until every member has loaded index into its catalog, is sealed, or can no longer hold a valid lease.
 // If ctx ends first, it returns the names of the members still awaited, and no error.
 func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error) {
+	if n.awaitTogether(ctx, index) {
+		return nil, nil
+	}
 	awaiting, err = atLeader(ctx, n, methodAwait, index, n.awaitAll)
 	switch {
 	case err == nil:
@@ -26,6 +29,38 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 		return n.allAwaited(index), nil // No leader responded, so only this node can be known to be done.
 	}
 	return nil, err
+}
+
+// sharedAwaitTime limits a round of waiting that callers share. After it, each caller waits alone, so that it gets the
+// names of the members that are behind by its own deadline.
+const sharedAwaitTime = 100 * time.Millisecond
+
+// awaitTogether reports whether a round of waiting that concurrent callers share has covered index. Each write of a
+// secret waits for all members, and a call to each member for each write would cost more than the write itself.
+func (n *Node) awaitTogether(ctx context.Context, index uint64) bool {
+	if index > n.fsm.View().Index() { // A round covers only what this node has applied.
+		return false
+	}
+	limit := 2 * sharedAwaitTime // The round in progress comes first.
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/4)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	covered, err := n.awaitRounds.Ask(ctx)
+	return err == nil && covered >= index
+}
+
+// awaitRound waits for all members to reach this node's index. It returns that index, or 0 if they did not in time.
+func (n *Node) awaitRound(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, sharedAwaitTime)
+	defer cancel()
+	index := n.fsm.View().Index()
+	awaiting, err := atLeader(ctx, n, methodAwait, index, n.awaitAll)
+	if err != nil || len(awaiting) > 0 {
+		return 0, err
+	}
+	return index, nil
 }
 
 // allAwaited returns the names to report as awaited when nothing is known about the other members.
