@@ -86,6 +86,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		// The ballast counts against the memory limit, so a small limit gets a small ballast.
 		ballast := make([]byte, min(ballastSize, debug.SetMemoryLimit(-1)/16))
 		defer runtime.KeepAlive(ballast)
+		go paceGarbage(ctx)
 		s, err := server.New(cfg, server.TestHooks{Version: version})
 		if err != nil {
 			return err
