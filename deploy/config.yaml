@@ -101,6 +101,7 @@ audit:
   #max_body_bytes: 1048576
   #max_plaintext_bytes: 4096
   #max_keys_per_account: 100000
+  #max_secret_bytes_per_account: 268435456
 
 # For load balancers: health says 503 for so long before the node stops.
 #stop_delay: 5s

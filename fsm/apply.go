@@ -13,8 +13,8 @@ const (
 	maxDroppedPerCommand = 4096 // tombstones that one command drops
 )
 
-// beginCommand starts applying a command. It advances the state's index and log time, and forgets the transactions that
-// are too old to be retried.
+// beginCommand starts applying a command. It advances the state's index and log time, forgets the transactions that are
+// too old to be retried, and drops surplus tombstones.
 func (s *state) beginCommand(index uint64, stamp int64) {
 	s.index = index
 	if s.level >= ClockLevel && stamp-s.logTime > ClockSlack {
@@ -25,6 +25,7 @@ func (s *state) beginCommand(index uint64, stamp int64) {
 	}
 	s.logTime = max(s.logTime, stamp)
 	s.expire()
+	s.dropValueTombstones()
 }
 
 // expire forgets the remembered transactions that are too old to be retried, oldest first. It removes at most
@@ -163,8 +164,7 @@ func (s *state) updateScope(id ScopeID, delta int) {
 	s.putScope(id, scope{revision: s.index, members: sc.members + uint64(delta)})
 }
 
-// dropTombstones drops the tombstones that are older than TombstoneAge, oldest first. It raises each kind's floor (see
-// View.Floor) to the dropped revisions, so that a record that is created again never reuses a revision.
+// dropTombstones drops the tombstones that are older than TombstoneAge, oldest first.
 func (s *state) dropTombstones() Dropped {
 	var d Dropped
 	for {
@@ -176,9 +176,15 @@ func (s *state) dropTombstones() Dropped {
 			d.More = true
 			return d
 		}
-		e, _ := s.records[t.kind].Delete(t.id)
-		s.removeDerived(t.kind, t.id, e)
-		s.floors[t.kind] = max(s.floors[t.kind], e.revision)
+		s.dropTombstone(t)
 		d.Count++
 	}
+}
+
+// dropTombstone drops one tombstone. It raises the kind's floor (see View.Floor) to the tombstone's revision, so that a
+// record that is created again never reuses a revision.
+func (s *state) dropTombstone(t tombstone) {
+	e, _ := s.records[t.kind].Delete(t.id)
+	s.removeDerived(t.kind, t.id, e)
+	s.floors[t.kind] = max(s.floors[t.kind], e.revision)
 }

@@ -25,6 +25,9 @@ func (v *View) Continues(old *View) error {
 			switch {
 			case there && (now.revision > e.revision || now.revision == e.revision && now.data == e.data):
 			case !there && v.t.logTime-since > TombstoneAge:
+			// The tombstone of a secret's value may be dropped early. A lost value still shows, in its secret's record.
+			case !there && Kind(kind) == KindSecretValue && v.t.level >= ValueTombstonesLevel &&
+				v.t.floors[kind] >= e.revision:
 			default:
 				missing = id
 				lost++

@@ -20,7 +20,7 @@ func (t *tables) blocksForRestore(txn *Txn) bool {
 }
 
 // DeletionsKnownSince returns a log time, in ms, such that every record of the kind that was deleted since then still
-// has its tombstone.
+// has its tombstone. This does not hold for KindSecretValue; see maxValueTombstones.
 func (v *View) DeletionsKnownSince(kind Kind) int64 {
 	since := v.t.logTime - TombstoneAge
 	// Find out whether a tombstone of this kind has been dropped since the last restore or recovery. At that time all

@@ -25,6 +25,8 @@ type tables struct {
 	tombstonesByTerm *storage.Tree[uint32, uint64]      // number of encrypted tombstones by keyring term
 	tombstones       *storage.Tree[tombstone, struct{}] // oldest first
 	sum              sum                                // sum of the hashes of all elements; see digest.go
+	valueTombstones  *storage.Tree[tombstone, struct{}] // the tombstones of secret values, oldest first
+	secretBytes      *storage.Tree[ScopeID, int64]      // see View.SecretBytes
 	// the highest format level recorded; 0 if there is no level record
 	level uint32
 	// oldest keyring term that may still be used (see terms.go); 0 if none has been retired
@@ -292,6 +294,8 @@ func newState(limit int) *state {
 	s.recordsByTerm = storage.NewTree[uint32, uint64]()
 	s.tombstonesByTerm = storage.NewTree[uint32, uint64]()
 	s.tombstones = storage.NewTreeFunc[tombstone, struct{}](tombstoneLess)
+	s.valueTombstones = storage.NewTreeFunc[tombstone, struct{}](tombstoneLess)
+	s.secretBytes = storage.NewTreeFunc[ScopeID, int64](func(a, b ScopeID) bool { return less16(a, b) })
 	return s
 }
 
@@ -306,11 +310,14 @@ func (t *tables) snapshot() *View {
 	v.t.recordsByTerm = t.recordsByTerm.Snapshot()
 	v.t.tombstonesByTerm = t.tombstonesByTerm.Snapshot()
 	v.t.tombstones = t.tombstones.Snapshot()
+	v.t.valueTombstones = t.valueTombstones.Snapshot()
+	v.t.secretBytes = t.secretBytes.Snapshot()
 	return v
 }
 
 // addDerived accounts for a record that has been added to s.records. It updates the digest, the list of tombstones, the
-// counts by keyring term, the level, the oldest term and the staged bytes. It does not update the scopes.
+// counts by keyring term, the level, the oldest term and the bytes of secrets and staged parts. It does not update the
+// scopes.
 func (s *state) addDerived(kind Kind, id ID, e *entry) {
 	s.addDerivedHashed(kind, id, e, s.hashRecord(kind, id, e))
 }
@@ -321,6 +328,7 @@ func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 		s.tombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
 	}
 	s.countTerm(e, true)
+	s.trackSecret(kind, id, e, true)
 	switch kind {
 	case KindLevel:
 		s.level = max(s.level, levelOf(id))
@@ -338,6 +346,7 @@ func (s *state) removeDerived(kind Kind, id ID, e *entry) {
 		s.tombstones.Delete(tombstone{e.stamp, kind, id})
 	}
 	s.countTerm(e, false)
+	s.trackSecret(kind, id, e, false)
 	if kind == KindStaged {
 		s.stagedBytes -= e.liveSize()
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/settings"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -134,6 +135,8 @@ type LimitsConfig struct {
 	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys an account may hold in all regions together"`
 	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST and Vault doors encrypt, 4096 (as AWS KMS) to 65536"`
 
+	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"bytes of secrets an account may store"`
+
 	RequestsPerSecond int `yaml:"requests_per_second" help:"rate limit per identity on this node; 0 is no limit"`
 	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`
 }
@@ -167,7 +170,8 @@ func defaultConfig() Config {
 		Console: true, LeanHTTP: true,
 		Backup: BackupConfig{Retain: 30 * 24 * time.Hour},
 		Log:    LogConfig{Level: "info", Format: "text"},
-		Limits: LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000, MaxPlaintextBytes: 4096},
+		Limits: LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000,
+			MaxPlaintextBytes: 4096, MaxSecretBytes: gate.DefaultMaxSecretBytes},
 		Raft: RaftConfig{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond, CommitTimeout: 5 * time.Millisecond,
 			TrailingLogs: 200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
 			SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},
@@ -273,6 +277,9 @@ func (c *Config) Validate() error {
 	validateLog(c.Log, bad)
 	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 1 {
 		bad("limits: max_body_bytes is at least 16384, the others at least 1")
+	}
+	if c.Limits.MaxSecretBytes < 1 || c.Limits.MaxSecretBytes > 1<<50 {
+		bad("limits: max_secret_bytes_per_account is from 1 to %d", int64(1<<50))
 	}
 	if c.Limits.MaxPlaintextBytes < 4096 || c.Limits.MaxPlaintextBytes > 64<<10 {
 		bad("limits: max_plaintext_bytes is from 4096 to 65536")

@@ -133,6 +133,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Regions:         cfg.Regions,
 		NodeName:        cfg.Name,
 		MaxKeys:         uint64(cfg.Limits.MaxKeysPerAccount),
+		MaxSecretBytes:  cfg.Limits.MaxSecretBytes,
 		Backoff:         limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}),
 		Quota:           limit.NewQuota(quota),
 		CheckGrowth:     n.memory.CheckGrowth,

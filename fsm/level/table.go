@@ -25,6 +25,7 @@ var Table = []*Feature{
 	RestoreFence,
 	MergedMaterial,
 	CollectedShares,
+	ValueTombstones,
 }
 
 // These are the features of level 2.
@@ -99,3 +100,7 @@ var MergedMaterial = &Feature{Name: "Key versions merged from another history", 
 
 // CollectedShares lets every node find the key shares that were submitted to another node.
 var CollectedShares = &Feature{Name: "Key shares collected at any node", Level: 3, Calls: []string{"seal.collect"}}
+
+// ValueTombstones makes the state drop the tombstones of secret values early when there are many.
+var ValueTombstones = &Feature{Name: "Bounded tombstones of secrets' versions", Level: fsm.ValueTombstonesLevel,
+	Schemas: []string{"fsm.KindSecretValue with early drops"}}

@@ -89,3 +89,9 @@ func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (ite
 		}
 	}, nil
 }
+
+// SecretBytes returns the size of the stored records of an account's secrets in all regions: their names, metadata and
+// the values of all versions.
+func (v *View) SecretBytes(account string) int64 {
+	return v.state.SecretBytes(v.IDs().SecretsOf(account)) + v.state.SecretBytes(v.IDs().SecretValuesOf(account))
+}

@@ -134,7 +134,8 @@ type Config struct {
 	Regions   []string // served regions, of which the first is the default; us-east-1 if empty
 	NodeName  string   // this node's name, for audit records
 
-	MaxKeys uint64 // limit on keys per account; default 100,000
+	MaxKeys        uint64 // limit on keys per account; default 100,000
+	MaxSecretBytes int64  // limit on the bytes of secrets per account; default DefaultMaxSecretBytes
 
 	Backoff *limit.Backoff // delays responses to failed authentications; nil means no delay
 	Quota   *limit.Quota   // limits the request rate of each identity; nil means no limit

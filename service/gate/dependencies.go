@@ -22,6 +22,9 @@ func (r *Request) Regions() []string { return r.gate.Regions }
 // MaxKeys returns how many keys an account may have.
 func (r *Request) MaxKeys() uint64 { return r.gate.MaxKeys }
 
+// MaxSecretBytes returns how many bytes of secrets an account may store.
+func (r *Request) MaxSecretBytes() int64 { return r.gate.MaxSecretBytes }
+
 // OIDC returns the verifier of web identities, or nil if the node accepts none.
 func (r *Request) OIDC() *oidc.Verifier { return r.gate.OIDC }
 

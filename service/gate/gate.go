@@ -25,6 +25,10 @@ const (
 	revokeWait           = 2 * time.Second // longest wait for the other members under WaitDefault
 )
 
+// DefaultMaxSecretBytes is the default of Config.MaxSecretBytes. It has room for the most secrets that an account may
+// have by default, at 2 KiB each.
+const DefaultMaxSecretBytes = 256 << 20
+
 // Gate serves every operation. It is safe for concurrent use and immutable after New.
 type Gate struct {
 	Config
@@ -45,6 +49,9 @@ func New(c Config, t *Table) *Gate {
 	}
 	if c.MaxKeys == 0 {
 		c.MaxKeys = defaultMaxKeys
+	}
+	if c.MaxSecretBytes == 0 {
+		c.MaxSecretBytes = DefaultMaxSecretBytes
 	}
 	if c.Now == nil {
 		c.Now = time.Now

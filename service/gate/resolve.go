@@ -185,11 +185,17 @@ func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]strin
 
 // AllowKey checks that the caller may perform action on a key.
 func (r *Request) AllowKey(k *catalog.Key, action, alias string, context map[string]string) error {
+	return r.AllowKeyWith(k, action, alias, context, nil)
+}
+
+// AllowKeyWith is like AllowKey, with additional condition keys.
+func (r *Request) AllowKeyWith(k *catalog.Key, action, alias string, context map[string]string,
+	extra ConditionValues) error {
 	r.query = auth.Query{
 		Action: action, Resource: k.ARN, ResourceAccount: k.Scope.Account,
 		Key: true, Policy: k.Policy.Document.Policy(), PolicyRef: k.Policy.Ref(), Grants: (*grantFinder)(r),
 	}
-	return r.Allow(&r.query, Facts{Key: k, Alias: alias, EncryptionContext: context})
+	return r.Allow(&r.query, Facts{Key: k, Alias: alias, EncryptionContext: context, Extra: extra})
 }
 
 // AllowAlias checks that the caller may perform the operation on an alias.

@@ -203,12 +203,11 @@ func filterByKey(r *gate.Request, names []string) ([]string, error) {
 }
 
 func checkUpdate(r *gate.Request, q *kms.UpdateSecretRequest) error {
-	size, text := 0, true
+	text := true
 	for name, note := range q.Metadata {
-		size += len(name) + len(note)
 		text = text && name != "" && utf8.ValidString(name) && utf8.ValidString(note)
 	}
-	if len(q.Metadata) > maxMetadataEntries || size > maxMetadataBytes || !text {
+	if len(q.Metadata) > maxMetadataEntries || metadataBytes(q.Metadata) > maxMetadataBytes || !text {
 		return kms.Errorf(kms.CodeValidation,
 			"A secret's metadata has at most %d named entries, with %d bytes of UTF-8 in all.", maxMetadataEntries,
 			maxMetadataBytes)
@@ -232,6 +231,9 @@ func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
 		if err := allow(r, kms.OpDestroySecretVersions, q.Name); err != nil {
 			return nil, err
 		}
+	}
+	if err := checkSettingsFit(r, s, q.Metadata); err != nil {
+		return nil, err
 	}
 	s.MaxVersions = keep
 	if q.CASRequired != nil {

@@ -215,3 +215,33 @@ func TestDamagedSecretIsNotMissing(t *testing.T) {
 	w.WantRefused(t, "list", do, kms.OpListSecrets, &kms.ListSecretsRequest{}, kms.CodeUnavailable)
 	w.Must(t, w.Bob, kms.OpListSecrets, &kms.ListSecretsRequest{})
 }
+
+func TestSecretsAndTheEncryptionAlgorithm(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	key := w.CreateKey(w.Alice)
+	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", key, 1))
+	const use = "kms:Encrypt kms:Decrypt"
+	when := func(effect, operator, value string) string {
+		return servicetest.Statement(effect, use, "*", `{"`+operator+`":{"kms:EncryptionAlgorithm":"`+value+`"}}`)
+	}
+	always := servicetest.Statement("Allow", use, "*") + ","
+	for i, row := range []struct {
+		statements string
+		code       kms.Code
+	}{
+		{when("Allow", "StringEquals", "SYMMETRIC_DEFAULT"), ""},
+		{always + when("Deny", "StringNotEquals", "SYMMETRIC_DEFAULT"), ""},
+		{when("Allow", "StringEquals", "RSAES_OAEP_SHA_256"), kms.CodeAccessDenied},
+		{always + when("Deny", "StringNotEquals", "RSAES_OAEP_SHA_256"), kms.CodeAccessDenied},
+		// These give access to secrets in release 2.
+		{when("Allow", "Null", "true"), ""},
+		{always + when("Deny", "StringEquals", "SYMMETRIC_DEFAULT"), ""},
+	} {
+		user := w.NewUser(t, fmt.Sprint("user", i),
+			servicetest.Policy(servicetest.Statement("Allow", "kv:*", "*"), row.statements))
+		_, err := w.Do(user, kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a"})
+		servicetest.Want(t, "get with "+row.statements, err, row.code)
+		_, err = w.Do(user, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2))
+		servicetest.Want(t, "put with "+row.statements, err, row.code)
+	}
+}

@@ -5,13 +5,13 @@ import (
 	"cmp"
 	"errors"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -25,7 +25,7 @@ const (
 	// mountAliasPrefix, followed by a mount (the first part of a secret's name), is the alias of the key that encrypts
 	// new secrets in that mount.
 	mountAliasPrefix = kms.AliasPrefix + "kv/"
-	defaultAlias     = kms.ManagedAliasPrefix + "kv" // alias of the key for all other secrets
+	defaultAlias     = keys.SecretsAlias // alias of the key for all other secrets
 )
 
 // Context returns the encryption context for one version of a secret.
@@ -38,7 +38,7 @@ func Context(s *kms.Secret, version int) map[string]string {
 func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, context map[string]string) error {
 	r.NoteResource(k.ARN, gate.TypeKey)
 	if k.Managed != defaultAlias {
-		if err := r.AllowKey(k, as.Action, alias, context); err != nil {
+		if err := allowKey(r, k, as.Action, alias, context); err != nil {
 			return err
 		}
 	}
@@ -47,6 +47,20 @@ func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias strin
 	}
 	r.NoteOnlyKeyUsed(k)
 	return kms.CheckState(kms.StatesUse, r.KeyState(k), k.ARN)
+}
+
+// symmetricAlgorithm is the condition key that Encrypt and Decrypt have with the keys that secrets can be under.
+var symmetricAlgorithm = gate.ConditionValues{"kms:encryptionalgorithm": {string(kms.AlgorithmSymmetricDefault)}}
+
+// allowKey checks that the caller may use k for a secret. The policies may allow that with kms:EncryptionAlgorithm, as
+// they would for Encrypt and Decrypt, or without it. Release 2 leaves the condition key out, and a stored policy that
+// relies on this must not lock the readers of a secret out.
+func allowKey(r *gate.Request, k *catalog.Key, action, alias string, context map[string]string) error {
+	err := r.AllowKey(k, action, alias, context)
+	if kms.CodeOf(err) == kms.CodeAccessDenied {
+		return r.AllowKeyWith(k, action, alias, context, symmetricAlgorithm)
+	}
+	return err
 }
 
 // keyFor chooses the key for a secret's next version. Naming a key in the request requires the UpdateSecret permission,
@@ -123,55 +137,63 @@ func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	v := kms.SecretVersion{Version: current + 1, KeyID: k.ID, Created: r.LogNow()}
-	if err := writeValue(r, c, s, v.Version, k, q.Value); err != nil {
+	size, err := writeValue(r, c, s, v.Version, k, q.Value)
+	if err != nil {
 		return nil, err
 	}
 	destroyed, err := makeRoom(r, c, s, v.Version)
 	if err != nil {
 		return nil, err
 	}
+	full, err := checkValueFits(r, c, s, size, destroyed)
+	if err != nil {
+		return nil, err
+	}
+	if full || s.MaxVersions > 0 {
+		forgetDestroyed(s)
+	}
 	s.Versions = append(s.Versions, v)
 	c.Answer = &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata, Destroyed: destroyed}
 	return finishChange(r, c, s)
 }
 
-// writeValue encrypts a value and writes its record. The write fails if the key changes in the meantime, for example
-// because it is scheduled for deletion.
-func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) error {
+// writeValue encrypts a value, writes its record and returns the size of the ciphertext. The write fails if the key
+// changes in the meantime, for example because it is scheduled for deletion.
+func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) (
+	size int, err error) {
 	context := Context(s, version)
 	if err := checkKeyUse(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
-		return err
+		return 0, err
 	}
 	c.Guard(k.Guard())
 	m, err := r.View.Material(k, k.Current().Version)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	ciphertext, err := m.Encrypt(nil, k.Raw, k.Current().Version, context, value)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	ids := r.View.IDs()
-	return c.Put(r, ids.SecretValue(s.Scope, s.Name, version), &kms.SecretValue{Schema: 1, Version: version, Ciphertext: ciphertext},
+	return len(ciphertext), c.Put(r, ids.SecretValue(s.Scope, s.Name, version),
+		&kms.SecretValue{Schema: 1, Version: version, Ciphertext: ciphertext},
 		ids.SecretValuesOf(s.Scope.Account), ids.SecretValuesUnder(k.Scope, k.ID))
 }
 
 // replayPut responds to a retried PutSecret with the version that the original request wrote, which may no longer be
-// the newest.
+// the newest. The version is recognized by the id of its record, because the record and its tombstone may be gone.
 func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 	s, err := find(r, r.Call.Request.(*kms.PutSecretRequest).Name)
 	if err != nil {
 		return nil, err
 	}
-	written, err := gate.Record[kms.SecretValue](rs, fsm.KindSecretValue)
-	if err != nil {
-		return nil, err
+	for _, v := range slices.Backward(s.Versions) { // Any other versions that the request wrote are older.
+		if slices.Contains(rs.Refs, r.View.IDs().SecretValue(s.Scope, s.Name, v.Version)) {
+			return &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata}, nil
+		}
 	}
-	v := s.Version(written.Version)
-	if v == nil {
-		return nil, errNoVersion(s, written.Version)
-	}
-	return &kms.PutSecretAnswer{Version: versionEntry(r, *v), Metadata: s.Metadata}, nil
+	return nil, kms.Errorf(kms.CodeNotFound, "The first request wrote a version of %s that has been destroyed since.",
+		s.Name)
 }
 
 func putSecretAudit(_ *gate.Request, a *kms.PutSecretAnswer) []audit.Pair {

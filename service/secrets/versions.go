@@ -122,3 +122,19 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next int) (destroy
 	return nil, c.RequireBelow(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account",
 		"versions of secrets")
 }
+
+// listedDestroyed is the number of destroyed versions that forgetDestroyed leaves in a secret's list.
+const listedDestroyed = 10
+
+// forgetDestroyed removes all but the newest destroyed versions from a secret's list. Every write stores and replicates
+// the whole list, which for a secret that keeps one version would grow to many times the size of its value.
+func forgetDestroyed(s *kms.Secret) {
+	listed := 0
+	for i := len(s.Versions) - 1; i >= 0; i-- {
+		if s.Versions[i].Destroyed {
+			if listed++; listed > listedDestroyed {
+				s.Versions = slices.Delete(s.Versions, i, i+1)
+			}
+		}
+	}
+}

@@ -244,7 +244,9 @@ type Node struct {
 
 // Options configures a test node.
 type Options struct {
-	MaxKeys uint64
+	MaxKeys        uint64
+	MaxSecretBytes int64
+
 	Regions []string
 	Sealed  bool // start the node sealed
 	Logger  *slog.Logger
@@ -289,6 +291,7 @@ func (c *Cluster) Node(o Options) *Node {
 		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
+		MaxSecretBytes: o.MaxSecretBytes,
 	})
 	if !o.Sealed {
 		n.Unseal()

@@ -1,0 +1,119 @@
+package secrets
+
+import (
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+// Every node holds all secrets in memory, so an account's secrets are limited in bytes. The limit stops growth only. An
+// account can be above it, after an upgrade, a restore, a merge or a lowered setting, and its secrets must then keep
+// working.
+
+// recordOverhead is an upper bound of the bytes that encryption and encoding add to a name or a value.
+const recordOverhead = 256
+
+// reserveDivisor gives the reserve above the limit, a quarter of it, which only new versions of stored secrets may use.
+const reserveDivisor = 4
+
+// largestWrite is an upper bound of the bytes that one PutSecret adds.
+var largestWrite = int64(validate.Named("SecretValue").Max + validate.Named("SecretName").Max + 2*recordOverhead)
+
+// bytesLeft returns how many bytes the account is below its limit, which is negative above the limit.
+func bytesLeft(r *gate.Request) int64 {
+	return r.MaxSecretBytes() - r.View.SecretBytes(r.Scope.Account)
+}
+
+func errAccountFull(r *gate.Request, remedy string) error {
+	return kms.Errorf(kms.CodeLimitExceeded, "The account's secrets take %d bytes, and this write does not fit in the "+
+		"limit of %d. %s, or have an operator raise limits.max_secret_bytes_per_account.",
+		r.View.SecretBytes(r.Scope.Account), r.MaxSecretBytes(), remedy)
+}
+
+const destroyOthers = "Destroy secrets or versions that are no longer needed"
+
+// checkValueFits checks that the account has room for the next version of s, whose ciphertext has the given size.
+// destroyed lists the versions that the same write destroys. full reports that the account is at its limit.
+func checkValueFits(r *gate.Request, c *gate.Change, s *kms.Secret, size int, destroyed []int) (full bool, err error) {
+	left := bytesLeft(r) - int64(size+len(s.Name)+recordOverhead)
+	full = left < 0
+	if full {
+		left += r.MaxSecretBytes() / reserveDivisor
+		if err := checkRewrite(r, s, size, destroyed, left >= 0); err != nil || left < 0 {
+			return true, err
+		}
+	}
+	// Concurrent writes have seen the same room. The state machine counts records and not bytes, so let only as many
+	// writes come first as would fit at the largest size.
+	values := r.View.IDs().SecretValuesOf(s.Scope.Account)
+	c.ScopeGuards = append(c.ScopeGuards,
+		fsm.ScopeGuard{Scope: values, Below: r.View.Members(values) + 1 + uint64(left/largestWrite)})
+	return full, nil
+}
+
+// checkRewrite decides on a write of an account that is at its limit. A stored secret can get a new version that is no
+// larger than its newest. So that these versions are bounded too, one of three things must hold:
+//
+//   - inReserve: the write fits in the reserve above the limit.
+//   - The secret has only one version, so its owner can always write a new value and then destroy the old one.
+//   - The write destroys as many bytes as it adds.
+func checkRewrite(r *gate.Request, s *kms.Secret, size int, destroyed []int, inReserve bool) error {
+	stored := slices.Clone(destroyed) // the versions that had a value before this write
+	for _, v := range s.Versions {
+		if !v.Destroyed {
+			stored = append(stored, v.Version)
+		}
+	}
+	if len(stored) == 0 {
+		return errAccountFull(r, destroyOthers)
+	}
+	newest, err := sizeOf(r, s, slices.Max(stored))
+	if err != nil {
+		return err
+	}
+	freed, err := sizeOf(r, s, destroyed...)
+	switch {
+	case err != nil || size <= freed:
+		return err
+	case size > newest:
+		return errAccountFull(r, destroyOthers)
+	case inReserve || len(stored) == 1:
+		return nil
+	}
+	return errAccountFull(r, "Destroy the older versions of this secret or set its max_versions")
+}
+
+// sizeOf returns the total size of the ciphertexts of the given versions.
+func sizeOf(r *gate.Request, s *kms.Secret, versions ...int) (size int, err error) {
+	for _, version := range versions {
+		ciphertext, err := r.View.SecretValue(s, version)
+		if err != nil {
+			return 0, err
+		}
+		size += len(ciphertext)
+	}
+	return size, nil
+}
+
+// checkSettingsFit checks that the account has room for an update of s, if the update creates the secret or makes its
+// metadata larger.
+func checkSettingsFit(r *gate.Request, s *kms.Secret, metadata map[string]string) error {
+	growth := metadataBytes(metadata) - metadataBytes(s.Metadata)
+	if !r.View.Has(r.View.IDs().Secret(s.Scope, s.Name)) {
+		growth += len(s.Name) + recordOverhead
+	}
+	if growth > 0 && int64(growth) > bytesLeft(r) {
+		return errAccountFull(r, destroyOthers)
+	}
+	return nil
+}
+
+func metadataBytes(metadata map[string]string) (size int) {
+	for name, note := range metadata {
+		size += len(name) + len(note)
+	}
+	return size
+}
