@@ -136,7 +136,8 @@ func TestWhatIsNotCounted(t *testing.T) {
 func TestSourcesOfRefusals(t *testing.T) {
 	for addr, want := range map[string]string{
 		"192.0.2.1": "192.0.2.1", "::ffff:192.0.2.1": "192.0.2.1", "2001:db8:1:2:3:4:5:6": "2001:db8:1:2::/64", "2001:db8:1:2::": "2001:db8:1:2::/64",
-		"fe80::1%eth0": "fe80::/64", "node-1": "node-1", "": "", string(make([]byte, 100)): string(make([]byte, maxSource)),
+		"fe80::1%eth0": "fe80::/64", "node-1": "node-1", "": "",
+		string(make([]byte, 100)): string(make([]byte, maxSource-len(cutMark))) + cutMark,
 	} {
 		if got := NetworkOf(addr); got != want {
 			t.Errorf("%q is counted as %q, want %q", addr, got, want)
