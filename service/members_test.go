@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -253,7 +254,8 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 			_, err := w.Do(who, op, q.Interface())
 			text := w.Lines()[before:]
 			var record map[string]any
-			if err := json.Unmarshal(text, &record); err != nil {
+			// Only the first record is the call's own. A key that is created with an alias has a second one.
+			if err := json.NewDecoder(bytes.NewReader(text)).Decode(&record); err != nil {
 				t.Fatal(err)
 			}
 			shown := map[string][]string{}

@@ -2,6 +2,7 @@ package door
 
 import (
 	"io"
+	"iter"
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
@@ -139,9 +140,7 @@ func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch,
 // Write writes an already encoded JSON body, followed by a newline for readers in a terminal.
 func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, body []byte) {
 	h := w.Header()
-	h["Content-Type"] = d.jsonContentType
-	h["Cache-Control"] = d.noStore
-	h[wire.HeaderIndex] = []string{FormatIndex(epoch, index)}
+	d.setJSONHeader(h, epoch, index)
 	if len(body) >= 2048 { // For shorter bodies, net/http sets Content-Length itself.
 		h["Content-Length"] = []string{strconv.Itoa(len(body) + 1)}
 	}
@@ -150,14 +149,42 @@ func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, 
 	d.Send(w, q, d.newline)
 }
 
+func (d *Door) setJSONHeader(h http.Header, epoch, index uint64) {
+	h["Content-Type"] = d.jsonContentType
+	h["Cache-Control"] = d.noStore
+	h[wire.HeaderIndex] = []string{FormatIndex(epoch, index)}
+}
+
+// PartSize is the least size of every part but the last for WriteParts. A part of this size counts against the budget
+// of Send, which limits the number of clients that stall such a response.
+const PartSize = maxSmallBody + 1
+
+// WriteParts is like Write with status 200, for a body that is too large to keep in memory. It stops when the client is
+// gone. The lean listener buffers such a response, so only a listener without it gains anything.
+func (d *Door) WriteParts(w http.ResponseWriter, q *http.Request, epoch, index uint64, parts iter.Seq[[]byte]) {
+	d.setJSONHeader(w.Header(), epoch, index)
+	w.WriteHeader(http.StatusOK)
+	for part := range parts {
+		if d.send(w, q, part) != nil {
+			return
+		}
+	}
+	d.Send(w, q, d.newline)
+}
+
 // Send writes the body of a response. Large responses that clients have not read yet share a memory budget. When the
 // budget is exceeded, the client address that holds the most of it has its oldest responses aborted.
 func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
+	_ = d.send(w, q, body) // A write error means that the client is gone, so it cannot be reported.
+}
+
+func (d *Door) send(w http.ResponseWriter, q *http.Request, body []byte) error {
 	if len(body) > maxSmallBody {
 		cut := func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }
 		defer d.unsentBudget.Admit(connlimit.Source(d.Source(q)), len(body), cut)()
 	}
-	_, _ = w.Write(body) // A write error means that the client is gone, so it cannot be reported.
+	_, err := w.Write(body)
+	return err
 }
 
 // FormatIndex formats a version of the replicated state as "EPOCH.INDEX". The index is a position in the Raft log. The

@@ -25,12 +25,26 @@ const maxValues = 50_000
 // parsers could interpret differently is rejected with CodeInvalidRequest: duplicate names, names in the wrong case,
 // invalid UTF-8, unknown fields, non-canonical base64 and trailing data. The error message names the field but never
 // includes its value.
-func Decode(body []byte, v any) error { return decode(body, v, json.RejectUnknownMembers(true)) }
+func Decode(body []byte, v any) error {
+	return decode(body, v, maxDepth, decodeError, json.RejectUnknownMembers(true))
+}
 
 // DecodeExtensible is like Decode, but skips unknown fields. Use it for messages to which senders may add fields.
-func DecodeExtensible(body []byte, v any) error { return decode(body, v) }
+func DecodeExtensible(body []byte, v any) error { return decode(body, v, maxDepth, decodeError) }
 
-func decode(body []byte, v any, options ...json.Options) error {
+// DecodeWithSecrets is like DecodeExtensible, for a body that may hold a secret as a JSON object. The body may nest
+// depth levels deep. The names inside a secret are secret too, and errors are audited, so the error names no field. v
+// must accept any object, as a map of raw values does.
+func DecodeWithSecrets(body []byte, v any, depth int) error {
+	return decode(body, v, depth, func(err error) error {
+		if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+			return kms.Errorf(kms.CodeInvalidRequest, "The body holds a member twice, at byte %d.", e.ByteOffset)
+		}
+		return decodeError(err)
+	})
+}
+
+func decode(body []byte, v any, depth int, explain func(error) error, options ...json.Options) error {
 	body = bytes.TrimLeft(body, " \t\r\n")
 	if len(body) == 0 {
 		return nil
@@ -43,17 +57,17 @@ func decode(body []byte, v any, options ...json.Options) error {
 		}
 		return kms.Errorf(kms.CodeInvalidRequest, "The body must be a JSON object.")
 	}
-	if err := checkDepthAndCount(body); err != nil {
+	if err := checkDepthAndCount(body, depth); err != nil {
 		return err
 	}
 	if err := json.Unmarshal(body, v, options...); err != nil {
-		return decodeError(err)
+		return explain(err)
 	}
 	return nil
 }
 
 // checkDepthAndCount rejects a body that nests too deeply or has too many values. The body need not be valid JSON.
-func checkDepthAndCount(body []byte) error {
+func checkDepthAndCount(body []byte, limit int) error {
 	depth, values, quoted := 0, 1, false
 	for i := 0; i < len(body); i++ {
 		switch c := body[i]; {
@@ -63,8 +77,8 @@ func checkDepthAndCount(body []byte) error {
 			quoted = !quoted
 		case quoted:
 		case c == '{' || c == '[':
-			if depth++; depth > maxDepth {
-				return kms.Errorf(kms.CodeInvalidRequest, "The body nests deeper than %d levels.", maxDepth)
+			if depth++; depth > limit {
+				return kms.Errorf(kms.CodeInvalidRequest, "The body nests deeper than %d levels.", limit)
 			}
 		case c == ',':
 			if values++; values > maxValues {

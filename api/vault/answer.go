@@ -3,6 +3,7 @@ package vault
 import (
 	"cmp"
 	"errors"
+	"iter"
 	"maps"
 	"net/http"
 	"strconv"
@@ -22,10 +23,13 @@ type object = map[string]any
 // response holds the contents of Vault's response envelope.
 type response struct {
 	status     int // HTTP status; 0 means 200
-	data, auth object
+	data       any
+	auth       object
 	warnings   []string
 	topLevel   object // additional top-level fields
-	noEnvelope bool   // whether top is the whole body, without the envelope
+	noEnvelope bool   // whether topLevel is the whole body, without the envelope
+	// names, if set, is streamed into the empty list "keys" of data.
+	names iter.Seq[string]
 }
 
 func (r *request) respond(a *response) {
@@ -40,10 +44,11 @@ func (r *request) respond(a *response) {
 			"auth": a.auth}
 		maps.Copy(body, a.topLevel)
 	}
-	r.door.send(r.w, r.http, cmp.Or(a.status, http.StatusOK), body)
+	r.door.send(r.w, r.http, cmp.Or(a.status, http.StatusOK), body, a.names)
 }
 
-func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body object) {
+// send writes a response. names is nil unless the response is a listing.
+func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body object, names iter.Seq[string]) {
 	out, err := json.Marshal(body, json.Deterministic(true), json.FormatNilMapAsNull(true), json.FormatNilSliceAsNull(true))
 	defer clear(out)
 	if err != nil {
@@ -51,6 +56,10 @@ func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body obj
 		return
 	}
 	epoch, index := d.shared.Index()
+	if names != nil {
+		d.shared.WriteParts(w, q, epoch, index, withNames(out, names))
+		return
+	}
 	d.shared.Write(w, q, status, epoch, index, out)
 }
 
@@ -62,7 +71,7 @@ var errAbsent = errors.New("nothing is there")
 // ignore the status.
 func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 	if err == errAbsent {
-		d.send(w, q, http.StatusNotFound, object{"errors": []string{}})
+		d.send(w, q, http.StatusNotFound, object{"errors": []string{}}, nil)
 		return
 	}
 	d.shared.Failed(w, q, err)
@@ -71,7 +80,7 @@ func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", strconv.Itoa(max(1, int((e.RetryAfter+time.Second-1)/time.Second))))
 	}
-	d.send(w, q, status, object{"errors": []string{message}})
+	d.send(w, q, status, object{"errors": []string{message}}, nil)
 }
 
 // renderError returns the HTTP status and message for an error. Clients recognize some errors by Vault's exact wording,

@@ -83,7 +83,7 @@ func (r *request) changedKeyResponse() *response {
 
 func (r *request) describe(k *keys.TransitKey) (*response, error) {
 	t, versions, encrypts := typeOf(k), object{}, k.KeyUsage == kms.EncryptDecrypt
-	a := &response{data: object{
+	data := object{
 		"name": r.vars["key"], "type": t.name, "keys": versions, "latest_version": 0, "min_available_version": 0,
 		"min_decryption_version": max(1, k.MinDecryptionVersion), "min_encryption_version": k.MinEncryptionVersion,
 		"derived": k.Derived, "convergent_encryption": false, "deletion_allowed": k.DeletionAllowed,
@@ -91,13 +91,14 @@ func (r *request) describe(k *keys.TransitKey) (*response, error) {
 		"supports_encryption": encrypts, "supports_decryption": encrypts, "supports_signing": k.KeyUsage == kms.SignVerify,
 		"supports_derivation": k.KeySpec == kms.SymmetricDefault, "auto_rotate_period": k.RotationDays * seconds(day),
 		"key_arn": k.ARN, "key_state": k.KeyState,
-	}}
+	}
+	a := &response{data: data}
 	if t.size != 0 {
-		a.data["key_size"] = t.size
+		data["key_size"] = t.size
 	}
 	spec, known := k.KeySpec.Spec()
 	for _, m := range k.Materials {
-		a.data["latest_version"] = m.Version
+		data["latest_version"] = m.Version
 		if int(m.Version) < k.MinDecryptionVersion {
 			continue
 		}
@@ -128,18 +129,4 @@ func (r *request) publicKey(k *keys.TransitKey) (string, error) {
 		return base64.StdEncoding.EncodeToString(a.PublicKey[len(a.PublicKey)-ed25519.PublicKeySize:]), nil
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: a.PublicKey})), nil
-}
-
-// listKeys lists the transit keys. It also accepts OpenBao's after and limit parameters.
-func listKeys(r *request) (*response, error) {
-	query := r.http.URL.Query()
-	q := &keys.TransitListRequest{After: query.Get("after"), Limit: r.parseNumber("limit", query.Get("limit"), 0)}
-	a, err := call[keys.TransitNames](r, kms.OpListAliases, q)
-	if err != nil {
-		return nil, err
-	}
-	if a.Names == nil {
-		return nil, errAbsent
-	}
-	return &response{data: object{"keys": a.Names}}, nil
 }

@@ -2,7 +2,7 @@
 // because its paths collide with those of the REST door. docs/reference/vault.md lists what it serves.
 //
 // The door keeps no state and makes no decisions. A Vault token is an access key or a session, and a transit key is a
-// key with an alias. Every request becomes one or more ordinary calls to the gate, which are audited under one request
+// key with an alias. Every request becomes one or a few ordinary calls to the gate, which are audited under one request
 // id.
 //
 // The most important invariant is that every parameter that Vault knows is either honored or refused.

@@ -2,8 +2,10 @@ package vault
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -12,34 +14,69 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // fields holds the fields of a JSON object. Its getters also accept numbers and booleans written as strings, because
 // Vault's command line sends every value as a string. Null counts as absent. A getter returns the zero value for an
-// absent or invalid field, and the first error is kept in malformed.
+// absent or invalid field, and the first error is kept in firstErr.
 type fields struct {
-	values   map[string]jsontext.Value
-	parent   *fields  // for a batch item, the enclosing request, which supplies omitted parameters
-	accessed []string // names of the fields that a handler has read
+	members  []field // sorted by name
+	parent   *fields // for a batch item, the enclosing request, which supplies omitted parameters
 	firstErr error
-	buffers  [][]byte // decoded values that must be wiped
+	buffers  [][]byte // decoded values that must be wiped; a batch item uses its parent's
 }
+
+// field is one member of a JSON object.
+type field struct {
+	name     string
+	value    jsontext.Value
+	accessed bool         // whether a handler has read the field
+	parsed   *parsedField // set once a batch item has inherited the field
+}
+
+// parsedField is the outcome of parsing a field.
+type parsedField struct {
+	text string
+	err  error
+}
+
+// maxDepth is the maximum nesting depth of a body, which has a secret's value one level down.
+const maxDepth = 1 + validate.MaxSecretDepth
 
 func parseFields(body []byte) *fields {
 	f := new(fields)
+	var values map[string]jsontext.Value
 	if string(bytes.TrimSpace(body)) != "null" {
-		f.firstErr = door.DecodeExtensible(body, &f.values)
+		f.firstErr = door.DecodeWithSecrets(body, &values, maxDepth)
 	}
+	f.members = make([]field, 0, len(values))
+	for name, value := range values {
+		f.members = append(f.members, field{name: name, value: value})
+	}
+	f.sort()
 	return f
 }
 
+func (f *fields) sort() {
+	slices.SortFunc(f.members, func(a, b field) int { return strings.Compare(a.name, b.name) })
+}
+
+// wipe overwrites the fields and everything that was decoded from them, batch items included.
 func (f *fields) wipe() {
-	for _, v := range f.values {
-		clear(v)
+	for _, m := range f.members {
+		clear(m.value)
 	}
 	for _, b := range f.buffers {
 		clear(b)
 	}
+}
+
+// newBuffer returns n bytes that are wiped when the request ends.
+func (f *fields) newBuffer(n int) []byte {
+	b, owner := make([]byte, n), cmp.Or(f.parent, f)
+	owner.buffers = append(owner.buffers, b)
+	return b
 }
 
 // refuse makes the next call to the gate fail with this message, unless an error has already been recorded.
@@ -49,38 +86,85 @@ func (f *fields) refuse(format string, args ...any) {
 	}
 }
 
-// raw returns the JSON value of a field, or nil if the field is absent.
-func (f *fields) raw(name string) jsontext.Value {
+// own marks one of the object's own fields as read and returns it, or nil if it is absent.
+func (f *fields) own(name string) *field {
 	if f == nil {
 		return nil
 	}
-	if !slices.Contains(f.accessed, name) {
-		f.accessed = append(f.accessed, name)
+	i := sort.Search(len(f.members), func(i int) bool { return f.members[i].name >= name })
+	if i == len(f.members) || f.members[i].name != name {
+		return nil
 	}
-	inherited := f.parent.raw(name)
-	if v := f.values[name]; len(v) > 0 && v.Kind() != 'n' {
-		return v
+	m := &f.members[i]
+	if m.accessed = true; len(m.value) == 0 || m.value.Kind() == 'n' {
+		return nil
 	}
-	return inherited
+	return m
+}
+
+// find returns a field, or nil if it is absent, and reports whether it belongs to the parent.
+func (f *fields) find(name string) (m *field, inherited bool) {
+	shared := f.parent.own(name)
+	if m = f.own(name); m != nil {
+		return m, false
+	}
+	return shared, true
+}
+
+// raw returns the JSON value of a field, or nil if the field is absent.
+func (f *fields) raw(name string) jsontext.Value {
+	if m, _ := f.find(name); m != nil {
+		return m.value
+	}
+	return nil
 }
 
 func (f *fields) has(name string) bool { return f.raw(name) != nil }
 
-// scalar returns a string without its quotes, or a number or boolean as it was written.
-func (f *fields) scalar(name string) []byte {
-	v := f.raw(name)
-	switch v.Kind() {
-	case '{', '[':
-		f.refuse("%s must be a single value", name)
-		return nil
-	case '"':
-		v, _ = jsontext.AppendUnquote(make([]byte, 0, len(v)), v) // The value was validated when the body was parsed.
-		f.buffers = append(f.buffers, v)
+// parse returns what the function parser makes of a field, or "" if the field is absent. An inherited field is parsed
+// once for all items, because one long value would otherwise cost a thousand times its size. So a route must always
+// give the same parser for one name.
+func (f *fields) parse(name string, parser func(*fields, *field) string) string {
+	m, inherited := f.find(name)
+	switch {
+	case m == nil:
+		return ""
+	case !inherited:
+		return parser(f, m)
+	case m.parsed == nil:
+		scratch := &fields{parent: f.parent}
+		text := parser(scratch, m)
+		m.parsed = &parsedField{text, scratch.firstErr}
 	}
-	return v
+	f.firstErr = cmp.Or(f.firstErr, m.parsed.err)
+	return m.parsed.text
 }
 
-func (f *fields) text(name string) string { return string(f.scalar(name)) }
+// scalar returns a string without its quotes, or a number or boolean as it was written.
+func (f *fields) scalar(m *field) []byte {
+	switch v := m.value; v.Kind() {
+	case '{', '[':
+		f.refuse("%s must be a single value", m.name)
+		return nil
+	case '"':
+		return f.unquote(v)
+	default:
+		return v
+	}
+}
+
+// unquote returns the contents of a JSON string, which was validated when the body was parsed.
+func (f *fields) unquote(v jsontext.Value) []byte {
+	if bytes.IndexByte(v, '\\') < 0 {
+		return v[1 : len(v)-1]
+	}
+	text, _ := jsontext.AppendUnquote(f.newBuffer(len(v))[:0], v)
+	return text
+}
+
+func (f *fields) text(name string) string {
+	return f.parse(name, func(f *fields, m *field) string { return string(f.scalar(m)) })
+}
 
 func (f *fields) flag(name string) bool {
 	s := f.text(name)
@@ -130,27 +214,41 @@ func (f *fields) duration(name string) time.Duration {
 
 // binary decodes a base64 field. The bytes are wiped when the request ends.
 func (f *fields) binary(name string) []byte {
-	s := f.scalar(name)
-	b := make([]byte, base64.StdEncoding.DecodedLen(len(s)))
-	f.buffers = append(f.buffers, b)
+	if m, _ := f.find(name); m != nil {
+		return f.decode(m)
+	}
+	return nil
+}
+
+func (f *fields) decode(m *field) []byte {
+	s := f.scalar(m)
+	b := f.newBuffer(base64.StdEncoding.DecodedLen(len(s)))
 	n, err := base64.StdEncoding.Decode(b, s)
 	if err != nil {
-		f.refuse("failed to base64-decode %s", name)
+		f.refuse("failed to base64-decode %s", m.name)
 		return nil
 	}
 	return b[:n]
+}
+
+// canonicalBase64 returns a base64 field in the one spelling that an encryption context has for its bytes.
+func (f *fields) canonicalBase64(name string) string {
+	return f.parse(name, func(f *fields, m *field) string { return base64.StdEncoding.EncodeToString(f.decode(m)) })
 }
 
 // forbid refuses the request if any of the named fields has a non-empty value. Empty values are allowed because many
 // clients send every parameter, even those they do not use.
 func (f *fields) forbid(why string, names ...string) {
 	for _, name := range names {
-		switch strings.ToLower(strings.Trim(string(f.raw(name)), `"`)) {
-		case "", "false", "0", "0s", "[]", "{}":
-		default:
+		if v := f.raw(name); v != nil && !isEmpty(bytes.Trim(v, `"`)) {
 			f.refuse("%s is not supported: %s", name, why)
 		}
 	}
+}
+
+func isEmpty(value []byte) bool {
+	return len(value) <= len("false") &&
+		slices.Contains([]string{"", "false", "0", "0s", "[]", "{}"}, strings.ToLower(string(value)))
 }
 
 // unknownFieldWarnings returns a warning that lists the fields that no handler has read. They are not refused, because
@@ -158,9 +256,9 @@ func (f *fields) forbid(why string, names ...string) {
 func (f *fields) unknownFieldWarnings() []string {
 	const shown = 10
 	var names []string
-	for name := range f.values {
-		if !slices.Contains(f.accessed, name) {
-			names = append(names, kms.Printable(name))
+	for _, m := range f.members {
+		if !m.accessed {
+			names = append(names, kms.Printable(m.name))
 		}
 	}
 	if names == nil {

@@ -158,3 +158,15 @@ func TestMovedKeys(t *testing.T) {
 	move("alias/mac", kms.HMAC256, "")
 	c.transit("verify/mac", `"input":"","hmac":"vault:v1:AA=="`).is(400, "mac-v1")
 }
+
+func TestTheAliasOfAKeyHasItsOwnRecords(t *testing.T) {
+	c := newCaller(t)
+	event := func(name string, texts ...string) []string { return append(texts, `"eventName":"`+name+`"`) }
+	const name, resource = `"aliasName":"alias/team/k"`, "AWS::KMS::Alias"
+	c.wantRecords(func() { c.transit("keys/team.k", "").is(200) },
+		event("CreateKey"), event("CreateAlias", name, resource, `"targetKeyId":"`), event("DescribeKey"))
+	c.wantRecords(func() { c.transit("keys/team.k", "").is(200) }, event("CreateKey"), event("DescribeKey"))
+	c.transit("keys/team.k/config", `"deletion_allowed":true`).is(200)
+	c.wantRecords(func() { c.send("DELETE", "transit/keys/team.k", "").is(204) },
+		event("ScheduleKeyDeletion"), event("DeleteAlias", name, resource))
+}

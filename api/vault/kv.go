@@ -172,28 +172,6 @@ func writeEntryMetadata(r *request) (*response, error) {
 	return nil, err
 }
 
-// listEntries lists a whole folder, because Vault's listings have no pages. It does not allow a stale read. Clients
-// load their keys from this list, so a name that is missing on a lagging node would look like a key that does not
-// exist.
-func listEntries(r *request) (*response, error) {
-	q := kms.ListSecretsRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/", Delimiter: "/", Limit: 1000}
-	var keys []string
-	for more := true; more; more = q.Marker != "" {
-		page, err := call[kms.ListSecretsAnswer](r, kms.OpListSecrets, &q)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range page.Names {
-			keys = append(keys, strings.TrimPrefix(name, q.Prefix))
-		}
-		q.Marker = page.NextMarker
-	}
-	if keys == nil {
-		return nil, errAbsent
-	}
-	return &response{data: object{"keys": keys}}, nil
-}
-
 // readKVConfig returns the fixed configuration of a KV mount. It needs no permission beyond authentication, because
 // Percona Server would take a refusal to mean that the mount is KV version 1.
 func readKVConfig(r *request) (*response, error) {

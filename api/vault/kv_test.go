@@ -96,3 +96,24 @@ func TestKVWhenTheValueIsOutOfReach(t *testing.T) {
 		t.Errorf("MariaDB is answered %s", r.Status)
 	}
 }
+
+func TestASecretNestsAsDeepAsAtTheRESTDoor(t *testing.T) {
+	c := newCaller(t)
+	c.cluster.TakeLevel()
+	nested := func(levels int) string { return strings.Repeat(`{"a":`, levels) + "1" + strings.Repeat("}", levels) }
+	c.send("PUT", "kv/data/a", `{"data":`+nested(64)+"}").is(200)
+	c.get("kv/data/a").is(200, `"data":`+nested(64))
+	c.send("PUT", "kv/data/a", `{"data":`+nested(65)+"}").is(400, "levels")
+}
+
+func TestANameInsideASecretIsNotAudited(t *testing.T) {
+	c := newCaller(t)
+	c.cluster.TakeLevel()
+	const twice = `{"hunter2":1,"hunter2":2}`
+	for _, body := range []string{`{"data":` + twice + "}", `{"data":{"hunter2":{"a":1,"a":2}}}`, twice} {
+		c.send("PUT", "kv/data/a", body).is(400, "twice")
+	}
+	if strings.Contains(string(c.node.Lines()), "hunter2") {
+		t.Errorf("the trail has a name from inside the secret: %s", c.node.Lines())
+	}
+}

@@ -24,6 +24,9 @@ type request struct {
 	token     kms.SensitiveString
 	refused   error // set if the body could not be read or the node is busy
 	responses []any // responses from the gate, which must be wiped
+
+	keyAlias        string // cached result of alias
+	keyAliasInvalid bool
 }
 
 func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, vars map[string]string, in *door.Admission) *request {

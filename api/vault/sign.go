@@ -5,6 +5,7 @@ import (
 	stdcrypto "crypto"
 	"crypto/rsa"
 	"encoding/base64"
+	"net/http"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -29,22 +30,28 @@ func (r *request) macRequest() *crypto.TransitSignRequest {
 	return q
 }
 
-// signRequest parses the parameters of a signature. It also returns the base64 encoding that the signature uses.
-func (r *request) signRequest() (*crypto.TransitSignRequest, *base64.Encoding) {
+// signRequest parses the parameters of a signature.
+func (r *request) signRequest() *crypto.TransitSignRequest {
 	q := r.macRequest()
 	q.Prehashed = r.flag("prehashed")
 	q.PKCS1 = r.isAlternative("signature_algorithm", "pss", "pkcs1v15")
-	switch strings.ToLower(r.text("salt_length")) {
-	case "auto":
-	case "hash", "-1":
+	switch salt := r.text("salt_length"); {
+	case strings.EqualFold(salt, "auto"):
+	case strings.EqualFold(salt, "hash"), salt == "-1":
 		q.SaltLength = rsa.PSSSaltLengthEqualsHash
 	default:
 		q.SaltLength = r.number("salt_length", rsa.PSSSaltLengthAuto)
 	}
-	if q.JWS = r.isAlternative("marshaling_algorithm", "asn1", "jws"); q.JWS {
-		return q, base64.RawURLEncoding
+	q.JWS = r.isAlternative("marshaling_algorithm", "asn1", "jws")
+	return q
+}
+
+// signatureEncoding returns the kind of base64 that the request's signature uses.
+func signatureEncoding(q *crypto.TransitSignRequest) *base64.Encoding {
+	if q.JWS {
+		return base64.RawURLEncoding
 	}
-	return q, base64.StdEncoding
+	return base64.StdEncoding
 }
 
 // isAlternative parses a field whose value must be either usual, which is the default, or other. It reports whether the
@@ -57,26 +64,36 @@ func (f *fields) isAlternative(name, usual, other string) bool {
 	return s == other
 }
 
-func sign(r *request) (object, error) {
-	q, encoding := r.signRequest()
-	a, err := call[crypto.TransitAnswer](r, kms.OpSign, q)
-	if err != nil {
-		return nil, err
-	}
-	return object{"signature": a.Text(encoding), "key_version": a.Version}, nil
+// signing returns the handler of a route that makes or verifies signatures or HMACs.
+func signing(parse func(*request) (*kms.Operation, *crypto.TransitSignRequest)) handler {
+	return batchable[crypto.TransitSignRequest]{parse: parse, result: signingResult, failure: http.StatusOK}.serve
 }
 
-func hmac(r *request) (object, error) {
-	a, err := call[crypto.TransitAnswer](r, kms.OpGenerateMac, r.macRequest())
-	if err != nil {
-		return nil, err
+func signingResult(in *input[crypto.TransitSignRequest]) (result, error) {
+	switch code := kms.CodeOf(in.err); {
+	case code == kms.CodeInvalidSignature || code == kms.CodeInvalidMac:
+		return result{Valid: new(false)}, nil
+	case in.err != nil:
+		return result{}, in.err
+	case in.op == kms.OpSign:
+		return result{Signature: in.answer.Text(signatureEncoding(in.message)), KeyVersion: in.answer.Version}, nil
+	case in.op == kms.OpGenerateMac:
+		return result{HMAC: in.answer.Text(base64.StdEncoding)}, nil
 	}
-	return object{"hmac": a.Text(base64.StdEncoding)}, nil
+	return result{Valid: new(true)}, nil
 }
 
-func verify(r *request) (object, error) {
-	q, encoding := r.signRequest()
-	op, name := kms.OpVerify, "signature"
+func parseSign(r *request) (*kms.Operation, *crypto.TransitSignRequest) {
+	return kms.OpSign, r.signRequest()
+}
+
+func parseHMAC(r *request) (*kms.Operation, *crypto.TransitSignRequest) {
+	return kms.OpGenerateMac, r.macRequest()
+}
+
+func parseVerify(r *request) (*kms.Operation, *crypto.TransitSignRequest) {
+	q := r.signRequest()
+	op, name, encoding := kms.OpVerify, "signature", signatureEncoding(q)
 	if isMac := r.text("hmac") != ""; isMac == (r.text("signature") != "") {
 		r.refuse("give either a signature or an hmac to verify")
 	} else if isMac {
@@ -84,10 +101,5 @@ func verify(r *request) (object, error) {
 	}
 	given := r.parseVersioned(name, encoding)
 	q.KeyVersion, q.Proof = given.Version, given.Bytes
-	_, err := call[crypto.TransitAnswer](r, op, q)
-	switch kms.CodeOf(err) {
-	case "", kms.CodeInvalidSignature, kms.CodeInvalidMac:
-		return object{"valid": err == nil}, nil
-	}
-	return nil, err
+	return op, q
 }

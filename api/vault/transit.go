@@ -18,13 +18,13 @@ var (
 )
 
 var transitRoutes = []route{
-	{"transit/encrypt/{key}", verbs{write: batched(encrypt, http.StatusBadRequest)}},
-	{"transit/decrypt/{key}", verbs{write: batched(decrypt, http.StatusBadRequest)}},
-	{"transit/rewrap/{key}", verbs{write: batched(rewrap, http.StatusBadRequest)}},
-	{"transit/datakey/{form}/{key}", verbs{write: batched(dataKey, http.StatusBadRequest)}},
-	{"transit/sign/{key}/{hash?}", verbs{write: batched(sign, http.StatusOK)}},
-	{"transit/verify/{key}/{hash?}", verbs{write: batched(verify, http.StatusOK)}},
-	{"transit/hmac/{key}/{hash?}", verbs{write: batched(hmac, http.StatusOK)}},
+	{"transit/encrypt/{key}", verbs{write: encryption(parseEncrypt, createMissingKey)}},
+	{"transit/decrypt/{key}", verbs{write: encryption(parseDecrypt, nil)}},
+	{"transit/rewrap/{key}", verbs{write: encryption(parseRewrap, nil)}},
+	{"transit/datakey/{form}/{key}", verbs{write: encryption(parseDataKey, nil)}},
+	{"transit/sign/{key}/{hash?}", verbs{write: signing(parseSign)}},
+	{"transit/verify/{key}/{hash?}", verbs{write: signing(parseVerify)}},
+	{"transit/hmac/{key}/{hash?}", verbs{write: signing(parseHMAC)}},
 	{"transit/random/{bytes?}", verbs{write: random}},
 	{"transit/random/{source}/{bytes}", verbs{write: random}},
 	{"transit/keys", verbs{list: listKeys}},
@@ -45,11 +45,14 @@ var transitRoutes = []route{
 
 // alias returns the alias of the key named in the request path.
 func (r *request) alias() string {
-	alias := kms.TransitAlias(r.vars["key"])
-	if kms.ValidateAliasName(alias) != nil {
+	if r.keyAlias == "" { // Every item of a batch asks for the alias.
+		r.keyAlias = kms.TransitAlias(r.vars["key"])
+		r.keyAliasInvalid = kms.ValidateAliasName(r.keyAlias) != nil
+	}
+	if r.keyAliasInvalid {
 		r.refuse(`a key name has at most 250 letters, digits, '-', '_' and '.'; "aws" and "aws.*" are reserved`)
 	}
-	return alias
+	return r.keyAlias
 }
 
 // keyError translates key errors to the form that Vault clients expect. Vault reports a missing key as 404 only when
@@ -80,14 +83,23 @@ func (f *fields) parseVersioned(name string, e *base64.Encoding) crypto.Versione
 	return crypto.Versioned{Version: max(1, int(version)), Bytes: b}
 }
 
-// transitRequest parses the fields that all encryption routes share.
-func (r *request) transitRequest() *crypto.TransitRequest {
-	q := &crypto.TransitRequest{KeyID: r.alias(), KeyVersion: r.number("key_version", 0), EncryptionContext: map[string]string{}}
+// encryptionContext returns Vault's context and associated data as an encryption context, or nil if there are none.
+func (f *fields) encryptionContext() (context map[string]string) {
 	for _, name := range [][2]string{{"context", kms.VaultContext}, {"associated_data", kms.VaultAssociatedData}} {
-		if b := r.binary(name[0]); len(b) > 0 {
-			q.EncryptionContext[name[1]] = base64.StdEncoding.EncodeToString(b)
+		if value := f.canonicalBase64(name[0]); value != "" {
+			if context == nil {
+				context = map[string]string{}
+			}
+			context[name[1]] = value
 		}
 	}
+	return context
+}
+
+// transitRequest parses the fields that all encryption routes share.
+func (r *request) transitRequest() *crypto.TransitRequest {
+	q := &crypto.TransitRequest{KeyID: r.alias(), KeyVersion: r.number("key_version", 0),
+		EncryptionContext: r.encryptionContext()}
 	r.forbid(randomizedHint, "nonce", "iv", "convergent_encryption")
 	for _, name := range []string{"padding_scheme", "encrypt_padding_scheme", "decrypt_padding_scheme"} {
 		if scheme := r.text(name); scheme != "" && scheme != "oaep" {
@@ -99,61 +111,88 @@ func (r *request) transitRequest() *crypto.TransitRequest {
 
 const randomizedHint = "every encryption is randomized; to look values up, store an HMAC beside the ciphertext"
 
-func encryptionResult(a *crypto.TransitAnswer, err error) (object, error) {
-	if err != nil {
-		return nil, err
-	}
-	data := object{"ciphertext": a.Text(base64.StdEncoding), "key_version": a.Version}
-	if a.Plaintext != nil {
-		data["plaintext"] = a.Plaintext
-	}
-	return data, nil
+type encryptionInput = input[crypto.TransitRequest]
+
+// encryption returns the handler of a route that encrypts or decrypts.
+func encryption(parse func(*request) (*kms.Operation, *crypto.TransitRequest),
+	onMissingKey func(*request, []encryptionInput, error) error) handler {
+	return batchable[crypto.TransitRequest]{parse: parse, result: encryptionResult, failure: http.StatusBadRequest,
+		onMissingKey: onMissingKey}.serve
 }
 
-// encrypt handles transit/encrypt. Like Vault, it creates a missing key if the caller is allowed to.
-func encrypt(r *request) (object, error) {
-	q, kind := r.transitRequest(), r.text("type")
+func encryptionResult(in *encryptionInput) (result, error) {
+	switch a := in.answer; {
+	case in.err != nil:
+		return result{}, in.err
+	case in.op != kms.OpDecrypt:
+		return result{Ciphertext: a.Text(base64.StdEncoding), KeyVersion: a.Version, Plaintext: a.Plaintext}, nil
+	case a.Plaintext == nil:
+		return result{Plaintext: kms.Sensitive{}}, nil
+	default:
+		return result{Plaintext: a.Plaintext}, nil
+	}
+}
+
+func parseEncrypt(r *request) (*kms.Operation, *crypto.TransitRequest) {
+	q := r.transitRequest()
+	r.text("type") // Only createMissingKey needs the type, but it is always a known field, with a single value.
 	if q.Plaintext = r.binary("plaintext"); !r.has("plaintext") {
 		r.refuse("missing plaintext to encrypt")
 	}
-	a, err := call[crypto.TransitAnswer](r, kms.OpEncrypt, q)
-	if kms.CodeOf(err) != kms.CodeNotFound || q.KeyVersion > 1 {
-		return encryptionResult(a, err)
+	return kms.OpEncrypt, q
+}
+
+// createMissingKey creates the key of transit/encrypt, as Vault does, if the caller is allowed to. The first valid
+// input that asks for the default type decides whether the key is derived.
+func createMissingKey(r *request, inputs []encryptionInput, notFound error) error {
+	var invalid error // why the key cannot be created, if that fails only the inputs
+	for _, in := range inputs {
+		q, kind := in.message, in.text("type")
+		switch {
+		case in.firstErr != nil || q.CheckSizes(r.door.maxPlaintext) != nil:
+		case q.KeyVersion > 1:
+			return notFound
+		case kind != "" && kind != kms.VaultAES256:
+			in.refuse("encryption key not found, and encrypt creates only keys of type %s", kms.VaultAES256)
+		case invalid != nil:
+			in.firstErr = invalid
+		default:
+			derived := q.EncryptionContext[kms.VaultContext] != ""
+			err := r.createSymmetricKey(derived)
+			if !crypto.FailsOnlyItem(err) {
+				return err
+			}
+			invalid, in.firstErr = err, err
+		}
 	}
-	if kind != "" && kind != kms.VaultAES256 {
-		r.refuse("encryption key not found, and encrypt creates only keys of type %s", kms.VaultAES256)
-	}
-	_, err = call[kms.KeyAnswer](r, kms.OpCreateKey,
-		newCreateKeyRequest(q.KeyID, kms.SymmetricDefault, q.EncryptionContext[kms.VaultContext] != ""))
+	return nil
+}
+
+// createSymmetricKey creates the request's key, unless another request has just done so.
+func (r *request) createSymmetricKey(derived bool) error {
+	_, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newCreateKeyRequest(r.alias(), kms.SymmetricDefault, derived))
 	switch kms.CodeOf(err) {
-	case "", kms.CodeAlreadyExists:
-		return encryptionResult(call[crypto.TransitAnswer](r, kms.OpEncrypt, q))
+	case kms.CodeAlreadyExists:
+		return nil
 	case kms.CodeAccessDenied:
-		return nil, kms.Errorf(kms.CodeAccessDenied, "encryption key not found, and not created: %s", kms.AsError(err).Message)
+		return kms.Errorf(kms.CodeAccessDenied, "encryption key not found, and not created: %s",
+			kms.AsError(err).Message)
 	}
-	return nil, err
+	return err
 }
 
-func decrypt(r *request) (object, error) {
+func parseDecrypt(r *request) (*kms.Operation, *crypto.TransitRequest) {
 	q := r.transitRequest()
 	q.Ciphertext = r.parseVersioned("ciphertext", base64.StdEncoding)
-	a, err := call[crypto.TransitAnswer](r, kms.OpDecrypt, q)
-	if err != nil {
-		return nil, err
-	}
-	if a.Plaintext == nil {
-		return object{"plaintext": ""}, nil
-	}
-	return object{"plaintext": a.Plaintext}, nil
+	return kms.OpDecrypt, q
 }
 
-func rewrap(r *request) (object, error) {
-	q := r.transitRequest()
-	q.Ciphertext = r.parseVersioned("ciphertext", base64.StdEncoding)
-	return encryptionResult(call[crypto.TransitAnswer](r, kms.OpReEncrypt, q))
+func parseRewrap(r *request) (*kms.Operation, *crypto.TransitRequest) {
+	_, q := parseDecrypt(r)
+	return kms.OpReEncrypt, q
 }
 
-func dataKey(r *request) (object, error) {
+func parseDataKey(r *request) (*kms.Operation, *crypto.TransitRequest) {
 	q, op := r.transitRequest(), kms.OpGenerateDataKeyWithoutPlaintext
 	if form := r.vars["form"]; form == "plaintext" {
 		op = kms.OpGenerateDataKey
@@ -164,7 +203,7 @@ func dataKey(r *request) (object, error) {
 	if q.NumberOfBytes = bits / 8; bits != 128 && bits != 256 && bits != 512 {
 		r.refuse("bits must be 128, 256 or 512")
 	}
-	return encryptionResult(call[crypto.TransitAnswer](r, op, q))
+	return op, q
 }
 
 func random(r *request) (*response, error) {

@@ -2,10 +2,8 @@ package vault
 
 import (
 	"bytes"
-	"context"
 	"encoding/base64"
 	"fmt"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -106,7 +104,7 @@ func TestBatches(t *testing.T) {
 	before := len(c.node.Records())
 	r := c.transit("encrypt/k", mixed).is(400, `{"error":"missing plaintext to encrypt","reference":"b"}`)
 	records := c.node.Records()[before:]
-	if len(records) != 3 || records[2]["requestID"] != r.text("request_id") {
+	if len(records) != 1 || records[0]["requestID"] != r.text("request_id") {
 		t.Errorf("records %v", records)
 	}
 	both := fmt.Sprintf(`"batch_input":[{"ciphertext":%q},{"ciphertext":%q}]`, r.text("data.batch_results.2.ciphertext"), r.text("data.batch_results.0.ciphertext"))
@@ -209,20 +207,5 @@ func TestWhatCannotBeHonouredIsRefusedAndChangesNothing(t *testing.T) {
 	c.get("transit/export/encryption-key/k").is(400, "never leave")
 	if c.cluster.State().Index() != before {
 		t.Error("a refused request changed something")
-	}
-}
-
-func TestABatchEndsWhenItsCallerIsGone(t *testing.T) {
-	c := newCaller(t)
-	c.transit("keys/k", "").is(200)
-	ctx, hangUp := context.WithCancel(t.Context())
-	defer hangUp()
-	c.node.SetFaults(servicetest.Faults{Audit: func([]byte) error { hangUp(); return nil }})
-	q := httptest.NewRequestWithContext(ctx, "PUT", "/v1/transit/datakey/wrapped/k", strings.NewReader(`{"batch_input":[{},{},{}]}`))
-	q.Header = c.header
-	before := len(c.node.Records())
-	c.door.ServeHTTP(httptest.NewRecorder(), q)
-	if n := len(c.node.Records()) - before; n != 1 {
-		t.Errorf("%d items were served", n)
 	}
 }

@@ -55,9 +55,12 @@ func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
 	return body.(*kms.SecretValue).Ciphertext, nil
 }
 
+// afterFolder, appended to a folder's name, sorts after all of the folder's contents. It never occurs in UTF-8.
+const afterFolder = "\xff"
+
 // SecretNames yields, in ascending order, the names of a scope's secrets that begin with prefix and sort later than
 // after. If folders is true, a name with a slash after the prefix is truncated after that slash, and each such folder
-// is yielded once.
+// is yielded once. The sequence holds only the index of names, so it stays valid after the view is released.
 //
 // SecretNames returns CodeUnavailable if any secret of the account cannot be decrypted. Omitting the secret would be
 // unsafe, because a client such as a database would conclude that its key does not exist.
@@ -69,23 +72,27 @@ func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (ite
 			}
 		}
 	}
+	index, scope := v.secrets, secretIndexKey(s, "")
 	return func(yield func(string) bool) {
-		for name := after; ; {
-			from := name + "\x00"
-			if strings.HasSuffix(name, "/") {
-				from = name + "\xff" // Skip the folder's contents; 0xff never occurs in UTF-8.
-			}
-			rest, found := "", false
-			v.secrets.Ascend(secretIndexKey(s, max(prefix, from)), func(place string, _ fsm.ID) bool {
-				rest, found = strings.CutPrefix(place, secretIndexKey(s, prefix))
+		from := after + "\x00"
+		if strings.HasSuffix(after, "/") {
+			from = after + afterFolder
+		}
+		for more := true; more; {
+			more = false
+			index.Ascend(scope+max(prefix, from), func(place string, _ fsm.ID) bool {
+				name, inScope := strings.CutPrefix(place, scope)
+				if !inScope || !strings.HasPrefix(name, prefix) {
+					return false
+				}
+				slash := strings.IndexByte(name[len(prefix):], '/')
+				if !folders || slash < 0 {
+					return yield(name)
+				}
+				folder := name[:len(prefix)+slash+1]
+				from, more = folder+afterFolder, folder <= after || yield(folder)
 				return false
 			})
-			if slash := strings.IndexByte(rest, '/'); folders && slash >= 0 {
-				rest = rest[:slash+1]
-			}
-			if name = prefix + rest; !found || !yield(name) {
-				return
-			}
 		}
 	}, nil
 }

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"errors"
+	"iter"
 	"sync/atomic"
 	"time"
 
@@ -225,6 +226,19 @@ func (v *View) Aliases(s kms.Scope, after string, limit int) []*Alias {
 		return len(page) < limit
 	})
 	return page
+}
+
+// AliasNames yields, in ascending order, the names of a scope's aliases that sort later than after. The sequence holds
+// only the index of aliases, so it stays valid after the view is released.
+func (v *View) AliasNames(s kms.Scope, after string) iter.Seq[string] {
+	r := v.region(s)
+	if r == nil {
+		return func(func(string) bool) {}
+	}
+	index := r.aliases
+	return func(yield func(string) bool) {
+		index.Ascend(after, func(name string, _ *Alias) bool { return name == after || yield(name) })
+	}
 }
 
 // AliasesOf is like Aliases, but returns only the aliases of the target key.

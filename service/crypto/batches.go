@@ -113,6 +113,8 @@ type itemGroup struct {
 	malformed  bool // The item itself is invalid, whatever keys and policies exist.
 	keyUnknown bool // The ciphertexts' key does not exist, or its existence is hidden from the caller.
 
+	details []audit.Pair // further members of the group's entry in the audit record
+
 	itemCount, servedCount int
 	failure                error // error of the first item that failed
 	failures               map[kms.Code]int
@@ -125,7 +127,7 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 	b := &batch{r: r, groupsByID: make(map[groupID]*itemGroup, len(items)),
 		allowedForAnyContext: map[[16]byte]*itemGroup{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
-	defer func() { r.SetParts(b.auditParts()) }() // A call that fails halfway is audited too.
+	defer func() { r.SetParts(auditParts(r, b.groups)) }() // A call that fails halfway is audited too.
 	for i := range items {
 		out := &answer.Results[i]
 		p, err := serve(b, &items[i], out)
@@ -146,12 +148,16 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 		}
 		e := kms.AsError(err)
 		out.Error = &kms.ItemError{Code: e.Code, Message: e.Message}
-		if p.failure == nil {
-			p.failure, p.failures = err, map[kms.Code]int{}
-		}
-		p.failures[e.Code]++
+		p.countFailure(e)
 	}
 	return answer, nil
+}
+
+func (p *itemGroup) countFailure(e *kms.Error) {
+	if p.failure == nil {
+		p.failure, p.failures = e, map[kms.Code]int{}
+	}
+	p.failures[e.Code]++
 }
 
 // groupForRequestKey returns the item group for the key named in the request and the given context.
@@ -197,20 +203,20 @@ func (b *batch) group(key [16]byte, context map[string]string, malformed error,
 // auditParts builds the batch's audit records: one per key, or several if the key's encryption contexts do not fit in
 // one record. Denied items get a separate record, so that a search for denials finds them. An item that failed in
 // another way before its key was found is added to the record of the batch's first key in the caller's account.
-func (b *batch) auditParts() (parts []gate.Part) {
+func auditParts(r *gate.Request, groups []*itemGroup) (parts []gate.Part) {
 	type subject struct {
 		audit.Resource
 		denied bool
 	}
 	var own audit.Resource
-	if i := slices.IndexFunc(b.groups, func(p *itemGroup) bool {
-		return p.resource.AccountID == b.r.Scope.Account
+	if i := slices.IndexFunc(groups, func(p *itemGroup) bool {
+		return p.resource.AccountID == r.Scope.Account
 	}); i >= 0 {
-		own = b.groups[i].resource
+		own = groups[i].resource
 	}
 	var subjects []subject
 	of := map[subject][]*itemGroup{}
-	for _, p := range b.groups {
+	for _, p := range groups {
 		s := subject{p.resource, kms.CodeOf(p.failure) == kms.CodeAccessDenied}
 		if s.ARN == "" && !s.denied {
 			s.Resource = own
@@ -249,7 +255,7 @@ func newAuditPart(resource audit.Resource, pairings []*itemGroup, contexts audit
 // auditEntry returns the group's entry in an audit record.
 func (p *itemGroup) auditEntry() audit.Pair {
 	members := append(make([]audit.Pair, 0, 2), audit.Int("items", int64(p.itemCount)))
-	if p.failure != nil {
+	if p.failures != nil {
 		var counts []audit.Pair
 		for _, code := range slices.Sorted(maps.Keys(p.failures)) {
 			counts = append(counts, audit.Int(string(code), int64(p.failures[code])))
@@ -262,5 +268,5 @@ func (p *itemGroup) auditEntry() audit.Pair {
 	if len(p.context) > 0 {
 		members = append(members, audit.Pair{Key: "encryptionContext", Object: p.context})
 	}
-	return audit.Members("", members...)
+	return audit.Members("", append(members, p.details...)...)
 }

@@ -29,7 +29,7 @@ func TestBatchKeepsKeylessItemsFromOtherAccounts(t *testing.T) {
 	b := &batch{r: &gate.Request{}, groups: []*itemGroup{{resource: audit.Resource{ARN: "key", AccountID: "other"}},
 		{keyUnknown: true}}}
 	b.r.Scope.Account = "caller"
-	if parts := b.auditParts(); len(parts) != 2 || parts[1].Resource.ARN != "" {
+	if parts := auditParts(b.r, b.groups); len(parts) != 2 || parts[1].Resource.ARN != "" {
 		t.Errorf("%+v", parts)
 	}
 }

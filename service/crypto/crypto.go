@@ -36,6 +36,7 @@ func Bind(t *gate.Table) {
 		"Plaintext":      parsePlaintext,
 		"MessageType":    parseMessageType,
 		"DataKeySize":    parseDataKeySize,
+		"TransitItems":   parseTransitItems,
 	})
 	cryptoHandlers(t.Handlers)
 	dataKeyHandlers(t.Handlers)
@@ -119,10 +120,15 @@ func checkUsable(r *gate.Request, k *catalog.Key) error {
 	if r.Op.Used {
 		r.NoteKeyUsed(k)
 	}
-	if k.Spec != kms.SymmetricDefault && k.Usage != kms.GenerateVerifyMac {
+	if isSlow(k) {
 		return r.TakeTurn()
 	}
 	return nil
+}
+
+// isSlow reports whether k is asymmetric, so that using it takes much longer than a symmetric encryption.
+func isSlow(k *catalog.Key) bool {
+	return k.Spec != kms.SymmetricDefault && k.Usage != kms.GenerateVerifyMac
 }
 
 // currentMaterial returns the decrypted current material of a key that passed checkUsable. Only symmetric keys have

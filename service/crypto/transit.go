@@ -5,14 +5,16 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
-	"fmt"
+	"strconv"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/material"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // Vault's clients name key versions and let the key determine the algorithm, so the Vault door uses its own messages
@@ -48,37 +50,87 @@ var ErrTooOld = errors.New("the version is below the minimum")
 
 // Text returns v in Vault's text format, vault:vN:BASE64.
 func (v Versioned) Text(e *base64.Encoding) string {
-	return fmt.Sprintf("%s%d:%s", kms.VaultPrefix, v.Version, e.EncodeToString(v.Bytes))
+	text := append(make([]byte, 0, 256), kms.VaultPrefix...)
+	text = append(strconv.AppendInt(text, int64(v.Version), 10), ':')
+	return string(e.AppendEncode(text, v.Bytes))
+}
+
+// transitOperation is an operation of the Vault door in two steps, so that the items of a batch can share the first.
+type transitOperation[Q any] struct {
+	authorize func(*gate.Request, *Q) (*catalog.Key, error) // returns the request's key, authorized and usable
+	apply     func(*gate.Request, *catalog.Key, *Q) (TransitAnswer, error)
+	// details returns the audited parameters that depend on both the key and the request. It may be nil.
+	details func(*catalog.Key, *Q) []audit.Pair
+}
+
+// serve serves a request that is not a batch.
+func (o transitOperation[Q]) serve(r *gate.Request, q *Q) (any, error) {
+	k, err := o.authorize(r, q)
+	if err != nil {
+		return nil, err
+	}
+	if o.details != nil {
+		for _, p := range o.details(k, q) {
+			r.ReplaceNote(p.Key, p.Value)
+		}
+	}
+	answer, err := o.apply(r, k, q)
+	return &answer, err
 }
 
 func transitHandlers(all map[*kms.Operation]*gate.Handler) {
-	for op, read := range map[*kms.Operation]func(*gate.Request, *TransitRequest) (any, error){
-		kms.OpEncrypt:                         transitEncrypt,
-		kms.OpDecrypt:                         transitDecrypt,
-		kms.OpReEncrypt:                       transitRewrap,
-		kms.OpGenerateDataKey:                 transitDataKey,
-		kms.OpGenerateDataKeyWithoutPlaintext: transitDataKey,
+	for op, o := range map[*kms.Operation]transitOperation[TransitRequest]{
+		kms.OpEncrypt:                         {authorize: transitKey, apply: transitEncrypt},
+		kms.OpDecrypt:                         {authorize: transitKey, apply: transitDecrypt},
+		kms.OpReEncrypt:                       {authorize: transitRewrapKey, apply: transitRewrap},
+		kms.OpGenerateDataKey:                 {authorize: transitKey, apply: transitDataKey},
+		kms.OpGenerateDataKeyWithoutPlaintext: {authorize: transitKey, apply: transitDataKey},
 	} {
-		all[op].AddAlternate(gate.Read(checkTransit, read, gate.Conditions(transitConditions)))
+		bindTransit(all[op], o, checkTransit, gate.Conditions(transitConditions))
 	}
 	for _, op := range []*kms.Operation{kms.OpSign, kms.OpVerify} {
-		all[op].AddAlternate(gate.Read(nil, transitSignature, gate.RequestConditions(transitSignatureConditions)))
+		o := transitOperation[TransitSignRequest]{transitSigningKey, transitSignature, signatureDetails}
+		bindTransit(all[op], o, nil, gate.RequestConditions(transitSignatureConditions))
 	}
 	for _, op := range []*kms.Operation{kms.OpGenerateMac, kms.OpVerifyMac} {
-		all[op].AddAlternate(gate.Read(nil, transitMac, gate.Conditions(transitMacConditions)))
+		o := transitOperation[TransitSignRequest]{transitSigningKey, transitMac, macDetails}
+		bindTransit(all[op], o, nil, gate.Conditions(transitMacConditions))
 	}
+}
+
+// bindTransit adds the single form and the batch form of o to an operation's handler.
+func bindTransit[Q any, P transitMessage[Q]](h *gate.Handler, o transitOperation[Q],
+	check func(*gate.Request, *Q) error, conditions gate.Option) {
+	h.AddAlternate(gate.Read(check, o.serve, conditions))
+	h.AddAlternate(gate.Read(nil, func(r *gate.Request, q *TransitBatch[Q]) (any, error) {
+		return serveTransitBatch[Q, P](r, o, q)
+	}, conditions))
 }
 
 func checkTransit(r *gate.Request, q *TransitRequest) error {
 	if q.KeyVersion != 0 {
 		r.NoteInt("keyVersion", q.KeyVersion)
 	}
-	return checkTransitSize(r, q.Plaintext)
+	return checkTransitSize(q.Plaintext, maxPlaintext(r))
 }
 
-func checkTransitSize(r *gate.Request, plaintext []byte) error {
-	if len(plaintext) > maxPlaintext(r) {
-		return kms.Errorf(kms.CodeValidation, "The plaintext is longer than %d bytes: encrypt it with a data key, or raise limits.max_plaintext_bytes.", maxPlaintext(r))
+// CheckSizes returns an error if the request exceeds a limit. A maxPlaintext of 0 means the default limit.
+func (q *TransitRequest) CheckSizes(maxPlaintext int) error {
+	if err := material.CheckContext(q.EncryptionContext); err != nil {
+		return err
+	}
+	if q.NumberOfBytes != 0 {
+		if err := validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", q.NumberOfBytes); err != nil {
+			return err
+		}
+	}
+	return checkTransitSize(q.Plaintext, cmp.Or(maxPlaintext, defaultMaxPlaintext))
+}
+
+func checkTransitSize(plaintext []byte, limit int) error {
+	if len(plaintext) > limit {
+		return kms.Errorf(kms.CodeValidation, "The plaintext is longer than %d bytes: encrypt it with a data key, "+
+			"or raise limits.max_plaintext_bytes.", limit)
 	}
 	return nil
 }
@@ -99,12 +151,6 @@ func transitConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	return algorithmCondition(name, transitAlgorithm(f.Key))
 }
 
-// replaceNote sets a parameter of the audit record. It replaces any earlier value, because the gate may run a handler
-// more than once for the same request.
-func replaceNote[T ~string](r *gate.Request, name string, value T) {
-	r.ReplaceNote(name, string(value))
-}
-
 // transitKey returns the request's key, authorized and usable.
 func transitKey(r *gate.Request, q *TransitRequest) (*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, q.EncryptionContext)
@@ -114,11 +160,26 @@ func transitKey(r *gate.Request, q *TransitRequest) (*catalog.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	replaceNote(r, "encryptionAlgorithm", transitAlgorithm(k))
-	if k.Derived() && q.EncryptionContext[kms.VaultContext] == "" {
-		return nil, kms.Errorf(kms.CodeValidation, "missing 'context' for key derivation: the key is derived, so every use needs one")
+	r.ReplaceNote("encryptionAlgorithm", string(transitAlgorithm(k)))
+	return k, nil
+}
+
+// transitRewrapKey is like transitKey, but also checks the permission to decrypt for a ReEncrypt.
+func transitRewrapKey(r *gate.Request, q *TransitRequest) (*catalog.Key, error) {
+	k, err := transitKey(r, q)
+	if err != nil {
+		return nil, err
 	}
-	return k, checkAlgorithm(k, transitAlgorithm(k), q.EncryptionContext)
+	return k, r.AllowKey(k, reEncryptFrom, r.Key.Alias, q.EncryptionContext)
+}
+
+// checkTransitContext returns an error if k needs a context and the request has none, or the other way round.
+func checkTransitContext(k *catalog.Key, q *TransitRequest) error {
+	if k.Derived() && q.EncryptionContext[kms.VaultContext] == "" {
+		return kms.Errorf(kms.CodeValidation,
+			"missing 'context' for key derivation: the key is derived, so every use needs one")
+	}
+	return checkAlgorithm(k, transitAlgorithm(k), q.EncryptionContext)
 }
 
 // chosenVersion validates the key version that a request names and returns it. Version 0 selects the key's current
@@ -136,19 +197,24 @@ func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, error)
 	return uint32(version), nil
 }
 
-func transitEncryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext []byte) (*TransitAnswer, error) {
+func transitEncryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext []byte) (
+	answer TransitAnswer, err error) {
+	if err := checkTransitContext(k, q); err != nil {
+		return answer, err
+	}
 	version, err := chosenVersion(r, k, q.KeyVersion)
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
 	if int(version) < k.MinEncryption {
-		return nil, kms.Errorf(kms.CodeValidation, "Version %d is below the key's min_encryption_version, %d.", version, k.MinEncryption)
+		return answer, kms.Errorf(kms.CodeValidation, "Version %d is below the key's min_encryption_version, %d.",
+			version, k.MinEncryption)
 	}
 	m, err := materialOfVersion(r, k, version)
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
-	answer := &TransitAnswer{Versioned: Versioned{Version: int(version)}}
+	answer.Version = int(version)
 	if a := transitAlgorithm(k); a == kms.AlgorithmSymmetricDefault {
 		answer.Bytes, err = m.Encrypt(nil, k.Raw, version, q.EncryptionContext, plaintext)
 	} else {
@@ -163,6 +229,9 @@ func transitEncryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, pla
 // prefix. A caller who got the ciphertext from another API was never told the right N. Any other symmetric ciphertext
 // is treated as one that Vault produced before the key was migrated.
 func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, action string) ([]byte, error) {
+	if err := checkTransitContext(k, q); err != nil {
+		return nil, err
+	}
 	_, known := k.DecryptingMaterial(uint32(q.Ciphertext.Version))
 	if q.Ciphertext.Version > int(k.Current().Version) && (!known || len(k.Merged) == 0) {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid ciphertext: version is too new")
@@ -182,49 +251,30 @@ func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, act
 	return plaintext, err
 }
 
-func transitEncrypt(r *gate.Request, q *TransitRequest) (any, error) {
-	k, err := transitKey(r, q)
-	if err != nil {
-		return nil, err
-	}
+func transitEncrypt(r *gate.Request, k *catalog.Key, q *TransitRequest) (TransitAnswer, error) {
 	return transitEncryptBytes(r, k, q, q.Plaintext)
 }
 
-func transitDecrypt(r *gate.Request, q *TransitRequest) (any, error) {
-	k, err := transitKey(r, q)
-	if err != nil {
-		return nil, err
-	}
+func transitDecrypt(r *gate.Request, k *catalog.Key, q *TransitRequest) (TransitAnswer, error) {
 	plaintext, err := transitDecryptBytes(r, k, q, r.Op.Action)
-	return &TransitAnswer{Plaintext: plaintext}, err
+	return TransitAnswer{Plaintext: plaintext}, err
 }
 
-func transitRewrap(r *gate.Request, q *TransitRequest) (any, error) {
-	k, err := transitKey(r, q)
-	if err == nil {
-		err = r.AllowKey(k, reEncryptFrom, r.Key.Alias, q.EncryptionContext)
-	}
-	if err != nil {
-		return nil, err
-	}
+func transitRewrap(r *gate.Request, k *catalog.Key, q *TransitRequest) (TransitAnswer, error) {
 	plaintext, err := transitDecryptBytes(r, k, q, reEncryptFrom)
 	if err != nil {
-		return nil, err
+		return TransitAnswer{}, err
 	}
 	defer secret.Wipe(plaintext)
 	// A ciphertext that Vault produced may hold more plaintext than Lockstep's limit. The other APIs would refuse to
 	// decrypt the re-encrypted result.
-	if err := checkTransitSize(r, plaintext); err != nil {
-		return nil, err
+	if err := checkTransitSize(plaintext, maxPlaintext(r)); err != nil {
+		return TransitAnswer{}, err
 	}
 	return transitEncryptBytes(r, k, q, plaintext)
 }
 
-func transitDataKey(r *gate.Request, q *TransitRequest) (any, error) {
-	k, err := transitKey(r, q)
-	if err != nil {
-		return nil, err
-	}
+func transitDataKey(r *gate.Request, k *catalog.Key, q *TransitRequest) (TransitAnswer, error) {
 	plaintext := make([]byte, q.NumberOfBytes)
 	rand.Read(plaintext) // rand.Read never returns an error; it crashes the process instead.
 	answer, err := transitEncryptBytes(r, k, q, plaintext)

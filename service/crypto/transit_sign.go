@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -100,35 +101,37 @@ func (q *TransitSignRequest) message(a kms.SigningAlgorithm, t kms.MessageType) 
 	return fitted, nil
 }
 
-// transitSigner returns the request's authorized, usable key, the material of the chosen version, and a response with
-// that version filled in.
-func transitSigner(r *gate.Request, q *TransitSignRequest) (*catalog.Key, *material.Key, *TransitAnswer, error) {
-	k, err := usableKey(r)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	version, err := chosenVersion(r, k, q.KeyVersion)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	m, err := materialOfVersion(r, k, version)
-	return k, m, &TransitAnswer{Versioned: Versioned{Version: int(version)}}, err
+func transitSigningKey(r *gate.Request, _ *TransitSignRequest) (*catalog.Key, error) {
+	return usableKey(r)
 }
 
-func transitSignature(r *gate.Request, q *TransitSignRequest) (any, error) {
-	k, m, answer, err := transitSigner(r, q)
+// transitSigner returns the material of the chosen version of k, and a response with that version filled in.
+func transitSigner(r *gate.Request, k *catalog.Key, q *TransitSignRequest) (*material.Key, TransitAnswer, error) {
+	version, err := chosenVersion(r, k, q.KeyVersion)
 	if err != nil {
-		return nil, err
+		return nil, TransitAnswer{}, err
+	}
+	m, err := materialOfVersion(r, k, version)
+	return m, TransitAnswer{Versioned: Versioned{Version: int(version)}}, err
+}
+
+func signatureDetails(k *catalog.Key, q *TransitSignRequest) []audit.Pair {
+	a, t := q.signingParams(k)
+	return audit.Texts("signingAlgorithm", string(a), "messageType", string(t))
+}
+
+func transitSignature(r *gate.Request, k *catalog.Key, q *TransitSignRequest) (TransitAnswer, error) {
+	m, answer, err := transitSigner(r, k, q)
+	if err != nil {
+		return answer, err
 	}
 	a, t := q.signingParams(k)
-	replaceNote(r, "signingAlgorithm", a)
-	replaceNote(r, "messageType", t)
 	if !slices.Contains(kms.SigningAlgorithms, a) {
-		return nil, errIncompatibleAlgorithm(a, k.Spec)
+		return answer, errIncompatibleAlgorithm(a, k.Spec)
 	}
 	message, err := q.message(a, t)
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
 	pss := strings.HasPrefix(string(a), "RSASSA_PSS")
 	switch {
@@ -139,7 +142,8 @@ func transitSignature(r *gate.Request, q *TransitSignRequest) (any, error) {
 	case r.Op == kms.OpVerify:
 		return answer, m.Verify(a, t, message, q.Proof)
 	case pss && q.SaltLength > 0 && q.SaltLength != q.hash().Size():
-		return nil, kms.Errorf(kms.CodeUnsupported, "The salt of a new signature is as long as its digest: set salt_length to hash, or leave it out.")
+		return answer, kms.Errorf(kms.CodeUnsupported,
+			"The salt of a new signature is as long as its digest: set salt_length to hash, or leave it out.")
 	}
 	answer.Bytes, err = m.Sign(a, t, message)
 	if err == nil && q.JWS {
@@ -179,15 +183,19 @@ func transitMacConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	return gate.When(name, "kms:macalgorithm", string(macAlgorithmOf(f.Key)))
 }
 
-func transitMac(r *gate.Request, q *TransitSignRequest) (any, error) {
-	k, m, answer, err := transitSigner(r, q)
+func macDetails(k *catalog.Key, _ *TransitSignRequest) []audit.Pair {
+	return audit.Texts("macAlgorithm", string(macAlgorithmOf(k)))
+}
+
+func transitMac(r *gate.Request, k *catalog.Key, q *TransitSignRequest) (TransitAnswer, error) {
+	m, answer, err := transitSigner(r, k, q)
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
 	a := macAlgorithmOf(k)
-	replaceNote(r, "macAlgorithm", a)
 	if q.Hash != 0 && string(a) != fmt.Sprint("HMAC_SHA_", 8*q.Hash.Size()) {
-		return nil, kms.Errorf(kms.CodeValidation, "The key's algorithm is %s. For %s, create a key with type=hmac and key_size=%d.", a, q.Hash, q.Hash.Size())
+		return answer, kms.Errorf(kms.CodeValidation,
+			"The key's algorithm is %s. For %s, create a key with type=hmac and key_size=%d.", a, q.Hash, q.Hash.Size())
 	}
 	if r.Op == kms.OpVerifyMac {
 		return answer, m.VerifyMac(a, q.Input, q.Proof)

@@ -31,6 +31,10 @@ func (r *Request) ItemOutcome(err error) (outcome, end error) {
 	return nil, err
 }
 
+// NeedsConfirming reports whether err is a refusal that may be due to outdated state. The handler must then return it,
+// so that the gate catches up with the leader and runs the handler again.
+func (r *Request) NeedsConfirming(err error) bool { return !r.confirmed && kms.IsRefusal(err) }
+
 // Part describes one audit record of a batch call. Each record covers a single key, so that the key's owner can find
 // the record but learns nothing about the other keys.
 type Part struct {

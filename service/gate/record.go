@@ -20,6 +20,13 @@ type recorded struct {
 	resourceCount int               // number of entries of resources that are in use
 	parts         []Part            // set only for a batch call
 	eventID       [16]byte          // event id of the audit record
+	included      includedOperation // set by NoteIncluded
+}
+
+// includedOperation is a second operation that a call's change carries out.
+type includedOperation struct {
+	op         *kms.Operation
+	parameters []audit.Pair
 }
 
 // audit writes the audit record of a call that ends with the given response or error. If the call made a change, or may
@@ -60,11 +67,26 @@ func (r *Request) audit(answer any, err error) error {
 	if len(r.parts) > 0 {
 		return r.auditParts(rec)
 	}
-	blocked := r.gate.Audit.Append(&rec)
-	if blocked != nil && (r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown) {
-		r.gate.Audit.Later(rec)
+	changed := r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown
+	blocked := r.appendRecord(&rec, changed)
+	r.eventID = rec.EventID
+	if op := r.included.op; op != nil && changed {
+		rec.EventID, rec.Source, rec.Name, rec.Parameters = [16]byte{}, op.Source, op.Name, r.included.parameters
+		if err == nil {
+			rec.Response = audit.Texts("keyId", r.ResolvedKeyARN())
+		}
+		blocked = cmp.Or(blocked, r.appendRecord(&rec, changed))
 	}
-	r.eventID, r.Call.AuditBytes = rec.EventID, rec.Size
+	return blocked
+}
+
+// appendRecord writes an audit record. If that fails and the record is about a change, it is queued for later.
+func (r *Request) appendRecord(rec *audit.Record, changed bool) error {
+	blocked := r.gate.Audit.Append(rec)
+	if blocked != nil && changed {
+		r.gate.Audit.Later(*rec)
+	}
+	r.Call.AuditBytes += rec.Size
 	return blocked
 }
 
@@ -161,6 +183,12 @@ func (r *Request) ReplaceNote(key, value string) {
 		r.parameters = slices.Delete(r.parameters, i, i+1)
 	}
 	r.Note(key, value)
+}
+
+// NoteIncluded records that the call's change also does what op does. If the change is made, or may have been, op gets
+// an audit record of its own, so that a search for that operation finds it.
+func (r *Request) NoteIncluded(op *kms.Operation, parameters []audit.Pair) {
+	r.included = includedOperation{op, parameters}
 }
 
 // NoteKeyUsed adds k to the keys that count as used if the call succeeds. A call uses two keys at most.

@@ -25,7 +25,7 @@ type Request struct {
 	Op        *kms.Operation
 	Principal *auth.Principal
 	Scope     kms.Scope     // the caller's account and the call's region
-	View      *catalog.View // snapshot of the state; fixed during one run of the handler
+	View      *catalog.View // snapshot of the state; during one run of the handler, only StartItem changes it
 	Key       kms.KeyRef    // the key that the request is about
 	DryRun    bool          // the caller only asks whether the request would succeed
 
@@ -78,6 +78,9 @@ type decision struct {
 	facts         Facts           // facts of the latest decision
 	effect        policy.Effect   // effect of the latest decision
 	cacheBuf      [2]cachedValues // initial storage for the values that Facts caches
+
+	item         any // message of the current item of a batch; see StartItem
+	itemsCharged int // index of the last item that was counted against the caller's quota
 
 	sawContext bool // A policy or a grant has read the encryption context.
 

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -225,7 +226,7 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 	q.Principal, q.Operation, q.Door = r.Principal, r.Op, r.Call.Door
 	f.Request, f.Action = r, q.Action
 	if f.Message == nil {
-		f.Message = r.Call.Request
+		f.Message = cmp.Or(r.item, r.Call.Request)
 	}
 	if f.Owner == "" {
 		f.Owner = q.ResourceAccount

@@ -154,6 +154,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	r.policyDecisions, r.authGuards, r.authScopeGuards = r.policyDecisions[:0], r.authGuards[:0], r.authScopeGuards[:0]
 	r.workLeft, r.loopWorkSpent = policy.MaxWork, 0
 	r.resourceCount, r.usedKeyCount, r.pendingDeletion, r.parts = 0, 0, nil, nil
+	r.item, r.included = nil, includedOperation{}
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}

@@ -54,6 +54,49 @@ func (r *Request) NextItem() (bool, error) {
 	return r.loopWorkSpent < maxLoopWork, nil
 }
 
+// StartItem must be called before each item of a batch whose items count as separate requests. Each item counts against
+// the caller's quota and has a full budget for evaluating policies, which read their condition keys from message.
+//
+// Such a batch can take seconds. So it waits for a new turn on a CPU core if the previous item was slow, or if policies
+// have used up one budget. It then goes on with the latest view. If r.View has changed, the handler must not reuse its
+// earlier decisions.
+func (r *Request) StartItem(index int, message any, afterSlowItem bool) error {
+	r.item = message
+	if index == 0 {
+		return r.TakeTurn()
+	}
+	if r.Ctx.Err() != nil {
+		return r.errContextEnded()
+	}
+	if index > r.itemsCharged { // The gate may run the handler again, and an item counts only once.
+		r.itemsCharged = index
+		if err := r.takeQuota(); err != nil {
+			return err
+		}
+	}
+	r.loopWorkSpent += policy.MaxWork - r.workLeft
+	r.workLeft = policy.MaxWork
+	if !afterSlowItem && r.loopWorkSpent < policy.MaxWork {
+		return nil
+	}
+	r.loopWorkSpent = 0
+	return r.renewTurn()
+}
+
+// renewTurn lets the account's other requests run, and then switches to the latest view.
+func (r *Request) renewTurn() error {
+	r.endTurn()
+	var ok bool
+	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
+		return r.errContextEnded()
+	}
+	if err := r.hold.Sealing(); err != nil || r.hold.View() == r.View {
+		return err
+	}
+	r.refreshView()
+	return r.authenticate()
+}
+
 // TakeTurn waits for the account's turn on a CPU core; see fairqueue.Cores. Call it before work that takes much longer
 // than an encryption. The request keeps the turn until its handler returns, so the handler must not block on anything
 // else after this call.

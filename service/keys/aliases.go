@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -100,6 +101,7 @@ func aliasNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name str
 	if err := r.Allow(&q, f); err != nil {
 		return err
 	}
+	r.NoteIncluded(kms.OpCreateAlias, audit.Texts("aliasName", name, "targetKeyId", k.ID))
 	_, err = writeNewAlias(r, c, name, key)
 	return err
 }

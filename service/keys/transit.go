@@ -5,18 +5,20 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
 // These messages are used by the Vault door, which exposes the versions of a key:
 //
 //	OpDescribeKey              *TransitDescribeRequest -> *TransitKey
-//	OpListAliases              *TransitListRequest     -> *TransitNames
+//	OpListAliases              *TransitListRequest     -> *paging.Names
 //	OpScheduleKeyDeletion      *TransitDeleteRequest   -> *kms.KeyAnswer
 //	OpDisableKey, OpEnableKey  *MinVersionsRequest     -> *kms.KeyAnswer
 type (
@@ -33,14 +35,8 @@ type (
 		Derived, DeletionAllowed bool
 	}
 
-	// TransitListRequest asks for the names of transit keys that sort after After. A Limit of 0 means no limit.
-	TransitListRequest struct {
-		After string
-		Limit int
-	}
-
-	// TransitNames lists the names of transit keys in ascending order.
-	TransitNames struct{ Names []string }
+	// TransitListRequest asks for the names of transit keys that sort after After, in ascending order.
+	TransitListRequest struct{ After string }
 
 	// TransitDeleteRequest schedules a key's deletion and deletes the alias given in KeyID, in a single change.
 	TransitDeleteRequest struct {
@@ -128,22 +124,14 @@ func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	const page = 1000
-	answer := new(TransitNames)
-	for after := kms.TransitAlias(q.After); ; {
-		aliases := r.View.Aliases(r.Scope, after, page)
-		for _, a := range aliases {
-			if after = a.Name; strings.HasPrefix(a.Name, kms.ManagedAliasPrefix) {
-				continue
-			}
-			if answer.Names = append(answer.Names, kms.TransitName(a.Name)); len(answer.Names) == q.Limit {
-				return answer, nil
+	aliases := r.View.AliasNames(r.Scope, kms.TransitAlias(q.After))
+	return &paging.Names{All: func(yield func(string) bool) {
+		for alias := range aliases {
+			if !strings.HasPrefix(alias, kms.ManagedAliasPrefix) && !yield(kms.TransitName(alias)) {
+				return
 			}
 		}
-		if len(aliases) < page {
-			return answer, nil
-		}
-	}
+	}}, nil
 }
 
 func transitDeletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
@@ -177,5 +165,6 @@ func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, erro
 	if err := r.AllowKey(k, q.Action, alias.Name, nil); err != nil {
 		return nil, err
 	}
+	r.NoteIncluded(kms.OpDeleteAlias, audit.Texts("aliasName", alias.Name))
 	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindAlias, ID: alias.Record}, &alias.Alias)
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/hmac"
 	"encoding/base64"
+	"iter"
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -35,6 +36,17 @@ func Cut[E any](p Page, read []E, position func(E) string) (shown []E, next stri
 	}
 	shown = read[:p.ReadLimit-1]
 	return shown, Marker(p.request, position(shown[len(shown)-1]))
+}
+
+// Names is the response to a listing that has no pages, as Vault's clients expect. The names are produced from one view
+// while the door sends them, so a listing of any length takes little memory and has one audit record.
+type Names struct{ All iter.Seq[string] }
+
+// FolderRequest is the Vault door's request for ListSecrets. The response is a Names with the entries and subfolders of
+// one folder, in ascending order and without the prefix.
+type FolderRequest struct {
+	Prefix string `is:"noted,SecretPrefix"` // the folder's name, which ends with a slash
+	After  string // only names that sort after this one are listed
 }
 
 // Each converts every element with describe. It never returns nil, so an empty listing is encoded as [] rather than

@@ -33,6 +33,7 @@ func Bind(t *gate.Table) {
 		gate.AuditResponse(putSecretAudit), gate.Grows)
 	t.Handlers[kms.OpDescribeSecret] = gate.Read(nil, describe)
 	t.Handlers[kms.OpListSecrets] = gate.Read(nil, list)
+	t.Handlers[kms.OpListSecrets].AddAlternate(gate.Read(nil, listFolder))
 	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replayEmpty, gate.Grows)
 	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", softDeleteVersion),
 		replayEmpty)

@@ -102,21 +102,17 @@ func parseCAS(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return gate.ParseShape(r, &named, v)
 }
 
-// maxDepth is the maximum JSON nesting depth of a value. The limit exists because JSON libraries reject deep nesting,
-// and a response wraps the value in further levels.
-const maxDepth = 64
-
 func checkPut(_ *gate.Request, q *kms.PutSecretRequest) error {
 	if v := jsontext.Value(q.Value); v.Kind() != '{' || !v.IsValid() {
 		return kms.Errorf(kms.CodeValidation, `A secret's value is a JSON object with no name twice, such as {"password":"..."}.`)
 	}
 	// The decoder reads a bytes.Buffer in place, so it leaves no copy of the secret.
-	for d := jsontext.NewDecoder(bytes.NewBuffer(q.Value)); d.StackDepth() <= maxDepth; {
+	for d := jsontext.NewDecoder(bytes.NewBuffer(q.Value)); d.StackDepth() <= validate.MaxSecretDepth; {
 		if _, err := d.ReadToken(); err != nil {
 			return nil // end of input
 		}
 	}
-	return kms.Errorf(kms.CodeValidation, "A secret's value is nested at most %d levels deep.", maxDepth)
+	return kms.Errorf(kms.CodeValidation, "A secret's value is nested at most %d levels deep.", validate.MaxSecretDepth)
 }
 
 func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {

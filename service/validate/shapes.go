@@ -341,3 +341,7 @@ func LimitsOf(tag reflect.StructTag) (least, most int) {
 	}
 	return 0, 0
 }
+
+// MaxSecretDepth is the maximum JSON nesting depth of a secret's value. The limit exists because JSON libraries reject
+// deep nesting, and a response wraps the value in further levels.
+const MaxSecretDepth = 64

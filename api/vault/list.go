@@ -1,0 +1,71 @@
+package vault
+
+import (
+	"bytes"
+	"iter"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+func listKeys(r *request) (*response, error) {
+	return r.listing(kms.OpListAliases, &keys.TransitListRequest{After: r.http.URL.Query().Get("after")})
+}
+
+// listEntries lists a folder. It does not allow a stale read. Clients load their keys from this list, so a name that is
+// missing on a lagging node would look like a key that does not exist.
+func listEntries(r *request) (*response, error) {
+	return r.listing(kms.OpListSecrets, &paging.FolderRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/",
+		After: r.http.URL.Query().Get("after")})
+}
+
+// listing returns the response to a listing. Vault's listings have no pages, so it has all names, unless the request
+// has OpenBao's parameter limit.
+func (r *request) listing(op *kms.Operation, message any) (*response, error) {
+	limit := r.parseNumber("limit", r.http.URL.Query().Get("limit"), 0)
+	a, err := call[paging.Names](r, op, message)
+	if err != nil {
+		return nil, err
+	}
+	for range a.All {
+		return &response{data: object{"keys": []string{}}, names: limited(a.All, limit)}, nil
+	}
+	return nil, errAbsent
+}
+
+// limited returns the first limit names, or all of them if limit is 0.
+func limited(names iter.Seq[string], limit int) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		n := 0
+		for name := range names {
+			if n++; !yield(name) || n == limit {
+				return
+			}
+		}
+	}
+}
+
+// withNames yields the parts of a listing's body, which is envelope with the names inserted in its empty list. A part
+// is valid only until the next one is yielded.
+func withNames(envelope []byte, names iter.Seq[string]) iter.Seq[[]byte] {
+	const start = `"keys":[`
+	return func(yield func([]byte) bool) {
+		head, tail, _ := bytes.Cut(envelope, []byte(start))
+		part, separator := append(bytes.Clone(head), start...), ""
+		for name := range names {
+			part, _ = jsontext.AppendQuote(append(part, separator...), name) // Stored names are valid UTF-8.
+			if separator = ","; len(part) >= door.PartSize {
+				if !yield(part) {
+					return
+				}
+				part = part[:0]
+			}
+		}
+		yield(append(part, tail...))
+	}
+}

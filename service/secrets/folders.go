@@ -1,0 +1,29 @@
+package secrets
+
+import (
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+// listFolder serves the Vault door's listing of one folder.
+func listFolder(r *gate.Request, q *paging.FolderRequest) (any, error) {
+	r.ReplaceNote("delimiter", "/")
+	if err := allow(r, r.Op, q.Prefix); err != nil {
+		return nil, err
+	}
+	after, skip := "", len(q.Prefix)
+	if q.After != "" {
+		after = q.Prefix + q.After
+	}
+	names, err := r.View.SecretNames(r.Scope, q.Prefix, after, true)
+	if err != nil {
+		return nil, err
+	}
+	return &paging.Names{All: func(yield func(string) bool) {
+		for name := range names {
+			if !yield(name[skip:]) {
+				return
+			}
+		}
+	}}, nil
+}
