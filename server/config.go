@@ -401,8 +401,12 @@ func parseProxy(text string) (netip.Prefix, error) {
 // isInsideDir reports whether path is dir or lies below it, after both are made absolute and their symbolic links are
 // resolved.
 func isInsideDir(dir, path string) bool {
-	rel, err := filepath.Rel(resolvePath(dir), resolvePath(path))
-	return err != nil || rel != ".." && !strings.HasPrefix(rel, "../")
+	dir, path = resolvePath(dir), resolvePath(path)
+	if !strings.EqualFold(filepath.VolumeName(dir), filepath.VolumeName(path)) {
+		return false
+	}
+	rel, err := filepath.Rel(dir, path)
+	return err != nil || rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
 }
 
 const (
