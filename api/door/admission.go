@@ -10,9 +10,9 @@ import (
 )
 
 // A request that has written auditAllowance bytes of audit records, and auditPerByte more for each of its own bytes,
-// gets no further call to the gate. The allowance covers the records of an IAM simulation with 100 pairs.
+// gets no further call to the gate. The allowance covers the records of the largest IAM simulation.
 const (
-	auditAllowance = 512 << 10
+	auditAllowance = 3 << 20
 	auditPerByte   = 32
 )
 

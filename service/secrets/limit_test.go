@@ -92,4 +92,7 @@ func TestSecretWithOneVersionDoesNotGrow(t *testing.T) {
 	do.WantSecret(t, "kv/a", 0, 30)
 	w.WantRefused(t, "version 1", do, kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a", Version: 1},
 		kms.CodeNotFound)
+	unlisted := &kms.SecretVersionsRequest{Name: "kv/a", Versions: []int{1}}
+	do.Must(t, kms.OpDestroySecretVersions, unlisted)
+	w.WantRefused(t, "undeleting version 1", do, kms.OpUndeleteSecretVersions, unlisted, kms.CodeInvalidState)
 }

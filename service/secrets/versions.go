@@ -40,7 +40,11 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 		}
 		c, some := beginChange(r, event, q.Name), false
 		for _, n := range numbers {
-			if v := s.Version(n); v != nil {
+			v := s.Version(n)
+			if v == nil && n > 0 && n < s.Current().Version { // Old destroyed versions are not listed.
+				v = &kms.SecretVersion{Version: n, Destroyed: true}
+			}
+			if v != nil {
 				if err := do(r, c, s, v); err != nil {
 					return nil, err
 				}
