@@ -121,9 +121,9 @@ func (s *state) checkApplicable(t *Txn) (Status, string) {
 	return Applied, ""
 }
 
-// memoLimit returns how many transactions the state may already remember before t is refused as Full. The limit is an
-// eighth lower if t.Long is set, which keeps room for the transactions that are remembered only briefly. Membership
-// changes have no limit, because they are rare and must always be possible.
+// memoLimit returns the number of remembered transactions at which the state refuses t as Full. The limit is an eighth
+// lower if t.Long is set, which keeps room for the transactions that are remembered only briefly. Membership changes
+// have no limit, because they are rare and must always be possible.
 func (s *state) memoLimit(t *Txn) int {
 	switch {
 	case len(t.Writes) > 0 && !slices.ContainsFunc(t.Writes, func(w Write) bool { return w.Kind != KindNode }):

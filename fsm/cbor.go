@@ -133,7 +133,8 @@ func (r *reader) head(major byte, max uint64) uint64 {
 
 func (r *reader) uint(max uint64) uint64 { return r.head(majorUint, max) }
 
-// string reads a byte or text string of min to max bytes. The result aliases the reader's data.
+// string reads a byte or text string whose length in bytes is in the range [min, max]. The result aliases the reader's
+// data.
 func (r *reader) string(major byte, min, max int) []byte {
 	n := int(r.head(major, uint64(max)))
 	if r.err == nil && n < min {

@@ -27,9 +27,9 @@ const (
 //	[seen, recovered, agreed, [[from, to]...]]
 type Clock struct {
 	Seen int64 // when an unsealed leader last recorded the time; 0 if there is no record yet
-	// Recovered is the time of the last recovery of the cluster from a single node, or 0 if there was none or an
-	// operator has reviewed it. A recovery can lose changes, including the cancellation of a waiting period. Waiting
-	// periods that began up to this time therefore need an operator's approval.
+	// Recovered is the time of the last recovery of the cluster from a single node, or 0 if there was none. An
+	// operator's review resets it to 0. A recovery can lose changes, including the cancellation of a waiting period.
+	// Waiting periods that began up to this time therefore need an operator's approval.
 	Recovered int64
 	Agreed    int64 // an operator has approved the actions, such as deletions, that were due up to this time
 	Gaps      []Gap // in the order in which they were detected
@@ -59,10 +59,10 @@ func (v *View) Clock() Clock {
 	return c
 }
 
-// ClockAt is like Clock, but if there is no Clock record, it derives a Clock for the time now from other records. In
-// that Clock, a waiting period that ended more than ClockSlack ago counts as unobserved. Recovered comes from the
-// record that marks the start of a new log (see Began). Agreed comes from the record of an operator's last approval
-// (see ReleasedID).
+// ClockAt is like Clock, but if there is no Clock record, it derives a Clock from other records. The parameter now is
+// the current time. In the derived Clock, a waiting period that ended more than ClockSlack ago counts as unobserved.
+// Recovered comes from the record that marks the start of a new log (see Began). Agreed comes from the record of an
+// operator's last approval (see ReleasedID).
 func (v *View) ClockAt(now int64) Clock {
 	c := v.Clock()
 	if c.Seen > 0 {
@@ -95,8 +95,9 @@ func (v *View) PutClock(c Clock) (Write, Guard) {
 		Guard{Kind: KindNode, ID: ClockID, Revision: revision}
 }
 
-// Noted returns c updated for a leader that has just read the time now from the clocks. If now is more than ClockSlack
-// later than expected, the interval between the two times is recorded as a gap.
+// Noted returns a copy of c that records a leader's reading of the clocks. The parameters are the time that the leader
+// expected and the time that it read. If the reading is later by more than ClockSlack, the interval between the two
+// times is recorded as a gap.
 func (c Clock) Noted(expected, now int64) Clock {
 	c.Seen, c.Agreed = now, min(c.Agreed, now)
 	if now-expected <= ClockSlack {
@@ -110,9 +111,9 @@ func (c Clock) Noted(expected, now int64) Clock {
 	return c
 }
 
-// Released returns c updated for an operator who has approved all actions that are due at now. It drops the gaps that
-// end more than ClockSlack in the future, because they come from clock jumps that have since been corrected. The
-// remaining gaps still extend the waiting periods that are not over.
+// Released returns a copy of c that records an operator's approval of all actions that are due by the given time. It
+// drops the gaps that end more than ClockSlack in the future, because they come from clock jumps that have since been
+// corrected. The remaining gaps still extend the waiting periods that are not over.
 func (c Clock) Released(now int64) Clock {
 	c.Recovered, c.Agreed = 0, now
 	c.Gaps = slices.DeleteFunc(slices.Clone(c.Gaps), func(g Gap) bool { return g.To > now+ClockSlack })
@@ -122,9 +123,9 @@ func (c Clock) Released(now int64) Clock {
 	return c
 }
 
-// Holds reports whether the waiting period between from and until needs an operator's approval to end. That is so if
-// the period began before a recovery. It is also so if the period was due to end before the end of a gap, unless an
-// operator has already approved it.
+// Holds reports whether the waiting period [from, until] needs an operator's approval to end. There are two such cases.
+// In the first, the period began before a recovery. In the second, the period was due during or before a gap, and
+// c.Agreed does not cover its due date.
 func (c Clock) Holds(from, until int64) bool {
 	if c.Recovered > 0 && from <= c.Recovered {
 		return true
@@ -132,8 +133,8 @@ func (c Clock) Holds(from, until int64) bool {
 	return until > c.Agreed && slices.ContainsFunc(c.Gaps, func(g Gap) bool { return until <= g.To })
 }
 
-// End returns the time at which the waiting period between from and until is over. Gaps do not count toward the period,
-// so each gap after from postpones the end by the gap's length.
+// End returns the time at which the waiting period [from, until] is over. Gaps do not count toward the period, so each
+// gap after the period's start postpones the end by the gap's length.
 func (c Clock) End(from, until int64) int64 {
 	for _, g := range c.Gaps {
 		until += max(0, g.To-max(g.From, from))
@@ -141,15 +142,15 @@ func (c Clock) End(from, until int64) int64 {
 	return until
 }
 
-// Elapsed reports whether the cluster has observed the whole wait between from and until, to within ClockSlack. The
+// Elapsed reports whether the cluster has observed the whole waiting period [from, until], to within ClockSlack. The
 // caller must also check that the time returned by End has come. If there is no Clock record, Elapsed returns true.
 func (c Clock) Elapsed(from, until int64) bool {
 	return c.Seen == 0 || c.End(from, until) <= c.Seen+ClockSlack
 }
 
 // holdAfterRecovery records a recovery in the Clock, so that every waiting period in the state needs an operator's
-// approval to end. It adds BasedAhead to the log time, because the start date that a node chose for a waiting period
-// can be that much later than the timestamp of its transaction.
+// approval to end. The recorded time is the log time plus BasedAhead, because a waiting period can start that much
+// later than its transaction's timestamp.
 func (s *state) holdAfterRecovery() {
 	if s.level < ClockLevel {
 		return // No Clock is stored at this level. ClockAt derives the time of the recovery from other records.

@@ -132,8 +132,8 @@ func encodeStamped(kind CommandKind, stamp int64) []byte {
 	return appendUint(b, uint64(max(stamp, 0)))
 }
 
-// DecodeCommand decodes and validates a command. The returned bodies alias data. It accepts only the exact bytes that
-// the Encode functions would produce.
+// DecodeCommand decodes and validates a command. The returned bodies share memory with the input. DecodeCommand accepts
+// only the exact bytes that the Encode functions would produce.
 func DecodeCommand(data []byte) (Command, error) {
 	if len(data) > MaxCommand {
 		return Command{}, ErrTooLarge
@@ -186,7 +186,7 @@ func EncodeTxn(t *Txn) ([]byte, error) {
 	return t.append(make([]byte, 0, size), nil), nil
 }
 
-// DecodeTxn decodes and validates the output of EncodeTxn. The returned bodies alias data.
+// DecodeTxn decodes and validates the output of EncodeTxn. The returned bodies share memory with the input.
 func DecodeTxn(data []byte) (*Txn, error) {
 	if len(data) > MaxCommand-BatchOverhead {
 		return nil, ErrTooLarge
@@ -234,8 +234,8 @@ func (g *ScopeGuard) operand() uint64 {
 
 const txnFields, shortTxnFields = 8, 6
 
-// fieldCount returns the number of fields in the encoding of t. The two guard lists are omitted if they equal those of
-// before, which is the previous transaction in a short batch, or nil.
+// fieldCount returns the number of fields in the encoding of t. The parameter before is the previous transaction in a
+// short batch, or nil. The two guard lists are omitted if both transactions have the same guards.
 func (t *Txn) fieldCount(before *Txn) int {
 	same := func(a, b ScopeGuard) bool {
 		return a.Scope == b.Scope && a.Exact == b.Exact && a.operand() == b.operand()

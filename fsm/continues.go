@@ -2,10 +2,10 @@ package fsm
 
 import "fmt"
 
-// Continues returns nil if v could have resulted from applying further commands to old. Otherwise the error says what v
-// lacks. Each record of old must be in v, unchanged or at a newer revision. A record may be absent only if enough time
-// has passed for it to be deleted and its tombstone dropped. A state that results from restoring a backup within the
-// same Raft log (see Began) also continues old, although its records differ.
+// Continues returns nil if further commands could have turned the old view into v. Otherwise the error says what v
+// lacks. Each record of the old view must be in v, unchanged or at a newer revision. A record may be absent only if
+// enough time has passed for it to be deleted and its tombstone dropped. A restore within the same Raft log (see Began)
+// also counts as a continuation, although the records differ.
 func (v *View) Continues(old *View) error {
 	if v.t.epoch > old.t.epoch && (v.Began() == old.Began() || !old.t.hasKeys()) {
 		return nil

@@ -1,7 +1,7 @@
 // Package fsm is the replicated state machine. Its only job is to turn the Raft log into records.
 //
-// A record maps (kind, id) to (revision, encrypted body). A transaction carries guards, which are conditions that the
-// data on which the transaction was based has not changed. If all guards hold, the transaction writes its records.
+// A record maps (kind, id) to (revision, encrypted body). A transaction is based on data that was read earlier. Its
+// guards are conditions that this data has not changed. If all guards hold, the transaction writes its records.
 // Otherwise it does nothing.
 //
 // The package guarantees that:

@@ -47,9 +47,9 @@ func (f *FSM) Subscribe(limit int) *Feed {
 	return d
 }
 
-// Next blocks until the state has advanced beyond the previous batch. It fails with ctx's error, with ErrClosed or,
-// after all earlier changes have been delivered, with the error that stopped the state machine. Only one goroutine may
-// call Next at a time.
+// Next blocks until the state has advanced beyond the previous batch. It can fail with ctx's error or with ErrClosed.
+// If the state machine has stopped, Next first delivers all earlier changes and then returns the state machine's error.
+// Only one goroutine may call Next at a time.
 func (d *Feed) Next(ctx context.Context) (Batch, error) {
 	for {
 		b, ready, err := d.takeBatch()

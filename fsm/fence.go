@@ -23,9 +23,9 @@ func (t *tables) blocksForRestore(txn *Txn) bool {
 // has its tombstone. This does not hold for KindSecretValue; see maxValueTombstones.
 func (v *View) DeletionsKnownSince(kind Kind) int64 {
 	since := v.t.logTime - TombstoneAge
-	// Find out whether a tombstone of this kind has been dropped since the last restore or recovery. At that time all
-	// encrypted kinds got the same floor, and only dropping a tombstone raises a floor. Accounts are never deleted, so
-	// their floor still has the initial value and serves for comparison.
+	// Find out whether a tombstone of this kind has been dropped since the last restore or recovery. That event gave
+	// all encrypted kinds the same floor. After it, a floor rises only when a tombstone is dropped. Accounts are never
+	// deleted, so their floor still has the initial value and serves for comparison.
 	if v.Floor(kind) > v.Floor(KindAccount) {
 		return since
 	}

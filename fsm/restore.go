@@ -73,8 +73,8 @@ const (
 	maxEpoch        = 1<<53 - 1 // the largest integer that every JSON parser represents exactly
 )
 
-// NextEpoch returns an epoch for the time at, in ms, that is greater than all the given epochs. Only the low bits of
-// random are used.
+// NextEpoch returns an epoch that is greater than all the given epochs. It is built from the given time, in ms, and the
+// low bits of the random number.
 func NextEpoch(at int64, random uint32, epochs ...uint64) uint64 {
 	next := uint64(at/1000)<<epochRandomBits | uint64(random)&(1<<epochRandomBits-1)
 	return max(next, slices.Max(epochs)+1)
@@ -113,7 +113,7 @@ func (t *tables) hasKeys() (has bool) {
 }
 
 // BeginEpoch makes the state the start of a new log in the given epoch. It is used to recover a cluster from a single
-// stopped node. As after a restore, new revisions are higher than any that the other nodes of the old cluster can have
+// stopped node. As after a restore, new revisions exceed every revision that the old cluster's other nodes may have
 // written.
 func (f *FSM) BeginEpoch(epoch uint64) {
 	s := f.state
@@ -185,8 +185,8 @@ func (v *View) StagedBytes() int64 { return v.t.stagedBytes }
 // are deleted. Its timestamp lets BroughtAt report that time even after the parts' tombstones have been dropped.
 const BroughtID ID = "brought"
 
-// BroughtAt returns the latest log time, in ms, at which the contents of a backup were written to the Raft log, for a
-// restore or for a trial run of a restore. It returns 0 if that never happened.
+// BroughtAt returns the latest log time, in ms, at which a backup's contents were written to the Raft log. Both a
+// restore and its drill write them. It returns 0 if that never happened.
 func (v *View) BroughtAt() int64 {
 	last := max(v.RestoredAt(), v.StagedAt())
 	if e, ok := v.t.records[KindRestore].Get(BroughtID); ok {

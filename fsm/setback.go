@@ -2,9 +2,9 @@ package fsm
 
 import "slices"
 
-// SetBackID is the id of the KindRestore record that corrects a log time that is too far ahead. Writing the record
-// lowers log time to the timestamp of the command that writes it. Completing a restore (see SwitchID) does the same.
-// Log time is never lowered below the format level ClockLevel, because nodes of earlier releases would not lower theirs
+// SetBackID is the id of the KindRestore record that corrects log time when it is too far ahead. A command that writes
+// the record lowers log time to the command's own timestamp. Completing a restore (see SwitchID) does the same.
+// Lowering log time needs at least the format level ClockLevel. Nodes of earlier releases would keep their log time,
 // and the states would diverge.
 const SetBackID ID = "set back"
 
@@ -18,7 +18,7 @@ func (t *Txn) setsBack() bool {
 	})
 }
 
-// setBack lowers log time to now, and also lowers every timestamp in the state that is later than now. An old
+// setBack lowers log time to the given time, and does the same to every later timestamp in the state. An old
 // transaction that the state has already forgotten may then look recent again. It still cannot be applied twice,
 // because the revisions that it writes are already used.
 func (s *state) setBack(now int64) {
@@ -40,8 +40,8 @@ func (s *state) setBack(now int64) {
 	s.restampMemos(func(stamp int64) int64 { return min(stamp, now) })
 }
 
-// restampMemos replaces the stamp of every remembered transaction with to(stamp). The function must preserve the order
-// of stamps.
+// restampMemos passes the stamp of every remembered transaction through the callback, and stores the result. The
+// callback must preserve the order of stamps.
 func (s *state) restampMemos(to func(stamp int64) int64) {
 	queues := s.queues
 	s.queues = [2]queue{}

@@ -132,9 +132,9 @@ func (e *entry) append(b []byte, kind Kind, id ID) []byte {
 }
 
 // scope holds the revision and size of a scope (see ScopeID). An empty scope is not stored, and counts as revision 0.
-// This is safe for guards. A guard that expects revision 0 passes only if the scope is empty, as it was when it was
-// read, even if it held records in between. Any other revision is a Raft index, so it never recurs after the scope has
-// changed.
+// This is safe for guards. A guard that expects revision 0 was made for an empty scope, and passes only while the scope
+// is empty. Records that came and went in between do not matter. Any other revision is a Raft index, so it never recurs
+// after the scope has changed.
 type scope struct {
 	revision uint64 // index of the last command that wrote a record in the scope
 	members  uint64 // number of live records in the scope
@@ -175,8 +175,8 @@ func (m *memo) append(b []byte) []byte {
 	return b
 }
 
-// repeatOutcome returns the outcome for a later transaction, at index, that reuses the id of m. The status is Repeated
-// if the request is the same, and otherwise Mismatch.
+// repeatOutcome returns the outcome for a transaction that reuses the id of m at a later log index. The status is
+// Repeated if the request is the same, and otherwise Mismatch.
 func (m *memo) repeatOutcome(request [32]byte, index uint64) Outcome {
 	if m.request != request {
 		return Outcome{Status: Mismatch, Index: index, Detail: "the transaction id was used for another request"}
@@ -221,7 +221,7 @@ func less16(a, b [16]byte) bool {
 const queueChunkLen = 128
 
 // queue is a first-in-first-out list of remembered transactions. A copy of the struct is an unchanging snapshot of the
-// queue, because push writes only to slots that earlier copies never read, and pop does not modify the chunks.
+// queue, because a push never writes to a slot that an earlier copy reads, and a pop leaves the chunks unchanged.
 type queue struct {
 	head, tail *chunk
 	headIndex  int // index of the first memo in head

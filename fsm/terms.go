@@ -45,7 +45,8 @@ func (s *state) termConflict(t *Txn) string {
 	return ""
 }
 
-// countTerm increments the count of records or tombstones for e's keyring term, or decrements it if more is false.
+// countTerm adjusts the count of records or tombstones for e's keyring term. It adds one if the parameter more is true,
+// and otherwise subtracts one.
 func (s *state) countTerm(e *entry, more bool) {
 	all := s.recordsByTerm
 	if e.deleted() {
@@ -64,7 +65,7 @@ func (s *state) countTerm(e *entry, more bool) {
 }
 
 // SealedBefore returns the numbers of live records and of tombstones that are encrypted under keyring terms older than
-// term.
+// the given one.
 func (v *View) SealedBefore(term uint32) (live, deleted uint64) { return v.t.sealedBefore(term) }
 
 func (t *tables) sealedBefore(term uint32) (live, deleted uint64) {
@@ -80,9 +81,9 @@ func (t *tables) sealedBefore(term uint32) (live, deleted uint64) {
 	return count(t.recordsByTerm), count(t.tombstonesByTerm)
 }
 
-// AscendBefore calls visit for every live record that is encrypted under a keyring term older than term, until visit
-// returns false. It goes in order of kind and id, starting at from (inclusive; the zero Ref means the beginning). Other
-// records are skipped without being copied.
+// AscendBefore calls visit for every live record that is encrypted under a keyring term older than the given one. It
+// stops when visit returns false. It goes in order of kind and id, and starts at the given Ref, inclusive. The zero Ref
+// means the beginning. Other records are skipped without being copied.
 func (v *View) AscendBefore(term uint32, from Ref, visit func(Ref, Record) bool) {
 	going := true
 	for kind := max(from.Kind, 1); kind.valid() && going; kind++ {

@@ -137,9 +137,9 @@ type Txn struct {
 	Event   string   // unencrypted name of the event, 1 to MaxEvent bytes of [a-z._]
 
 	// Based is the time, in ms, at which the proposing node built this transaction: the later of View.LogTime() and the
-	// node's clock. A transaction whose Based is too old is refused as Stale, because the state may have applied it
-	// before and forgotten it since. It is also refused if Based is more than BasedAhead in the future. A transaction
-	// that is proposed again because its outcome is unknown keeps its original Based.
+	// node's clock. If this time is too old, the transaction is refused as Stale: the state may already have applied
+	// and forgotten it. The transaction is also refused if the time is more than BasedAhead in the future. A retry
+	// after an unknown outcome keeps the original time.
 	Based int64
 
 	Long        bool // remember the transaction for LongMemory, not ShortMemory
@@ -149,8 +149,8 @@ type Txn struct {
 }
 
 // These are durations of log time, in milliseconds. The state remembers the id of an applied transaction in order to
-// recognize retries. It stops accepting the transaction BasedAhead earlier than it forgets the id. With this margin, a
-// transaction is not applied twice even if the clock of the proposing node is ahead by up to BasedAhead.
+// recognize retries. It stops accepting the transaction some time before it forgets the id. That margin is BasedAhead,
+// so a transaction is not applied twice even if the clock of the proposing node is ahead by up to BasedAhead.
 const (
 	ShortMemory = 120_000 // how long a transaction id is remembered
 	LongMemory  = 630_000 // how long a transaction id is remembered if Txn.Long is set

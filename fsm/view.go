@@ -49,7 +49,7 @@ func (v *View) GetAny(kind Kind, id ID) (Record, bool) {
 }
 
 // Ascend calls visit for each live record of the kind, in byte order of the ids, until visit returns false. It starts
-// at from, inclusive. An empty from starts at the first record.
+// at the given id, inclusive, or at the first record if that id is empty.
 func (v *View) Ascend(kind Kind, from ID, visit func(ID, Record) bool) {
 	if !kind.valid() {
 		return

@@ -94,8 +94,8 @@ func decrypt(c *client.Client, in io.Reader, out io.Writer) error {
 	})
 }
 
-// forEachPart calls do for each part of a file. The nonce holds the part number, and its last byte is 1 for the final
-// part.
+// forEachPart passes each part of a file to the callback. The nonce holds the part number, and its last byte is 1 for
+// the final part.
 func forEachPart(key []byte, in io.Reader, size int, do func(gcm cipher.AEAD, nonce, text []byte) error) error {
 	block, err := aes.NewCipher(key)
 	if err != nil {

@@ -2,7 +2,7 @@
 // whether an addition may be used yet.
 //
 // A node stops at a record of an unknown kind, and refuses a record or token with an unknown field. Nodes of two
-// releases can therefore form one cluster only as long as no node writes data that the older release lacks. Every
+// releases can therefore form one cluster only while every node writes data that the older release understands. Every
 // addition has a format level in this package's table. The cluster takes a level once all its members support it (see
 // server/cluster/DESIGN.md). Code that writes a new format must call Allow first:
 //
@@ -28,8 +28,8 @@ import (
 // Newest is the highest level that this release knows.
 const Newest = fsm.NewestLevel
 
-// Feature is something that a release adds. Its lists name the data and calls that belong to the feature and that nodes
-// of an earlier level do not know. List entries are named as in the source code: package, type and field.
+// Feature is something that a release adds. Its lists name the feature's data and calls, which are unknown to nodes of
+// an earlier level. List entries are named as in the source code: package, type and field.
 type Feature struct {
 	Name  string // starts a sentence and takes a plural verb, such as "Session tags"
 	Level uint32
@@ -72,8 +72,8 @@ func Allow(s State, f *Feature) error {
 }
 
 // AllowWrites is like Allow, for the kinds of records that a transaction writes. It is called for every proposed
-// transaction, as a safeguard. If some code forgot to call Allow, a record of a new kind would otherwise reach an older
-// node and stop it.
+// transaction, as a safeguard. Without it, code that forgot to call Allow could send a record of a new kind to an older
+// node, which would stop.
 func AllowWrites(s State, t *fsm.Txn) error {
 	for i := range t.Writes {
 		if f := byKind[t.Writes[i].Kind]; f != nil && !Taken(s, f) {
@@ -126,7 +126,8 @@ func Behind(s State, level uint32) (behind []Node) {
 	return behind
 }
 
-// GoingBack describes the release to which nodes can be rolled back at the level taken, or why no rollback is possible.
+// GoingBack describes the release to which nodes can be rolled back, or why no rollback is possible. The argument is
+// the level that the cluster has taken.
 func GoingBack(taken uint32) string {
 	if taken < Newest {
 		return fmt.Sprintf("every node can return to release %d, until level %d is taken", taken, taken+1)

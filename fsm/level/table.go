@@ -90,11 +90,11 @@ var (
 var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level: fsm.ClockLevel,
 	Schemas: []string{"fsm.Clock"}}
 
-// RestoreFence is the record that blocks new key material while the state before a restore is being saved.
+// RestoreFence is the record that blocks new key material while a restore saves the state that it will replace.
 var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}
 
-// MergedMaterial covers key versions that are merged in from a backup in which the same key was rotated differently,
-// for example before a restore.
+// MergedMaterial covers key versions that are merged in from a backup with another rotation history of the same key. An
+// example is a backup of the state that a restore replaced.
 var MergedMaterial = &Feature{Name: "Key versions merged from another history", Level: 3,
 	Fields: []string{"kms.Key.Merged"}}
 

@@ -84,7 +84,7 @@ func isFinal(err error) bool {
 var postAuthCodes = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
 
 // recordResponse adds a node's response to the history, so that package check can look for its audit record. It leaves
-// out the error that auditing is blocked, because that response can have no audit record.
+// out a response with CodeAuditBlocked, which cannot have an audit record.
 func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err error) {
 	if err != nil {
 		r.tracef("%s, asked at %.4f: %v", n.name, begin.Seconds(), err)
@@ -131,7 +131,7 @@ func (r *run) callOnce(n *node, op *check.Op, f func(...client.Option) error) er
 type change func(context.Context, *client.Client, ...client.Option) error
 
 // retryChange makes a change as a careful client would. It repeats the call with the same idempotency key, on any node,
-// up to attempts times.
+// up to the given number of attempts.
 func (r *run) retryChange(ctx context.Context, rng *mathrand.Rand, attempts int, op *check.Op, f change) error {
 	// Choose at random between not waiting and the default wait. MinIndex("") is an option that changes nothing.
 	wait := pick(rng, client.WaitNone(), client.MinIndex(""))

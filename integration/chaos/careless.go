@@ -37,7 +37,7 @@ func (a *scheduleBuilder) addSoon(action string, node int, amount ...int) {
 }
 
 // actionWithMistake returns the name of an action that performs the ceremony with a random mistake, such as
-// "restore-twice". It never picks a mistake that is listed in but.
+// "restore-twice". Any further arguments are mistakes that it must not pick.
 func (a *scheduleBuilder) actionWithMistake(ceremony string, but ...mistake) string {
 	for _, row := range mistakesByCeremony {
 		if row.ceremony == ceremony {

@@ -8,8 +8,8 @@ import (
 )
 
 // collectingHolders simulates holders of key shares who submit their shares one by one, each to any node. The cluster
-// returns a ticket for the collected shares, and the ticket is passed to the call in their place. Both holders make a
-// mistake: the first submits the same share twice, and the second first submits a share for a rekey with other
+// returns a ticket for the collected shares, and the call receives that ticket instead of the shares. Both holders make
+// a mistake: one submits the same share twice, and the other begins by submitting a share to a rekey with different
 // parameters.
 func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectRequest) shareHolders {
 	rng := forkRand(r.rng)
@@ -36,8 +36,8 @@ func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectReque
 	}
 }
 
-// maybeCollectShares returns do unchanged, unless how is collected. In that case it returns a command that runs do with
-// the key shares of collectingHolders.
+// maybeCollectShares wraps a command so that it takes its key shares from collectingHolders. It does so only for the
+// mistake named collected, and returns the command unchanged for any other.
 func (r *run) maybeCollectShares(how mistake, terms ceremony.CollectRequest, do command) command {
 	if how != collected {
 		return do

@@ -115,8 +115,8 @@ func linksOf(n *node) func(from, to *node) bool {
 }
 
 // cutByPair returns an action that picks two nodes, the step's node and the node whose number is the step's amount. The
-// action cuts each link for which cuts returns true. The arguments of cuts say whether each end of the link is one of
-// the two nodes.
+// action cuts each link for which the callback returns true. The callback's arguments say whether each end of the link
+// is one of the two nodes.
 func cutByPair(cuts func(from, to bool) bool) action {
 	return func(r *run, n *node, other int) error {
 		if other < 1 || other > len(r.nodesByNumber) || r.nodesByNumber[other-1] == n {
@@ -154,8 +154,8 @@ func (r *run) repair() error {
 }
 
 // tryMarkLost reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
-// nodes would still have both. If it is allowed, n counts as lost until the cluster is fully healthy again. It is never
-// allowed below format level 2, because release 1 cannot survive disks that lose data.
+// nodes would still have both. The node n then counts as lost until the cluster is fully healthy again. Below format
+// level 2 the result is always false, because release 1 cannot survive disks that lose data.
 func (r *run) tryMarkLost(n *node) bool {
 	others := len(r.lostNodes)
 	if r.lostNodes[n] {

@@ -75,8 +75,8 @@ func (u *users) recordDigests(ctx context.Context) error {
 	return nil
 }
 
-// finalUse records whether the permission r is in effect, by trying to encrypt with it. It first reads from the node,
-// which makes the node confirm that its state is current.
+// finalUse records whether the permission r is in effect, by trying to encrypt with it. It first makes a read call, so
+// that the node confirms that its state is current.
 func (u *users) finalUse(ctx context.Context, r *right) error {
 	n := u.nodesByNumber[0]
 	op := check.Op{Object: r.kind, Verb: check.Read, Node: n.name, Begin: u.now(), Final: true}

@@ -20,8 +20,8 @@ func demoteMember(ctx context.Context, c *client.Client, n *node) error {
 	return countCall(&n.demotions, func() error { return c.DemoteMember(ctx, &kms.MemberRequest{Name: n.name}) })
 }
 
-// countCall makes a call, and counts it in calls unless the response says that it had no effect. The call is already
-// counted while it is in progress.
+// countCall increments the counter and then makes a call. It undoes the increment if the response says that the call
+// had no effect.
 func countCall(calls *atomic.Int32, call func() error) error {
 	calls.Add(1)
 	err := call()
@@ -34,7 +34,7 @@ func countCall(calls *atomic.Int32, call func() error) error {
 // demoteOrRemoveFunc demotes or removes a node.
 type demoteOrRemoveFunc func(context.Context, *client.Client, *node) error
 
-// demoteOrRemove returns a function that builds, for a given operator mistake, the action that demotes or removes a
+// demoteOrRemove returns a function that builds an action for a given operator mistake. The action demotes or removes a
 // healthy member. If the mistake is outOfOrder, the action first kills other voters, and then waits for the step's
 // amount in milliseconds.
 func demoteOrRemove(ceremony string, call demoteOrRemoveFunc) func(mistake) action {

@@ -87,7 +87,7 @@ func (r *run) copySavedStates(nodes ...*node) error {
 }
 
 // merge returns an action that merges the most recently abandoned state into the cluster while the users are working.
-// If how is wrongBackup, the action merges a random backup instead.
+// If the mistake is wrongBackup, the action merges a random backup instead.
 func merge(how mistake) action {
 	return func(r *run, n *node, _ int) error {
 		var s *mergeSource

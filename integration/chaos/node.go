@@ -49,7 +49,7 @@ type node struct {
 	image           Files
 	imageKnownStale bool // whether all other nodes know that this node has progressed beyond image
 	advice          *advice
-	advisedSince    time.Duration // when the node's messages first gave the advice above
+	advisedSince    time.Duration // when the node's messages first gave the current advice
 	trail           check.Trail
 	savedStateGlobs []string // glob patterns for the backups that the node saved before restores
 }

@@ -151,8 +151,8 @@ func (r *run) keepShares(shares []kms.SensitiveString) (set int) {
 	return set
 }
 
-// withShares calls f with each set of key shares, newest first, for as long as f fails because the shares are
-// superseded. It returns the index of the last set that it tried, and the error from f.
+// withShares calls f with the newest set of key shares. Whenever f fails because the shares are superseded, withShares
+// tries the next older set. It returns the index of the last set that it tried, and the error from f.
 func (r *run) withShares(f func([]kms.SensitiveString) error) (set int, err error) {
 	var sets [][]kms.SensitiveString
 	r.withLock(func(*check.History) { sets = r.shares })

@@ -17,7 +17,8 @@ type ownedKey struct {
 	deletionRequested bool         // whether the key's deletion was requested and not canceled since
 }
 
-// fromLast returns list[len(list)-1-back], or the first element if back is too large. It returns nil for an empty list.
+// fromLast returns list[len(list)-1-back], or the first element if that index would be negative. It returns nil for an
+// empty list.
 func fromLast[T any](list []*T, back int) *T {
 	if len(list) == 0 {
 		return nil

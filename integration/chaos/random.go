@@ -65,9 +65,9 @@ func (a *scheduleBuilder) stories() []func() {
 	return all
 }
 
-// addOverlapping adds several overlapping stories, which are functions that each append a sequence of steps. All
-// stories but the first start at a random time during the first. An initial step renumbers the nodes so that node 1 is
-// the leader.
+// addOverlapping adds several overlapping stories, which are functions that each append a sequence of steps. Each later
+// story starts at a random time during the first story. An initial step renumbers the nodes so that node 1 is the
+// leader.
 func (a *scheduleBuilder) addOverlapping(stories ...func()) {
 	a.add("find-leader", 0)
 	from := a.now

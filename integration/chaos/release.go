@@ -50,8 +50,8 @@ func (r *run) reviewAndRelease(ctx context.Context) error {
 	}
 }
 
-// overdue returns the keys in r.ownedKeys that the answer a lists as held and past their deletion date. Releasing the
-// held deletions would destroy these keys.
+// overdue returns the keys in r.ownedKeys that are held and past their deletion date, according to the response.
+// Releasing the held deletions would destroy these keys.
 func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 	return slices.DeleteFunc(slices.Clone(r.ownedKeys), func(k *ownedKey) bool {
 		return !slices.ContainsFunc(a.Keys, func(held ceremony.HeldKey) bool {
@@ -61,7 +61,7 @@ func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 }
 
 // releaseCarelessly returns an action that tries to release the held deletions without reviewing the keys. The action
-// uses either the current API call or the call that a script written for Lockstep's release 2 would make.
+// uses either the current API call or the older call that scripts for Lockstep's release 2 make.
 func releaseCarelessly(how mistake) action {
 	return func(r *run, n *node, _ int) error {
 		if !r.allUpgraded() {
@@ -80,7 +80,8 @@ func releaseCarelessly(how mistake) action {
 }
 
 // releaseByAdvice releases the held deletions if a node's warning advises that. Doing so also corrects the cluster's
-// time if it is ahead. It returns nil only if no node gives the advice, so a caller retries until the warning is gone.
+// time if it is ahead. It returns an error as long as any node gives the advice, so a caller retries until the warning
+// is gone.
 func (r *run) releaseByAdvice(ctx context.Context) error {
 	for _, n := range r.members() {
 		h, err := n.anonymousClient.Health(ctx)

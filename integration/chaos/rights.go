@@ -49,7 +49,7 @@ func (u *users) addRight(kind string) error {
 		return err
 	}
 	// Wait until all nodes know of the permission, before the first fault. The run looks for nodes that still honor a
-	// revoked permission, and a node that never learned of it could not show that bug.
+	// revoked permission. Only a node that has learned of the permission can show that bug.
 	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{Object: kind, Verb: check.Write,
 		Value: check.Granted, WaitAll: true}, r.set(true))
 }
@@ -123,8 +123,8 @@ func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 }
 
 // use tries to encrypt at n with the permission r, and records the result. A success is recorded as check.Use, because
-// a node may still allow the call shortly after a revocation. A refusal is recorded as a check.Read of the permission,
-// which is checked more strictly, because a node refuses only on the basis of the latest state.
+// a node may still allow the call shortly after a revocation. A refusal is recorded as a check.Read of the permission.
+// That check is stricter, because a node refuses only on the basis of the latest state.
 func (u *users) use(ctx context.Context, rng *rand.Rand, n *node, r *right) {
 	op := check.Op{Object: r.kind, Verb: check.Use, Node: n.name, Begin: u.now()}
 	if op.Outcome = outcome(u.encrypt(ctx, rng, n, r.user, r.key)); op.Outcome == check.Refused {

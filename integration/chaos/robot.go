@@ -21,9 +21,9 @@ import (
 // advice is a node's message together with the robot's reaction to it.
 //
 // The robot simulates an on-call operator who does not know which faults are active. It reads the nodes' messages and
-// follows them literally, even while faults continue. Advice that destroys data therefore shows up as lost data, and
-// missing advice as a cluster that stays down. For a bare reason such as "disk", the robot does what 'lockstep status'
-// advises. It has a disk repaired before touching it.
+// follows them literally, even while faults continue. Destructive advice therefore shows up as lost data. Missing
+// advice shows up as a cluster that stays down. For a bare reason such as "disk", the robot does what 'lockstep status'
+// advises. Before the robot works on a disk, it ends that disk's faults.
 
 type advice struct {
 	name   string

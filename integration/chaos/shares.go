@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// rekeying is one operator's rekey. The final check verifies that the share set that unseals is the set that the
-// responses reported.
+// rekeying is one operator's rekey. The responses report which set of shares is current, and the final check verifies
+// that this set unseals.
 type rekeying struct {
 	*run
 	n      *node
@@ -48,8 +48,8 @@ func rekeyCarelessly(how mistake) action {
 	}
 }
 
-// withNewShares returns step unchanged unless wrong is set. In that case it returns a step that tries to finish the
-// rekey with the holders' wrong shares.
+// withNewShares returns the given step if the parameter wrong is false. Otherwise it returns a step that tries to
+// finish the rekey with the holders' wrong shares.
 func (k *rekeying) withNewShares(step command, wrong bool) command {
 	if !wrong {
 		return step

@@ -58,7 +58,7 @@ func init() {
 var commandDurations = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
 	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond}
 
-// shareHolders stands for the people who hold key shares. It runs call with the shares that they supply.
+// shareHolders stands for the people who hold key shares. It passes their shares to the callback.
 type shareHolders func(call func([]kms.SensitiveString) error) error
 
 func (r *run) withCorrectShares(call func([]kms.SensitiveString) error) error {
@@ -90,9 +90,10 @@ func (e callResults) any(o check.Outcome) bool {
 	return slices.ContainsFunc(e, func(err error) bool { return outcome(err) == o })
 }
 
-// perform runs a command and makes the mistake how, if that is twice, wrongShares or interrupted. Any other mistake is
-// up to the caller. The statistics count a mistake only if it really happened; for example, a command may finish before
-// it can be interrupted. The command's errors are returned in calls, while err reports a failure of the run itself.
+// perform runs a command with the given mistake. It implements the mistakes named twice, wrongShares and interrupted,
+// and leaves all others to the caller. The statistics count a mistake only if it really happened; for example, a
+// command may finish before it can be interrupted. The first result holds the command's errors. The second reports a
+// failure of the run itself.
 func (r *run) perform(ceremony string, how mistake, n *node, do command) (calls callResults, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 4*callTimeout)
 	defer cancel()

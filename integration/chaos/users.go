@@ -40,7 +40,7 @@ type ciphertext struct {
 }
 
 // These are the names under which package check tracks the objects that the users change. Each key that a user creates
-// is an object too, and its name starts with the constant created.
+// is an object too, and its name starts with createdKeyPrefix.
 const (
 	description      = "description"
 	rotations        = "rotations"

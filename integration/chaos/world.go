@@ -47,8 +47,8 @@ type Machine interface {
 
 	// Start runs 'lockstep server' of the given release with the given flags. It does not wait for the node to come up.
 	Start(flags map[string]string, release int) error
-	// Down reports whether the process has exited and released its files. If it exited by itself, why is its last
-	// message.
+	// Down reports whether the process has exited and released its files. If it exited by itself, the second result is
+	// its last message.
 	Down() (down bool, why string)
 	// Panic returns the first line in the machine's logs for which MentionsPanic is true, or "". Down does not reveal
 	// every panic, because a node recovers from some.
@@ -61,7 +61,8 @@ type Machine interface {
 	Reset() error
 	// Disk sets the state of the disk. The state persists when the process exits.
 	Disk(d Disk) error
-	// Clock shifts the wall clock by jump, and makes all clocks run fast or slow by ppm from now on.
+	// Clock shifts the wall clock by the given duration. It also makes all clocks run fast or slow from now on, by the
+	// given parts per million.
 	Clock(jump time.Duration, ppm int) error
 	// Image returns a point-in-time copy of the files in DataDir, even while the node is running.
 	Image() (Files, error)

@@ -42,8 +42,8 @@ func (n *Network) link(from, to *Host) Link {
 	return n.links[[2]*Host{from, to}]
 }
 
-// filter atomically replaces the packet filter rules of the receiving host to. Packets are dropped at the receiver,
-// because a rule that dropped them at the sender would make the send call fail instead of losing them silently.
+// filter atomically replaces the packet filter rules of a receiving host. Packets are dropped at the receiver, so that
+// they are lost silently. A rule at the sender would make the send call fail.
 func (n *Network) filter(to *Host) error {
 	rules := "add table ip faults\nadd chain ip faults arriving { type filter hook input priority 0; }\nflush chain ip faults arriving\n"
 	for _, from := range n.Hosts {

@@ -33,8 +33,8 @@ func (ns namespace) enter() (err error) {
 	return err
 }
 
-// runInNamespace calls f on a thread that enter has moved to another namespace. The thread is moved back afterwards
-// rather than discarded, because its exit would kill the programs that it started.
+// runInNamespace calls enter to move the current thread to another namespace, and then calls f on that thread. The
+// thread is moved back afterwards rather than discarded, because its exit would kill the programs that it started.
 func runInNamespace(enter, f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

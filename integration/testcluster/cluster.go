@@ -206,7 +206,7 @@ func marshalConfig(c server.Config) ([]byte, error) {
 	return yaml.Marshal(withoutDefaults(all, usual))
 }
 
-// withoutDefaults returns the entries of all that differ from those in usual.
+// withoutDefaults returns the entries of the first map that differ from those in the second.
 func withoutDefaults(all, usual map[string]any) map[string]any {
 	left := map[string]any{}
 	for name, value := range all {

@@ -30,7 +30,7 @@ func NewNetwork() *Network {
 
 var errCut = errors.New("the test has cut this connection")
 
-// DialFrom returns the dial function of the node at addr from.
+// DialFrom returns the dial function of the node with the given peer address.
 func (w *Network) DialFrom(from string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		if w.isCut(from, to) {
@@ -66,7 +66,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// Cut partitions a from b, and closes their existing connections.
+// Cut partitions two nodes from each other, and closes their existing connections.
 func (w *Network) Cut(a, b *Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

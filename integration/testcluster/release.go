@@ -68,7 +68,7 @@ func BuildRelease(root, commit string) (string, error) {
 	return path, os.Rename(built, path)
 }
 
-// checkout puts the files of a commit of the repository in root into the empty directory to.
+// checkout puts the files of a commit into an empty directory. The parameter root is the repository's path.
 func checkout(root, commit, to string) error {
 	if err := run(root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
 		return fmt.Errorf("commit %s is not in the history here: "+

@@ -59,8 +59,8 @@ func (h *History) findFailedDecryption() string {
 	return ""
 }
 
-// rolledBack reports whether a restore may have undone an event. The event happened at the time then, and only restores
-// that began by the time now count.
+// rolledBack reports whether a restore may have undone an event. The first argument is the time of the event. The
+// second is a cutoff: restores that began later are ignored.
 func (h *History) rolledBack(then, now time.Duration) bool {
 	saved := map[string]time.Duration{}
 	for _, o := range h.Ops { // A single operator makes all backups and restores, so they are in order.
@@ -93,8 +93,8 @@ func (h *History) findUnauditedCall() string {
 const maxCountDelay = 2 * time.Second
 
 // justBeforeACrash reports whether the node may have crashed before it wrote the summary audit record that counts the
-// call a. It returns false if the trail has the record of a call that was made more than maxCountDelay after a, but
-// before the crash. A trail is written in order, so the summary would have been written before that record.
+// given call. The record of a later call can rule that out, because a trail is written in order. That later call must
+// lie before the crash, and more than maxCountDelay after the given call.
 func (h *History) justBeforeACrash(a Answer) bool {
 	t := h.Trails[a.Node]
 	next, _ := slices.BinarySearch(t.Crashes, a.Begin)

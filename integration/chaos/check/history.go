@@ -18,7 +18,7 @@ type History struct {
 	DivergenceWarnings []string // messages from nodes that found that their states differ
 
 	Deletions        []Deletion      // requests about key deletions, in order
-	WaitEnds         []time.Duration // for each time that the running cluster was left for days, when that period ended
+	WaitEnds         []time.Duration // the end of each period in which the cluster ran idle for days
 	Disasters        []Disaster
 	FinalDecryptions []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
 
@@ -103,8 +103,8 @@ type Decryption struct {
 type Answer struct {
 	Node, RequestID string
 	Begin, End      time.Duration
-	// MaybeUnauthenticated is true if the caller may have been unauthenticated. Such a call need not have its own audit
-	// record, and may only be counted in a summary record.
+	// MaybeUnauthenticated is true if the caller may have been unauthenticated. Such a call needs no audit record of
+	// its own. It is enough that a summary record counts the call.
 	MaybeUnauthenticated bool
 }
 

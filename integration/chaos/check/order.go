@@ -19,7 +19,7 @@ type object struct {
 	value  string
 	saved  string // a line "NAME=VALUE" for each backup
 	added  int    // number of Adds so far, including those that a restore has undone
-	merged bool   // whether a Merge has happened; the count may then be anywhere from value to added
+	merged bool   // whether a Merge has happened; the count may then be anywhere in [value, added]
 }
 
 // step reports whether o's outcome is possible in state s, and returns the next state.
@@ -101,8 +101,8 @@ func (h *History) objects() map[string][]Op {
 }
 
 // checkOrder looks for objects whose history is not linearizable, and describes the first finding of each of two kinds.
-// The result lost is for an object whose final value contradicts its writes, even if all earlier reads are ignored. The
-// result disordered is for any other contradiction.
+// The first result describes an object whose final value contradicts its writes, even if all earlier reads are ignored.
+// The second describes any other contradiction.
 func (h *History) checkOrder() (lost, disordered string) {
 	objects := h.objects()
 	for _, name := range slices.Sorted(maps.Keys(objects)) {
@@ -120,7 +120,7 @@ func (h *History) checkOrder() (lost, disordered string) {
 	return lost, disordered
 }
 
-// contradiction formats the last operations of the shortest prefix of ops that is not linearizable.
+// contradiction finds the shortest prefix of ops that is not linearizable, and formats its last operations.
 func contradiction(ops []Op) string {
 	end := 1
 	for busy := ops[0].End; end < len(ops) && (ops[end].Begin <= busy || linearizable(ops[:end])); end++ {

@@ -9,9 +9,9 @@ import (
 // defaultBound is the revocation bound until an operator sets another. No run sets a longer bound.
 const defaultBound = time.Minute
 
-// findUseAfterRevocation describes a successful use of a permission that began after every node had to honor its
-// revocation. It ignores a use if the permission may have been granted again or restored. It returns "" if there is no
-// such use.
+// findUseAfterRevocation describes a successful use of a revoked permission, or returns "" if there is none. A use
+// counts only if it began after the revocationDeadline. It is ignored if the permission may have been granted again or
+// restored.
 func (h *History) findUseAfterRevocation() string {
 	objects := h.objects()
 	for _, use := range h.Ops {
@@ -35,9 +35,9 @@ func (h *History) findUseAfterRevocation() string {
 }
 
 // revocationDeadline returns the time from which every node must honor a revocation. That is when the last lease from
-// before the revocation ends. bounds holds the operations that changed the revocation bound. Lowering the bound does
-// not shorten the lease of a node that has not learned of the change, so the old bound still counts unless the operator
-// used wait=all.
+// before the revocation ends. The parameter bounds lists the operations that changed the revocation bound. A lower
+// bound shortens a node's lease only once the node learns of the change. The old bound therefore still counts, unless
+// the operator used wait=all.
 func revocationDeadline(revoked Op, bounds []Op) time.Duration {
 	from := revoked.End
 	if revoked.WaitAll {

@@ -78,7 +78,7 @@ func (d *disk) mount() error {
 // remount drops the page cache and replays the journal, as a boot does.
 func (d *disk) remount() error {
 	d.root.Close()
-	// Retry while the mount is busy, because a child that is being started briefly holds copies of all descriptors.
+	// Retry while the mount is busy, because a new child process holds copies of all descriptors for a moment.
 	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		err := unix.Unmount(d.dir, 0)
 		if err == nil {
@@ -154,7 +154,7 @@ func (d *disk) freezeRepeatedly() (stop func() error) {
 	return func() error { cancel(); return <-ended }
 }
 
-// fill allocates all free space except leave bytes to an unnamed file.
+// fill takes up the disk's free space with an unnamed file, and leaves only the given number of bytes free.
 func (d *disk) fill(leave int64) (free func() error, err error) {
 	var s unix.Statfs_t
 	if err := unix.Fstatfs(int(d.root.Fd()), &s); err != nil {

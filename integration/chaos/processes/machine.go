@@ -32,8 +32,8 @@ type machine struct {
 	logs     *log.Logger
 	answered chan struct{}
 	running  sync.WaitGroup
-	// firstPanic holds the first log line that mentions a panic, as a string. It is not guarded by mu, because the
-	// goroutine that reads the node's log must not wait for mu, or the node's logging would block.
+	// firstPanic holds the first log line that mentions a panic, as a string. It is not guarded by mu: if the goroutine
+	// that reads the node's log waited for mu, the node's logging would block.
 	firstPanic atomic.Value
 
 	mu            sync.Mutex // guards the fields below

@@ -133,8 +133,8 @@ for disk in "$1"/*/; do
 done
 rm -rf "$1"`
 
-// TempDir creates a temporary directory. A separate process removes it, along with the disks in it, when sweep is
-// called or this process ends for any reason.
+// TempDir creates a temporary directory. A separate process removes the directory and the disks in it. That happens
+// when the returned function is called, or when this process ends for any reason.
 func TempDir() (dir string, sweep func() error, err error) {
 	if dir, err = os.MkdirTemp("", "lockstep-processes-"); err != nil {
 		return "", nil, err
@@ -184,7 +184,7 @@ func (w *World) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, fmt.Errorf("no machine has the address %s", addr)
 }
 
-// watchedConn is a user's connection that signals on answered whenever the node has sent data.
+// watchedConn is a user's connection. Whenever the node has sent data, it signals on its channel.
 type watchedConn struct {
 	net.Conn
 	answered chan<- struct{}

@@ -66,8 +66,8 @@ func (c *cache) sync(f *os.File) {
 	}
 }
 
-// dropUnsynced simulates a power cut. It removes some or all unsynced data from files, which is a copy of the machine's
-// current files.
+// dropUnsynced simulates a power cut. It is given a copy of the machine's current files, and removes some or all
+// unsynced data from that copy.
 func (c *cache) dropUnsynced(files chaos.Files, rng *rand.Rand) {
 	infos := map[string]fs.FileInfo{}
 	if rng.IntN(2) == 0 {

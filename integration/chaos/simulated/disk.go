@@ -134,7 +134,7 @@ func (p *process) commit(transaction func() error) error {
 	return syscall.EIO
 }
 
-// await releases mu until due fires or the machine's state changes.
+// await releases mu until the given timer fires or the machine's state changes.
 func (p *process) await(due <-chan time.Time) {
 	changed := p.changed
 	p.mu.Unlock()

@@ -40,9 +40,9 @@ func (m *Manual) check(err error) {
 	}
 }
 
-// Block returns the page's first code block that contains text, after applying the replacement pairs in oldNew. The
-// test fails if an old string is not in the block. Otherwise a change to the page could leave an example address
-// unreplaced without anybody noticing.
+// Block finds the page's first code block that contains the given text. It returns the block with the replacement pairs
+// in oldNew applied. The test fails if an old string is not in the block. Otherwise a change to the page could leave an
+// example address unreplaced without anybody noticing.
 func (m *Manual) Block(text string, oldNew ...string) string {
 	m.tb.Helper()
 	for i, block := range strings.Split(m.text, "```") {

@@ -24,7 +24,7 @@ var ports struct {
 
 // basePort returns a port p such that the nine ports that 'lockstep dev' needs are free: p to p+2, p+100 to p+102 and
 // p+200 to p+202. To keep other test processes from choosing the same ports, it binds the UDP ports with the same
-// numbers until the process ends.
+// numbers, and holds them until this process ends.
 func basePort() (int, error) {
 	ports.Lock()
 	defer ports.Unlock()
@@ -57,7 +57,7 @@ func reserve(numbers ...int) (held []net.PacketConn, ok bool) {
 			return held, false
 		}
 		held = append(held, hold)
-		// Probe by dialing, not by listening, because a child process that another test is starting would briefly
+		// Probe by dialing, not by listening, because another test may be starting a child process, which would briefly
 		// inherit the listening socket.
 		if c, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
 			c.Close()

@@ -12,8 +12,8 @@ import (
 // interrupt is the byte that Ctrl-C produces on a terminal in raw mode.
 const interrupt = '\x03'
 
-// untilQuitKey returns a context that ends when the user presses q. The terminal stays in raw mode until restore is
-// called.
+// untilQuitKey returns a context that ends when the user presses q. The terminal stays in raw mode until the caller
+// calls the returned function.
 func (c *commands) untilQuitKey(ctx context.Context) (until context.Context, restore func()) {
 	in, ok := c.In.(*os.File)
 	if !ok || c.Width() == 0 || !term.IsTerminal(int(in.Fd())) {

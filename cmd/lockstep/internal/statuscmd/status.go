@@ -57,8 +57,8 @@ const membersUnknownNote = `Only these addresses were asked, so other members ma
 in --addr, or use an identity that may run 'lockstep operator members'.
 `
 
-// membersTimeout limits the wait for the member list. It is long because a node that knows no leader searches for one
-// before it responds.
+// membersTimeout limits the wait for the member list. It is long because a node without a known leader first searches
+// for the leader.
 const membersTimeout = 8 * time.Second
 
 // members returns the cluster's members, or nil if they are unavailable. If the user has configured no credentials, it

@@ -1,10 +1,10 @@
-// Package statuscmd holds the commands that give an overview of a cluster: status, which prints it once, and top, which
-// updates it live.
+// Package statuscmd holds the commands that give an overview of a cluster. 'lockstep status' prints the overview once,
+// and 'lockstep top' updates it live.
 //
 // Both query each address from the command line separately. Health and seal status need no identity, and the metrics
 // need the nodes' metrics_token. Unavailable information is left out, and the output says so.
 //
-// The most important invariant is that a node that does not respond is shown as not responding, never as healthy.
+// The most important invariant is that an unresponsive node is always shown as such, never as healthy.
 package statuscmd
 
 import (
@@ -38,7 +38,7 @@ func (c *commands) addFlags(cmd *cobra.Command) *cobra.Command {
 	return c.ClientFlags(cmd)
 }
 
-// QueryNodes queries the health and seal status of all addresses from the command line concurrently.
+// QueryNodes concurrently queries every address from the command line for its health and seal status.
 func QueryNodes(ctx context.Context, a *cli.App) ([]status.Node, error) {
 	return queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, c, addr) })
 }

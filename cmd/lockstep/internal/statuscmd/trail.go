@@ -16,7 +16,7 @@ import (
 const (
 	day            = 24 * time.Hour
 	year           = 365 * day
-	rekeyWarnAfter = 7 * day // how long a rekey may wait for holders to submit their new shares before a warning
+	rekeyWarnAfter = 7 * day // warn if a rekey has waited this long for holders to submit their new shares
 )
 
 // judgeTrails warns if healthy nodes cannot search their whole audit trail, for example because a rotated file is

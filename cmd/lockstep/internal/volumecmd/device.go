@@ -129,8 +129,8 @@ func (d *device) header() (*header, error) {
 	return h, nil
 }
 
-// checkFormattable rejects a device that is too small. Unless overwrite is set, it also rejects a device that is not
-// blank. It looks for any non-zero byte instead of known signatures, because raw database files and plain dm-crypt have
+// checkFormattable rejects a device that is too small. It also requires the device to be blank, unless overwrite is
+// true. It looks for any non-zero byte instead of known signatures, because raw database files and plain dm-crypt have
 // no signature.
 func (d *device) checkFormattable(overwrite bool) error {
 	if err := d.checkFileType(); err != nil {

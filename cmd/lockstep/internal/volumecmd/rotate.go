@@ -98,7 +98,7 @@ func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dat
 		if !owned {
 			continue
 		}
-		// Pass the passphrase to keep, so that cryptsetup verifies that it opens one of the remaining slots.
+		// Given keep.passphrase, cryptsetup verifies that this passphrase opens one of the remaining slots.
 		if err := v.run(keep.passphrase, "luksKillSlot", "--key-file=-", "--", v.path, slot); err != nil {
 			return err
 		}
@@ -108,8 +108,8 @@ func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dat
 }
 
 // slotHoldsKeyOf reports whether slot holds the data key of t. It tests the data key against the slot, because the
-// header can be misleading. A slot that an interrupted rotation planned to add may since have been used for a recovery
-// key. Also, "cryptsetup luksChangeKey" replaces a slot's passphrase while the token still lists the slot.
+// header can be misleading. An interrupted rotation may have planned to add a slot that now holds a recovery key. Also,
+// "cryptsetup luksChangeKey" replaces a slot's passphrase while the token still lists the slot.
 func (v *volume) slotHoldsKeyOf(ctx context.Context, t *token, slot string) (bool, error) {
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {

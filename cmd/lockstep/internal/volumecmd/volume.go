@@ -39,8 +39,8 @@ func (v *volume) connect(key string) (*client.Client, error) {
 	return v.app.Connect()
 }
 
-// generate creates a data key. It discards the plaintext from GenerateDataKey and calls Decrypt instead, as opening the
-// volume will. A missing permission to decrypt is thus noticed before the device is modified.
+// generate creates a data key. It discards the plaintext from GenerateDataKey and calls Decrypt instead, which is the
+// call that opens the volume later. A missing permission to decrypt is thus noticed before the device is modified.
 func (v *volume) generate(ctx context.Context, key, uuid, slot string) (*dataKey, error) {
 	c, err := v.connect(key)
 	if err != nil {
@@ -97,7 +97,7 @@ func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*data
 	return nil, fmt.Errorf("cannot unlock %s: %w", v.path, errors.Join(failures...))
 }
 
-// storeToken writes the token of k, and verifies that the data now on the device is enough to open the volume.
+// storeToken writes the token of k, and then verifies that the device holds enough to open the volume.
 func (v *volume) storeToken(ctx context.Context, k *dataKey) (*header, error) {
 	if err := v.addToken(k.token); err != nil {
 		return nil, err

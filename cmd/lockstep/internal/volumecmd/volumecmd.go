@@ -38,8 +38,8 @@ type report struct {
 	Result string `json:"result"`
 }
 
-// validName matches the volume names that fit in a LUKS2 label after labelPrefix and need no escaping in a path or a
-// systemd unit name.
+// validName matches the allowed volume names. They fit in a LUKS2 label after labelPrefix, and need no escaping in a
+// path or a systemd unit name.
 var validName = regexp.MustCompile(`^[A-Za-z0-9][\w-]{0,37}$`)
 
 // Command returns 'lockstep volume'.
@@ -55,7 +55,7 @@ the volume opens only while that key may be used. Requires Linux and cryptsetup.
 	return a.ClientFlags(cmd)
 }
 
-// onVolume sets up cmd to take a device as its argument and to run do on that volume.
+// onVolume makes cmd take a device as its argument, and pass that device's volume to the callback.
 func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume) (*report, error)) *cobra.Command {
 	cmd.Args = cli.Exactly("DEVICE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
