@@ -1,10 +1,10 @@
 // Command create measures how many keys per second a follower of a three-node cluster can create, and how soon a key
 // created on one node can be used on another.
 //
-// It builds and starts 'lockstep dev'. For each client count, that many keep-alive connections create keys through
-// one follower. Like the Go client, they use Basic authentication and an idempotency key per request. Each run uses
-// its own account. Error responses are counted. Retries inside a node, such as after a transaction conflict or a
-// leader change, show up only as latency.
+// It builds and starts 'lockstep dev'. Each client is a keep-alive connection that creates keys through one follower.
+// Like the Go client, the connections use Basic authentication and an idempotency key per request. Each run uses its
+// own account. Error responses are counted. Retries inside a node, such as after a transaction conflict or a leader
+// change, show up only as latency.
 //
 // Each round also runs bench/raft as a baseline. That program measures replication with only Raft and bbolt, and
 // reports the disk's fsync time.
@@ -57,8 +57,8 @@ func main() {
 	lab.Main("create", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
-// returns.
+// run builds and starts the programs, takes the measurements and prints them. It stops everything that it started
+// before it returns.
 func run(ctx context.Context, dir string, o options) error {
 	counts, err := parseClients(o.clients)
 	if err != nil {

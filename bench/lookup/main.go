@@ -1,7 +1,7 @@
 // Command lookup measures how long the first page of an audit search takes on one node.
 //
-// It writes and rotates a trail as a node would, and indexes it with package audit/index. It then searches for values
-// that many, few or no records have, with each filter alone and in combinations. The slowest searches combine filters
+// It writes and rotates a trail as a node would, and indexes it with package audit/index. It then runs searches that
+// match many, few or no records. It tries each filter alone and in combinations. The slowest searches combine filters
 // that each match many records, but together match none.
 //
 // Every search runs several times. The command prints the median time, the longest time, and the median CPU time. With
@@ -131,8 +131,8 @@ type namedQuery struct {
 	query index.Query
 }
 
-// measureSearches measures the queries and prints a row for each. Unless title is "alone", it prints only the ten
-// that use the most CPU time. It ends with the distribution over all queries.
+// measureSearches measures the queries and prints a row for each. If the parameter title is not "alone", only the ten
+// queries with the most CPU time get a row. The last line shows the distribution of times over all queries.
 func measureSearches(ctx context.Context, x *index.Index, o options, title string, questions []namedQuery) error {
 	type result struct {
 		namedQuery

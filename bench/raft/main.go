@@ -1,12 +1,12 @@
-// Command raft measures how many commands per second hashicorp/raft and raft-boltdb alone replicate on this machine. It
-// is the baseline for bench/create.
+// Command raft measures bare Raft replication on this machine, in commands per second. It uses only hashicorp/raft and
+// raft-boltdb. It is the baseline for bench/create.
 //
 // Three nodes run in this process, over plain TCP on loopback, with separate logs in one directory and the settings of
-// server/cluster. Clients in a closed loop each replicate a command of the size of a key creation. Commands that wait
-// at the same time share a log entry, as they do in Lockstep.
+// server/cluster. Each client submits one command at a time, and waits until it is replicated. A command is as large as
+// a key creation. Commands that wait at the same time share a log entry, as they do in Lockstep.
 //
-// Unlike Lockstep, this benchmark has no HTTP, authentication, authorization, encryption, forwarding from a follower,
-// TLS between the nodes, checksums, applied state or audit records, and it runs in one process instead of three.
+// Unlike Lockstep, this benchmark runs in one process instead of three. It has no HTTP, authentication, authorization,
+// encryption, forwarding from a follower, TLS between the nodes, checksums, applied state or audit records.
 package main
 
 import (

@@ -28,7 +28,8 @@ import (
 const (
 	changesPerMeasurement = 200 // changes per measurement
 	clients               = 32  // clients that create keys while a replica joins
-	// keysBeforeJoin created before a replica joins; too many for the Raft log, so the replica needs a snapshot
+	// keysBeforeJoin is the number of keys to create before a replica joins. The Raft log does not keep that many
+	// changes, so the replica needs a snapshot.
 	keysBeforeJoin = 70_000
 )
 
@@ -60,7 +61,7 @@ func main() {
 // measuredCluster is the cluster under measurement.
 type measuredCluster struct {
 	*lab.Cluster
-	leader, follower lab.Node // last is the highest-numbered node other than the leader
+	leader, follower lab.Node // follower is the highest-numbered node other than the leader
 }
 
 func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
@@ -184,7 +185,7 @@ func (s measuredCluster) measureRejoin(ctx context.Context, kept string) error {
 	return nil
 }
 
-// createKeysWhile creates keys from many goroutines for as long as more returns true, and returns a summary for
+// createKeysWhile creates keys from many goroutines until the callback returns false. It returns a summary for
 // printing.
 func (s measuredCluster) createKeysWhile(ctx context.Context, more func(made int64) bool) string {
 	var all, failed atomic.Int64

@@ -41,8 +41,8 @@ func main() {
 	lab.Main("reseal", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
-// returns.
+// run builds and starts the programs, takes the measurements and prints them. It stops everything that it started
+// before it returns.
 func run(ctx context.Context, dir string, o options) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err

@@ -1,13 +1,14 @@
-// Command scale measures what unused keys cost a node, in memory and in the time that a killed node needs to serve
+// Command scale measures two costs of unused keys: a node's memory, and the time that a killed node needs to serve
 // again.
 //
 // For each key count, it starts a new 'lockstep dev' cluster and creates the keys. It then immediately kills and
 // restarts a follower several times. This is the worst case: a node remembers each transaction for two minutes, so
 // the snapshot that it loads holds recent transactions as well as the keys. With -settle 0, the command stops there.
 //
-// Otherwise it waits until those transactions have expired and the runtime has collected garbage and released pages. It
-// then reads the other follower's memory: the resident anonymous memory, which includes the garbage collector's
-// reserve, and the live heap, which the node's runtime prints (GODEBUG=gctrace=1).
+// By default it goes on to measure memory. It waits for the transactions to expire, and for the runtime to collect
+// garbage and release pages. It then reads two figures from the other follower. One is the resident anonymous memory,
+// which includes the garbage collector's reserve. The other is the live heap, which the runtime prints
+// (GODEBUG=gctrace=1).
 //
 //	go run ./bench/scale
 //	go run ./bench/scale -keys 1000000 -settle 0 -restarts 3
@@ -49,8 +50,8 @@ func main() {
 	lab.Main("scale", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
-// returns.
+// run builds and starts the programs, takes the measurements and prints them. It stops everything that it started
+// before it returns.
 func run(ctx context.Context, dir string, o options) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err

@@ -108,7 +108,7 @@ func (s measuredNode) updateKeyRepeatedly(ctx context.Context, n int) error {
 	return err
 }
 
-// measureRestarts kills and restarts the node n times, and prints the timings.
+// measureRestarts kills and restarts the node, and prints the timings. n is the number of restarts.
 func (s measuredNode) measureRestarts(ctx context.Context, n int) error {
 	var answering, serving, busy []time.Duration
 	for range n {

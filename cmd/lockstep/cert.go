@@ -113,8 +113,8 @@ func certServer() *cobra.Command {
 
 type issueFunc func(ca *transport.CA, name string, o *certOptions, v transport.Validity) (*transport.Pair, error)
 
-// certLeaf returns a command that issues a certificate signed by the CA, and writes NAME.pem and NAME-key.pem. If
-// hosts is set, the command has a --host flag.
+// certLeaf returns a command that issues a certificate signed by the CA, and writes NAME.pem and NAME-key.pem. If the
+// parameter hosts is true, the command has a --host flag.
 func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Command {
 	var o certOptions
 	cmd := &cobra.Command{

@@ -58,11 +58,11 @@ func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 // errMoreSharesNeeded makes a command exit successfully while its ceremony is still waiting for more shares.
 var errMoreSharesNeeded = errors.New("more shares are needed")
 
-// shares returns the key shares for a ceremony's request. Without --collect, it prompts for as many shares as need
-// returns.
+// shares returns the key shares for a ceremony's request. Without --collect, it prompts for all the shares. The
+// callback need says how many are required.
 //
-// With --collect, it submits one share to the cluster. If that share reaches the threshold, it returns a ticket,
-// which the request sends in place of the collected shares. Otherwise it prints the progress and returns
+// With --collect, it submits one share to the cluster. If that share reaches the threshold, the result is a ticket,
+// which takes the place of the collected shares in the request. Otherwise it prints the progress and returns
 // errMoreSharesNeeded.
 func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	need func() (int, error)) (shares []kms.SensitiveString, err error) {
@@ -104,7 +104,7 @@ func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []st
 }
 
 // backupShares is like shares, but for a ceremony that decrypts the backup f. Such a ceremony takes the key shares
-// that were valid when the backup was made, and need is their threshold.
+// that were valid when the backup was made. The parameter need is their threshold.
 func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	f *archive.File, need int) (shares []kms.SensitiveString, err error) {
 	if q.Proof = f.Proof; g.collect {
@@ -115,7 +115,7 @@ func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, arg
 	return g.shares(ctx, c, args, q, func() (int, error) { return need, nil })
 }
 
-// thresholdFunc returns a function that asks the cluster how many of its current key shares a ceremony needs.
+// thresholdFunc returns a function that asks the cluster for the threshold of its current key shares.
 func thresholdFunc(ctx context.Context, c *client.Client) func() (int, error) {
 	return func() (int, error) {
 		now, err := c.SealStatus(ctx)

@@ -13,8 +13,8 @@ import (
 // This file prints the differences between a backup and the cluster, for restore and merge, and asks whether to
 // continue.
 
-// listDifferences writes a heading and a line for each difference. others is the number of further differences that
-// the cluster did not list. It writes nothing if all is empty.
+// listDifferences writes a heading and a line for each difference. It writes nothing for an empty list. The parameter
+// others counts further differences that the cluster did not list.
 func listDifferences(w io.Writer, heading string, all []ceremony.Difference, others int) {
 	if len(all) == 0 {
 		return

@@ -122,8 +122,7 @@ func notReadyReason(ctx context.Context, c *client.Client) (string, error) {
 	case err == nil:
 		return "no leader is elected yet", nil
 	case kms.CodeOf(err).Class() == kms.ClassUnavailable, errors.As(err, new(*net.OpError)), errors.Is(err, io.EOF), errors.Is(err, context.DeadlineExceeded):
-		// An EOF is worth waiting out too: Docker accepts connections before the node is listening, and then closes
-		// them.
+		// An EOF can be temporary too. Until the node is listening, Docker accepts connections and then closes them.
 		return err.Error(), nil
 	}
 	return "", err

@@ -17,8 +17,8 @@ const previousDirName = "before-restore"
 // suggestBackupSources returns advice for a user who named a directory or bucket that has no scheduled backup. The
 // advice lists other backup files in that place, or else nearby data directories.
 //
-// The choice is left to the user, because the newest file may be the wrong one. After two restores, for example, the
-// keys that the first restore lost are only in the older of the two saved states.
+// The choice is left to the user, because the newest file may be the wrong one. For example, two restores leave two
+// saved states. Only the older one has the keys that were lost in the first restore.
 func suggestBackupSources(at string, files []store.File) string {
 	var choices []string
 	for _, f := range files {
@@ -38,8 +38,7 @@ func suggestBackupSources(at string, files []store.File) string {
 	return "name the file"
 }
 
-// dataDirsNear looks at the directory at, its parent and its children, and returns those that are a node's data
-// directory.
+// dataDirsNear returns the node data directories that it finds among the given directory, its parent and its children.
 func dataDirsNear(at string) (found []string) {
 	entries, err := os.ReadDir(at)
 	if err != nil {

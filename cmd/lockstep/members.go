@@ -204,8 +204,8 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has the place of %s.\n", next, old) })
 }
 
-// explainLostResponse wraps an error for a lost response with a warning that the membership change may have been made
-// anyway. It returns other errors unchanged.
+// explainLostResponse adds a warning to err if the response was lost: the membership change may have been made anyway.
+// It returns other errors unchanged.
 func explainLostResponse(err error, name string) error {
 	if !responseLost(err) {
 		return err
@@ -227,7 +227,7 @@ func responseLost(err error) bool {
 		errors.As(err, new(*url.Error)) && !errors.As(err, new(*tls.CertificateVerificationError))
 }
 
-// hasMember reports whether there is a member with that name for which ok returns true. A nil ok accepts any member.
+// hasMember reports whether the named member exists and satisfies the predicate ok. A nil predicate accepts any member.
 func hasMember(a *kms.MembersAnswer, name string, ok func(kms.Member) bool) bool {
 	return slices.ContainsFunc(a.Members, func(m kms.Member) bool { return m.Name == name && (ok == nil || ok(m)) })
 }

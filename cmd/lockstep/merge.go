@@ -72,7 +72,8 @@ secret that was destroyed on purpose comes back only if you name it.`,
 	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
 }
 
-// openToMerge opens a backup or, if directory is true, makes a temporary backup of a stopped node's data directory.
+// openToMerge opens the backup to merge. If the parameter directory is true, the path names a stopped node's data
+// directory, and openToMerge makes a temporary backup of it.
 func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	*archive.File, *backupSummary, func() error, error) {
 	if !directory {
@@ -97,15 +98,15 @@ func bufferBackup(name string, write func(io.Writer) error) (store.Content, erro
 	return readPipe(r, name)
 }
 
-// isPreviousState reports whether the path at is named like the file in which a node saves its state before a
-// restore.
+// isPreviousState reports whether a path looks like a previous state, going by its file name. A previous state is the
+// file that a node saves before a restore.
 func isPreviousState(at string) bool {
 	_, named := archive.ParsePreviousName(filepath.Base(at))
 	return named
 }
 
-// fetchPreviousState downloads the state that a node saved before a restore. The restore prints that file's path on the
-// node, and the download lets the user pass the same path to a command on any machine.
+// fetchPreviousState downloads the state that a node saved before a restore. The restore command prints where the node
+// keeps that file. Thanks to the download, the user can give that path to a command on any machine.
 func (a commands) fetchPreviousState(ctx context.Context, at string) (store.Content, error) {
 	c, err := a.Connect()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 
 var errNoScheduledBackup = errors.New("has no backup that a node made by schedule")
 
-// maxBackupsCompared limits how many backups history.newest opens on each side of the last-dated backup, in its search
-// for the latest state.
+// maxBackupsCompared limits the search of backupSeries.newest. The search starts at the result of lastByDate, and opens
+// at most this many backups in each direction.
 const maxBackupsCompared = 16
 
 // backupSeries lists the scheduled backups of one cluster in one epoch, latest date first. Every restore or recovery
@@ -32,8 +32,8 @@ func (h backupSeries) lastByDate(now time.Time) archive.Name {
 	return h[len(h)-1]
 }
 
-// supersedes reports whether h replaced other, an earlier series of backups of the same cluster. That is the case if h
-// has a later epoch, and other has no backup from after h began. If other does have such a backup, two copies of the
+// supersedes reports whether h replaced the given series, which belongs to the same cluster. That is the case if h has
+// a later epoch, and the given series had ended by the time h began. If the two series overlap, two copies of the
 // cluster ran at the same time, as when a restore is rehearsed alongside production.
 func (h backupSeries) supersedes(other backupSeries, now time.Time) bool {
 	first := h[len(h)-1]
@@ -62,8 +62,8 @@ func (h backupSeries) newest(ctx context.Context, p store.Store, now time.Time) 
 	return newest
 }
 
-// groupBackups groups the scheduled backups among files by cluster and epoch. Within a cluster, the highest epoch
-// comes first.
+// groupBackups picks the scheduled backups out of a file listing, and groups them by cluster and epoch. Within a
+// cluster, the highest epoch comes first.
 func groupBackups(files []store.File) (all []backupSeries) {
 	var names []archive.Name
 	for _, f := range files {

@@ -81,8 +81,8 @@ identity the command then names the nodes that are still sealed after a few seco
 	return cli.Calls(cmd, "Unseal")
 }
 
-// printIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling done earlier
-// cancels the message. Without a terminal, nothing is printed.
+// printIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling the returned
+// function before then cancels the message. Without a terminal, nothing is printed.
 func (a commands) printIfSlow(text string) (done func()) {
 	if _, ok := a.terminal(); !ok {
 		return func() {}

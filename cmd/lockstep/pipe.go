@@ -33,8 +33,8 @@ func newSpool() *spool {
 	if err != nil {
 		return &spool{}
 	}
-	// Unlink the file immediately, so that a killed process leaves no copy. Windows cannot remove an open file, so on
-	// Windows Close removes it.
+	// Unlink the file immediately, so that a killed process leaves no copy. Windows cannot remove an open file. There,
+	// spool.Close removes it.
 	_ = os.Remove(f.Name())
 	return &spool{file: f}
 }
@@ -139,9 +139,8 @@ func (consumedStdin) Read([]byte) (int, error) {
 		"give the shares as arguments, or the backup as <(COMMAND)")
 }
 
-// isStandardOutput reports whether a backup saved to path goes to standard output. It returns false if standard
-// output is a regular file that already has content. Otherwise 'save FILE >> FILE' would append the new backup to an
-// older one.
+// isStandardOutput reports whether path is "-" or another name for standard output. A regular file that already has
+// content does not count, so that 'save FILE >> FILE' cannot append a new backup to an older one.
 func (a commands) isStandardOutput(path string) bool {
 	info, err := os.Stat(path)
 	return path == "-" || refersToStream(path, a.Out) && err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
@@ -172,8 +171,8 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	return nil, nil, nil
 }
 
-// writePipe calls write to produce a backup, buffers it, and verifies it with check. Only then does it copy the
-// backup to w.
+// writePipe buffers a backup, verifies it, and only then copies it to w. The callback write produces the backup, and
+// the callback check verifies it.
 func writePipe(w io.Writer, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
 	s := newSpool()
 	defer s.Close()

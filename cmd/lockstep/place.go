@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// openSnapshot opens the backup in a file, a pipe or a bucket. For a directory or a bucket prefix, it opens the newest
+// openSnapshot opens a backup from a file, a pipe or a bucket. For a directory or a bucket prefix, it opens the newest
 // scheduled backup. Call it before reading shares or confirmations, because the backup may consume standard input.
 func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	f *archive.File, s *backupSummary, closeFile func() error, err error,

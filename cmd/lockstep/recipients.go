@@ -52,7 +52,8 @@ func readRecipients(cmd *cobra.Command, recipients []string, shares *int, thresh
 	return names, nil
 }
 
-// recipientKeys returns the keys in the file that value names or, if there is no such file, the keys in value itself.
+// recipientKeys returns the public keys for one --recipient value. If the value names a file, the keys are read from
+// that file. Otherwise the value itself holds the keys.
 func recipientKeys(number int, value string) ([]string, error) {
 	if _, err := os.Stat(value); err != nil {
 		keys, err := recipient.Lines(value)

@@ -20,12 +20,12 @@ type recoverAnswer struct {
 	Epoch uint64 `json:"epoch"`
 	Term  uint64 `json:"last_term"`
 	Last  uint64 `json:"last_index"`
-	// the highest log index that the node knew any member to have; at least Last
+	// Heard is the highest log index that any member had reached, as far as this node knew. It is at least Last.
 	Heard   uint64    `json:"heard_index"`
 	Changed time.Time `json:"last_change"`
 	Keys    int       `json:"keys"`
 	Without []string  `json:"without"` // the voters that the recovery drops from the cluster
-	// the time of a later restore or recovery that this node was not part of; nil if the node knows of none
+	// LeftBehind is the time of a later restore or recovery that this node missed. It is nil if the node knows of none.
 	LeftBehind *time.Time `json:"left_behind,omitempty"`
 	Recovered  bool       `json:"recovered"`
 }

@@ -95,7 +95,8 @@ func printShares(w io.Writer, shares []kms.SensitiveString, recipients []string)
 // shareArgs validates the arguments of a ceremony command, which are up to 32 shares.
 var shareArgs = cli.Between(0, 32)
 
-// readKeyShares returns the shares for a ceremony. On a terminal, it prompts until it has need shares.
+// readKeyShares returns the shares for a ceremony. On a terminal, it prompts until it has enough. The parameter need
+// says how many are required.
 func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString, error) {
 	if len(args) > 0 {
 		return a.readShares(args)
@@ -268,7 +269,7 @@ keep such copies.`,
 }
 
 // confirmUnproven asks the user whether to finish a rekey although some holders have not confirmed their new share
-// with 'rekey prove'. It does not ask if all holders have.
+// with 'rekey prove'. If every holder has confirmed, it asks nothing.
 func (a commands) confirmUnproven(f *os.File, p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil

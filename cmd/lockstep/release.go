@@ -41,8 +41,8 @@ in the future, it also sets that back.`,
 				return err
 			}
 			answer, err := releaseHeldDeletions(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
-			// The cluster releases nothing while it would destroy a key that the user has not confirmed. More
-			// deletion dates may pass while the user reads the list, so ask until the release succeeds.
+			// The cluster releases the deletions only after the user has confirmed every key that would be destroyed at
+			// once. More deletion dates may pass while the user reads the list, so ask until the release succeeds.
 			for err == nil && !dry && !answer.Released {
 				if err := a.confirmRelease(answer); err != nil {
 					return err

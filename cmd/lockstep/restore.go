@@ -121,7 +121,7 @@ func printRestoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer
 	listDifferences(w, lost, answer.Lost, answer.OthersLost)
 }
 
-// revivedDifferences returns the things that were taken away after the backup, and that the restore brings back.
+// revivedDifferences lists what the restore brings back: things that were taken away after the backup was made.
 func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference) {
 	for _, one := range answer.Revived {
 		all = append(all, ceremony.Difference(one))

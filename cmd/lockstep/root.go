@@ -85,7 +85,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	return root
 }
 
-// wrapRunErrors wraps the errors of cmd and its subcommands in runError, and uses remedy to add advice to them.
+// wrapRunErrors wraps the errors of cmd and its subcommands in runError. The callback remedy adds advice to each error.
 func wrapRunErrors(cmd *cobra.Command, remedy func(error) error) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {

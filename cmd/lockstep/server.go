@@ -100,8 +100,8 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 	return cmd
 }
 
-// handleStopSignals calls stop on the first signal and hurry on the second. It then stops catching signals, so that a
-// third kills the process. It also returns when ended is closed.
+// handleStopSignals calls stop() on the first signal and hurry() on the second. It then stops catching signals, so that
+// a third kills the process. Closing the channel ended makes it return early.
 func handleStopSignals(ended <-chan struct{}, signals chan os.Signal, stop, hurry func()) {
 	for _, then := range []func(){stop, hurry} {
 		select {

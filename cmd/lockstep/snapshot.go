@@ -45,7 +45,7 @@ type backupSummary struct {
 	Version   string    `json:"version"` // release that the node ran
 	Verified  bool      `json:"verified"`
 
-	// id of the set of key shares that decrypts the backup; the rekey that made the set shows it as rekey_id
+	// SetID identifies the set of key shares that decrypts the backup. If a rekey made the set, this is its rekey_id.
 	SetID       string `json:"set_id"`
 	SharePrefix string `json:"share_prefix"` // common prefix of the shares in that set
 }
@@ -133,7 +133,7 @@ func (a commands) showSnapshot(ctx context.Context, at string, verify bool) erro
 	return errors.Join(a.Print(s, s.print), closeFile())
 }
 
-// pluralize returns n followed by the noun what, with an "s" unless n is 1.
+// pluralize formats a count and a noun, such as "1 key" or "2 keys".
 func pluralize(n int, what string) string {
 	if n != 1 {
 		what += "s"

@@ -10,9 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// withoutCopies drops the files that have the same name and contents as another file. An audit file can exist twice
-// for two reasons: the node died while compressing it, or it was copied to an archive and the original is not removed
-// yet.
+// withoutCopies keeps only one of several files with the same name and contents. An audit file exists twice if the node
+// died while compressing it. It also exists twice after it is copied to an archive, until the original is removed.
 func withoutCopies(all []*inputFile) (rest []*inputFile, err error) {
 	named := map[string][]*inputFile{} // keyed by the name of the uncompressed file
 next:

@@ -120,7 +120,7 @@ func (f *filters) completeRequest(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// parseTime parses an RFC 3339 time, a date, or a duration before now, and returns the time in RFC 3339 format.
+// parseTime parses an RFC 3339 time, a date, or an age such as "90s" or "30d". It returns the time in RFC 3339 format.
 func parseTime(flag, text string, now time.Time) (string, error) {
 	if text == "" {
 		return "", nil
@@ -150,11 +150,11 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 	return t.UTC().Format("2006-01-02T15:04:05.999Z07:00"), nil
 }
 
-// eachPage runs the audit search q and calls take with each page of results, until take returns false or the pages
-// end. A page may be empty even though more follow, if the nodes have not found anything yet.
+// eachPage runs the audit search q and passes each page of results to the callback. It stops when the callback returns
+// false or the pages end. A page may be empty even though more follow, if the nodes have not found anything yet.
 //
-// silent is the number of nodes that did not respond or could not read all their records. If that number differs
-// between pages, silent is the highest.
+// The result silent counts the nodes that did not respond or could not read all their records. It is the highest such
+// count of any page.
 func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, take func(*kms.LookupEventsAnswer) (bool, error), opts ...client.Option) (silent int, err error) {
 	for {
 		answer, err := c.LookupEvents(ctx, &q, opts...)

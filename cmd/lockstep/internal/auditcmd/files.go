@@ -143,7 +143,8 @@ func showProgress(w io.Writer, inputs []*inputFile) (stop func()) {
 	}
 }
 
-// formatProgress formats how many bytes of the inputs have been read, and at what rate. took is the time spent so far.
+// formatProgress formats how many bytes of the inputs have been read, and at what rate. The parameter took is the time
+// spent so far.
 func formatProgress(inputs []*inputFile, took time.Duration) string {
 	var done, total int64
 	for _, in := range inputs {

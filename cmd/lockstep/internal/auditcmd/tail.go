@@ -66,9 +66,9 @@ type tailer struct {
 
 	ownRequestIDs  []string // ids of this command's recent requests, whose audit records are hidden
 	nodes          map[string]nodeCursor
-	startTime      time.Time // for a node that is not in nodes yet, only records after this time are new
+	startTime      time.Time // for a node without a cursor yet, only records after this time are new
 	newestTime     time.Time // time of the newest record seen
-	completeUpTo   time.Time // value of newest when all nodes last responded
+	completeUpTo   time.Time // value of newestTime when all nodes last responded
 	silentNodes    int       // number of nodes whose records may be missing from the last poll
 	lastPollFailed bool      // no node responded to the last poll
 }
@@ -165,7 +165,7 @@ func (t *tailer) poll(ctx context.Context) (fresh []event, err error) {
 	return fresh, nil
 }
 
-// forEachPage calls take with the newest records, page by page, until take returns false.
+// forEachPage passes the records to the callback page by page, newest first, until the callback returns false.
 func (t *tailer) forEachPage(ctx context.Context, take func([]event) bool) (silent int, err error) {
 	q, meta := t.query, client.Meta{}
 	q.Limit = pageSize
@@ -209,7 +209,7 @@ func (t *tailer) markSeen(e *event) {
 }
 
 // noteSilentNodes records how many nodes failed to deliver their records in a poll. It advances completeUpTo only if
-// there were none. Later polls search back to completeUpTo, and so find the records that were missed.
+// every node delivered. Later polls search back to completeUpTo, and so find the records that were missed.
 func (t *tailer) noteSilentNodes(silent int) {
 	if silent > t.silentNodes {
 		warnSilentNodes(t.Err, silent)

@@ -1,8 +1,8 @@
 // Package cli holds the code that the client commands share: flags, the connection, and the printing of responses.
 //
 // Every command reads the same flags and environment variables, and prints tables or JSON as requested. IsUsageError
-// tells an error in the command line from a refusal by the cluster. A command reports a change as made only if the
-// node's response says so. After a dry run it prints "It would succeed" instead.
+// distinguishes a mistake in the command line from a refusal by the cluster. A command reports a change as made only if
+// the node's response says so. After a dry run it prints "It would succeed" instead.
 package cli
 
 import (
@@ -40,8 +40,8 @@ type App struct {
 // KeyHelp is the help text for the argument KEY.
 const KeyHelp = "KEY is a key id, key ARN, alias name (alias/NAME) or alias ARN."
 
-// OperationKey is the key of the cobra annotation that lists the API operations that a command calls, separated by
-// spaces.
+// OperationKey is the key of a cobra annotation. Its value is a space-separated list of the API operations that the
+// command calls.
 const OperationKey = "operations"
 
 // HasIdentity reports whether an access key, a session token or a client certificate is given.
@@ -87,7 +87,8 @@ func (a *App) WriteFlags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// WriteOptions returns the client options that the flags of WriteFlags select, and a Meta that the response fills in.
+// WriteOptions turns the flags of WriteFlags into client options. It also returns a Meta, which the client fills in
+// from the response.
 func (a *App) WriteOptions() ([]client.Option, *client.Meta, error) {
 	meta := &client.Meta{}
 	opts := []client.Option{client.WithMeta(meta)}
@@ -107,7 +108,7 @@ func (a *App) WriteOptions() ([]client.Option, *client.Meta, error) {
 	return opts, meta, nil
 }
 
-// FlagOrEnv returns flag if it is not empty, then the environment variable if it is set, and otherwise fallback.
+// FlagOrEnv returns the first value that is not empty: the flag's, the environment variable's, or the fallback.
 func (a *App) FlagOrEnv(flag, variable, fallback string) string {
 	if flag != "" {
 		return flag

@@ -13,7 +13,7 @@ func Exactly(names ...string) cobra.PositionalArgs { return Between(len(names), 
 // AtMost accepts at most one argument for each name.
 func AtMost(names ...string) cobra.PositionalArgs { return Between(0, len(names), names...) }
 
-// Between requires between least and most arguments. Error messages refer to the arguments by names.
+// Between requires a number of arguments in the range [least, most]. The names identify missing arguments in errors.
 func Between(least, most int, names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < least {

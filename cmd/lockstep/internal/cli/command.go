@@ -29,8 +29,8 @@ func NewEmptyOperation[Request any](op *kms.Operation, call func(*client.Client,
 	return Operation[Request, kms.Empty]{op, NoResponse(call)}
 }
 
-// Command sets cmd up to call o and print the response. fill copies the arguments into the request r before the call.
-// Unless cmd.Args is set, the expected arguments are those that cmd.Use names.
+// Command sets cmd up to call the operation o and print the response. Before the call, the callback fill copies the
+// arguments into the request r. If cmd.Args is nil, the expected arguments are taken from cmd.Use.
 func Command[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Request, Answer], r *Request, fill func(args []string) error, table func(io.Writer, *Answer)) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := fill(args); err != nil {

@@ -66,7 +66,8 @@ func argumentsOf(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// keyCompletions lists the aliases that begin with typed, and also the key ids if ids is set. It ignores errors.
+// keyCompletions lists the aliases that begin with the typed text. If the parameter ids is true, it lists the matching
+// key ids too. It ignores errors.
 func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found []cobra.Completion) {
 	c, err := a.Connect()
 	if err != nil {

@@ -23,8 +23,8 @@ func CredentialsVar(cmd *cobra.Command, file *string) {
 	cmd.PersistentFlags().StringVar(file, "credentials", "", "`file` with LOCKSTEP_* lines, or the output of 'access-key create -o json'")
 }
 
-// WithCredentials returns an App for which the variables in file take precedence over the environment. If file is "",
-// it returns the receiver.
+// WithCredentials reads a credentials file, and returns an App that prefers the file's variables to the environment. If
+// file is "", it returns the receiver.
 func (a *App) WithCredentials(file string) (*App, error) {
 	if file == "" {
 		return a, nil

@@ -35,8 +35,8 @@ func IsUsageError(err error) bool {
 	return wrong
 }
 
-// WithAdvice adds advice to TLS and HTTP errors that a wrong flag or environment variable causes, such as a missing
-// CA certificate. It returns other errors unchanged.
+// WithAdvice adds advice to TLS and HTTP errors that come from a wrong setting, such as a missing CA certificate. It
+// returns other errors unchanged.
 func (a *App) WithAdvice(err error) error {
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		if errors.As(e.Err, new(x509.HostnameError)) {

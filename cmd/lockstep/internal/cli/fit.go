@@ -29,9 +29,9 @@ const (
 	ellipsis     = "…"
 )
 
-// fitToWidth truncates the tables in text, which are rows of tab-separated cells, to the width of the terminal. It
-// shortens the widest columns first, but not the first column, which identifies the row. Lines with only two cells are
-// name-value pairs and are left unchanged.
+// fitToWidth truncates the tables in a text to the width of the terminal. A table is a run of lines with tab-separated
+// cells. It shortens the widest columns first, but not the first column, which identifies the row. Lines with only two
+// cells are name-value pairs and are left unchanged.
 func fitToWidth(text string, width int) string {
 	if width <= 0 {
 		return text

@@ -26,8 +26,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Print prints a command's result. With -o json it writes v as JSON. Otherwise it calls table, and aligns the
-// tab-separated columns that table writes. Invisible characters are escaped before they reach the terminal.
+// Print prints a command's result. With -o json it writes v as JSON. Otherwise the callback table writes tab-separated
+// columns, and Print aligns them. Invisible characters are escaped before they reach the terminal.
 func (a *App) Print(v any, table func(w io.Writer)) error {
 	if a.output == "json" {
 		return PrintJSON(a.Out, v)
@@ -35,8 +35,8 @@ func (a *App) Print(v any, table func(w io.Writer)) error {
 	return writeTable(a.Out, a.Width(), table)
 }
 
-// Draw is like Print, for output that is redrawn repeatedly. It first writes clear, which erases the previous output.
-// On a terminal, lines end with CRLF, as raw mode requires.
+// Draw is like Print, for output that is redrawn repeatedly. The parameter clear is written first, to erase the
+// previous output. On a terminal, lines end with CRLF, as raw mode requires.
 func (a *App) Draw(clear string, table func(w io.Writer)) error {
 	var b bytes.Buffer
 	if err := writeTable(&b, a.Width(), table); err != nil {
@@ -74,7 +74,7 @@ func PrintJSON(w io.Writer, v any) error {
 }
 
 // PrintChanged is like Print, for the result of a change. After printing, it returns an error if meta says that some
-// nodes have not confirmed the change, and so may still serve from the old state.
+// nodes have not confirmed the change. Those nodes may still serve from the old state.
 func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) error {
 	if err := a.Print(v, table); err != nil {
 		return err
@@ -204,8 +204,8 @@ func (a *App) Ask(question string) (string, error) {
 	return strings.TrimSpace(typed), nil
 }
 
-// ReadText is like Input, but converts the content to UTF-8 and removes byte order marks. PEM is like Text for a file
-// of PEM blocks, and rejects a damaged block.
+// ReadText is like ReadInput, but converts the content to UTF-8 and removes byte order marks. ReadPEM does the same for
+// a file of PEM blocks, and rejects a damaged block.
 func (a *App) ReadText(file string) ([]byte, error) { return a.readDecoded(file, text.Decode) }
 func (a *App) ReadPEM(file string) ([]byte, error)  { return a.readDecoded(file, text.StrictPEM) }
 
@@ -244,8 +244,8 @@ func (a *App) ReadPolicy(file string) (kms.PolicyDocument, error) {
 	return kms.PolicyDocument(b), nil
 }
 
-// DocumentBytes returns a JSON document for printing: unchanged, except that invisible characters are escaped and a
-// final newline is ensured.
+// DocumentBytes prepares a JSON document for printing. It escapes invisible characters and adds a final newline if
+// there is none, but does not reformat the document.
 func DocumentBytes(document string) []byte {
 	return text.EscapeInvisible([]byte(strings.TrimSuffix(document, "\n") + "\n"))
 }

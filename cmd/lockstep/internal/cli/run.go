@@ -93,8 +93,8 @@ func PageFlags(cmd *cobra.Command, p Page) {
 	cmd.Flags().StringVar(p.Marker, "marker", "", "continue a listing that --limit cut short")
 }
 
-// List reads all pages, or only one page if a limit is given, and prints the entries. parts returns pointers to a
-// response's entries and to its next marker.
+// List reads all pages, or only one page if a limit is given, and prints the entries. The callback parts returns
+// pointers to a response's entries and to its next marker.
 func List[Request, Answer, Entry any](ctx context.Context, a *App, method Method[Request, Answer], r *Request, p Page,
 	parts func(*Answer) (*[]Entry, *string), table func(io.Writer, []Entry)) error {
 	c, err := a.Connect()

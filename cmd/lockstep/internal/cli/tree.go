@@ -51,8 +51,8 @@ func missingCommand(group *cobra.Command) error {
 	return fmt.Errorf("a command is missing: one of %s", JoinWords(names))
 }
 
-// suggestion returns a "did you mean" hint. It suggests the commands with the typed name one level down, or else a
-// similarly named command at this level.
+// suggestion returns a "did you mean" hint. It first looks one level down for commands with exactly the typed name. If
+// there are none, it suggests a similar name at this level.
 func suggestion(cmd *cobra.Command, typed string) string {
 	if paths := findSubcommandPaths(cmd, typed); len(paths) > 0 {
 		return fmt.Sprintf("; did you mean %s?", strings.Join(paths, " or "))
@@ -84,8 +84,8 @@ func Complete[T ~string](cmd *cobra.Command, flag string, words []T) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(list, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// EnumVar defines a flag whose value is one of words, with shell completion. Validation is left to the cluster, because
-// a later release may accept more values.
+// EnumVar defines a flag whose value is one of the given words, with shell completion. Validation is left to the
+// cluster, because a later release may accept more values.
 func EnumVar[T ~string](cmd *cobra.Command, p *T, flag string, words []T, usage string) {
 	cmd.Flags().Var(stringValue[T]{p}, flag, usage)
 	Complete(cmd, flag, words)

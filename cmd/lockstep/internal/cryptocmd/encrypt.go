@@ -35,7 +35,7 @@ const (
 	algorithmHelp = "encryption algorithm, for RSA keys (default SYMMETRIC_DEFAULT)"
 )
 
-// addKeyUseFlags defines the flags that all commands that use a key have in common.
+// addKeyUseFlags defines --grant-token and --dry-run, for a command that uses a key.
 func addKeyUseFlags(cmd *cobra.Command, tokens *[]string, dry *bool) {
 	cli.GrantTokenVar(cmd, tokens)
 	cli.DryRunVar(cmd, dry)
@@ -80,8 +80,8 @@ func (a commands) encrypt() *cobra.Command {
 	return cli.Calls(cmd, "Encrypt")
 }
 
-// readCiphertext returns the ciphertext from the base64 argument at position i, or else from file, which may hold
-// base64 or raw bytes. A ciphertext in Vault's text format is passed to the cluster unchanged.
+// readCiphertext returns the ciphertext from args[i], which is in base64. Without that argument it reads the file,
+// which may hold base64 or raw bytes. A ciphertext in Vault's text format is passed to the cluster unchanged.
 func (a commands) readCiphertext(args []string, i int, file, name string) ([]byte, error) {
 	if len(args) > i {
 		if file != "" {

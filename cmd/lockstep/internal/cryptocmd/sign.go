@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// chooseAlgorithm sets *given to the key's only algorithm, unless an algorithm was given. If the key has several
-// algorithms, the error lists them.
+// chooseAlgorithm fills in the algorithm if the user named none. It stores the key's only algorithm in *given. If the
+// key has several algorithms, the error lists them.
 func chooseAlgorithm[T ~string](ctx context.Context, c *client.Client, key string, given *T,
 	of func(*kms.KeyMetadata) []T) error {
 	if *given != "" {

@@ -51,7 +51,7 @@ type cluster struct {
 	temporary   bool
 	lock        *os.File
 	spawner     *spawner
-	events      chan string // lines for watch to print
+	events      chan string // lines for printEvents to print
 	ready       atomic.Bool // set once the cluster has become ready; the env file exists from then on
 	wroteEnv    atomic.Bool // set once this cluster has written the env file
 	secrets     atomic.Pointer[secrets]
@@ -114,7 +114,7 @@ func (d *cluster) apiAddr(i int) string   { return fmt.Sprintf("127.0.0.1:%d", d
 func (d *cluster) peerAddr(i int) string  { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+100+i) }
 func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+200+i) }
 
-// checkPorts reports a port that is in use before any node is started.
+// checkPorts returns an error if one of the nodes' ports is in use. It runs before any node is started.
 func (d *cluster) checkPorts() error {
 	for i := range d.opts.nodes {
 		addrs := []string{d.apiAddr(i), d.peerAddr(i)}
@@ -169,8 +169,8 @@ func (d *cluster) startAll() error {
 	return nil
 }
 
-// start starts node i. The child's standard input is a pipe that only this process holds open. However this process
-// ends, the pipe closes and the child exits.
+// start starts node i. The child's standard input is a pipe that only this process holds open. When this process ends,
+// for whatever reason, the pipe closes and the child exits.
 func (d *cluster) start(i int) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -207,8 +207,8 @@ func (d *cluster) start(i int) error {
 var inheritedEnvPrefixes = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_",
 	"LOCKSTEP_RAFT_"}
 
-// nodeEnvironment returns the environment for a node. It is this process's environment without the LOCKSTEP_*
-// variables, which would override the node's configuration file. Variables that match inheritedEnvPrefixes are kept.
+// nodeEnvironment returns the environment for a node. It copies this process's environment, but drops the LOCKSTEP_*
+// variables that do not match inheritedEnvPrefixes. They would override the node's configuration file.
 func nodeEnvironment() []string {
 	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		return strings.HasPrefix(variable, "LOCKSTEP_") && !slices.ContainsFunc(inheritedEnvPrefixes,
@@ -247,7 +247,7 @@ func (d *cluster) userCommandLine(words string) string {
 	return line
 }
 
-// printEvent queues a line for watch to print. It never blocks on the terminal.
+// printEvent queues a line for printEvents to print. It never blocks on the terminal.
 func (d *cluster) printEvent(format string, args ...any) {
 	select {
 	case d.events <- fmt.Sprintf(format, args...):

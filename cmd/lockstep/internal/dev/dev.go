@@ -1,8 +1,8 @@
 // Package dev starts a cluster of real servers on this machine, and initializes and unseals it.
 //
-// The child processes exit with the parent, however it ends, and the env file exists only while the cluster is ready. A
-// dev node differs from a production node in only two ways: it serves plain HTTP on loopback, and its key shares are
-// stored in a file.
+// The child processes exit when the parent ends, for whatever reason. The env file exists only while the cluster is
+// ready. A dev node differs from a production node in only two ways: it serves plain HTTP on loopback, and its key
+// shares are stored in a file.
 package dev
 
 import (
@@ -154,7 +154,7 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	return nil
 }
 
-// bringUp initializes the cluster, unless dev.json shows that this was already done, and unseals every node.
+// bringUp initializes the cluster and unseals every node. It skips the initialization if dev.json already has shares.
 func (d *cluster) bringUp(parent context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(parent, time.Minute)
 	defer cancel()

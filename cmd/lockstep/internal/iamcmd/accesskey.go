@@ -21,8 +21,8 @@ manage the access keys of the account's root.`,
 		a.accessKeyDelete(), a.accessKeyLastUsed())
 }
 
-// userOrRootArgs adds the --root flag to cmd and declares its arguments: USER followed by names. USER is omitted if
-// --root is given.
+// userOrRootArgs adds the --root flag to cmd and declares its arguments: USER, followed by the given names. USER is
+// omitted if --root is given.
 func userOrRootArgs(cmd *cobra.Command, names ...string) {
 	root := cmd.Flags().Bool("root", false, "of the account's root instead of a user")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {

@@ -36,7 +36,7 @@ func credentialFormatFlags(cmd *cobra.Command) *credentialFormat {
 }
 
 // printCredentials calls an operation that returns credentials and prints them in the format that f selects. By default
-// it prints them with table.
+// the callback table prints them.
 func printCredentials[Request, Answer any](cmd *cobra.Command, a commands, f *credentialFormat,
 	call cli.Method[Request, Answer], r *Request,
 	of func(*Answer) credentials, table func(io.Writer, *Answer)) error {

@@ -23,7 +23,8 @@ func (a commands) explain() *cobra.Command {
 		"Says in sentences what 'lockstep policy simulate' says in a table.", printVerdictSentences)
 }
 
-// simulationCommand builds a command that simulates an authorization decision and prints the verdict with table.
+// simulationCommand builds a command that simulates an authorization decision and prints the verdict with the callback
+// table.
 func (a commands) simulationCommand(use, short, long string, table func(io.Writer, *kms.Verdict)) *cobra.Command {
 	r := &kms.SimulateRequest{}
 	var context []string
@@ -118,8 +119,8 @@ accounts that the key policy names come last: they also need permission from the
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpWhoCan, (*client.Client).WhoCan), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID, &r.Action),
 		func(all *kms.WhoCanAnswer) (*[]kms.Verdict, *string) {
-			// Others lists principals outside the account. cli.List joins only the Allowed entries of the pages, so
-			// join Others here.
+			// The field Others lists principals outside the account. cli.List collects only the field Allowed across
+			// pages, so collect Others here.
 			others = append(others, all.Others...)
 			all.Others = others
 			return &all.Allowed, &all.NextMarker

@@ -18,7 +18,7 @@ import (
 // It holds the kind's name for help texts and its API operations. For groups, the operations for tags and permissions
 // boundaries are unset.
 type identityKind struct {
-	noun, exampleName string // sample is the name used in examples
+	noun, exampleName string // exampleName is the identity's name in help examples
 
 	delete         cli.Operation[kms.IdentityRequest, kms.Empty]
 	tag            cli.Operation[kms.TagIdentityRequest, kms.Empty]

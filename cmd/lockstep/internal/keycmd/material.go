@@ -28,7 +28,7 @@ func wrappingFlags(cmd *cobra.Command, r *kms.GetParametersForImportRequest) {
 	cli.EnumVar(cmd, &r.WrappingKeySpec, "wrapping-key-spec", kms.WrappingKeySpecs, "type of the wrapping key")
 }
 
-// importFlags holds the flags of the import commands. finish copies them into the request.
+// importFlags holds the flags of the import commands. fillRequest copies them into the request.
 type importFlags struct {
 	expires, importType string
 	request             kms.ImportKeyMaterialRequest

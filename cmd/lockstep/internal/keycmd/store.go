@@ -140,8 +140,8 @@ func (a commands) storeUpdate() *cobra.Command {
 // storeMethod is a client method that operates on one key store.
 type storeMethod = func(*client.Client, context.Context, *kms.CustomKeyStoreRequest, ...client.Option) error
 
-// singleStoreCommand returns a command that runs one operation on a key store. done describes the store's resulting
-// state in the output.
+// singleStoreCommand returns a command that runs one operation on a key store. The parameter done is the store's
+// resulting state, as the output words it, such as "deleted".
 func (a commands) singleStoreCommand(verb, short, done string, method storeMethod, operation string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: verb + " KEY-STORE-ID", Short: short, Args: cli.Exactly("KEY-STORE-ID"), Long: storeHelp,

@@ -21,8 +21,8 @@ import (
 )
 
 // Wrap encrypts key material for import. spki is the cluster's public wrapping key, as a DER SubjectPublicKeyInfo.
-// Depending on the algorithm, Wrap either encrypts the material directly with RSA-OAEP, or wraps it with a new AES
-// key (RFC 5649) and prepends that key, encrypted with RSA-OAEP:
+// Depending on the algorithm, RSA-OAEP encrypts either the material itself, or a new AES key that wraps the material
+// (RFC 5649):
 //
 //	RSAES_OAEP_*:        OAEP(material)
 //	RSA_AES_KEY_WRAP_*:  OAEP(AES key, 32 bytes) || AES-KWP(material)

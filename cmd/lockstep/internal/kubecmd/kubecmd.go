@@ -4,8 +4,8 @@
 // The plugin responds before the API server's timeout, using whichever node can serve the call, and returns a gRPC
 // error if no node can. It holds no key and stores nothing on disk.
 //
-// The plugin reports a key_id, by which Kubernetes tells which key material is current. The most important invariant
-// is that only the Status call changes the key_id, and never to a value that this process has reported before.
+// The plugin reports a key_id, which tells Kubernetes which key material is current. The most important invariant is
+// that only the Status call changes the key_id. It never goes back to a value that this process has reported before.
 package kubecmd
 
 import (

@@ -25,7 +25,7 @@ const (
 // while the next node is tried.
 //
 // The failover in package client does not suit the API server's timeout of three seconds, because it tries one node
-// at a time. It would have to cut slow nodes short, or it would never reach the last nodes.
+// at a time. To reach the last nodes in time, it would have to cut slow nodes short.
 type nodePool struct {
 	loadConfig func() (client.Config, error)
 	log        *slog.Logger
@@ -56,8 +56,9 @@ func (n *nodePool) config() client.Config {
 	return cfg
 }
 
-// callCluster runs f against the nodes until one of them succeeds, or refuses the call as every node would. If key is
-// an ARN, the requests go to its region. label is added to the user agent, so that it appears in the audit trail.
+// callCluster runs f against the nodes until one of them succeeds or returns a final refusal (see isFinalRefusal). If
+// the key is given as an ARN, the requests go to the key's region. The label is added to the user agent, so that it
+// appears in the audit trail.
 func callCluster[T any](ctx context.Context, n *nodePool, key, label string,
 	f func(context.Context, *client.Client) (T, error)) (T, error) {
 	timeout := defaultTimeout
@@ -86,7 +87,7 @@ func callCluster[T any](ctx context.Context, n *nodePool, key, label string,
 }
 
 // raceNodes runs f against one node after another, and starts the next attempt after a short delay even if the previous
-// one is still running. It returns the first success or the first refusal that no other node would change.
+// one is still running. It returns the first success or the first final refusal (see isFinalRefusal).
 func raceNodes[T any](ctx context.Context, n *nodePool, cfg client.Config, timeout time.Duration,
 	f func(context.Context, *client.Client) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)

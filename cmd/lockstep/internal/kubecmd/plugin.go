@@ -24,8 +24,8 @@ const maxCiphertextBytes = 1024
 // Kubernetes has stored could not be decrypted any more.
 var encryptionContext = map[string]string{"lockstep:purpose": "kubernetes"}
 
-// finalRefusalCodes maps the error classes that are not retried on another node to gRPC codes. All other errors become
-// Unavailable.
+// finalRefusalCodes holds the gRPC code for each class of error that is not retried on another node. All other errors
+// become Unavailable.
 var finalRefusalCodes = map[kms.Class]codes.Code{
 	kms.ClassInvalid:         codes.InvalidArgument,
 	kms.ClassTooLarge:        codes.InvalidArgument,
@@ -103,8 +103,8 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 	return &kmsv2.EncryptResponse{Ciphertext: ciphertext, KeyId: keyID}, nil
 }
 
-// Decrypt uses the key that the key_id names, so that objects stay readable after --key or its alias changes to another
-// key.
+// Decrypt uses the key that is named in the request's key_id. Objects therefore stay readable after --key is changed,
+// or its alias is moved to another key.
 func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.DecryptResponse, error) {
 	arn, _, found := strings.Cut(r.KeyId, idSeparator)
 	if ref, err := kms.ParseKeyRef(arn); !found || err != nil || ref.ID == "" {
@@ -122,9 +122,9 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 	return &kmsv2.DecryptResponse{Plaintext: answer.Plaintext}, nil
 }
 
-// roundTrip encrypts the plaintext and then decrypts the result. It decrypts for two reasons. The response to Decrypt
-// names the key material that was used. It also detects a missing kms:Decrypt permission early: the API server caches
-// what it has decrypted, and would notice the missing permission only after its next restart.
+// roundTrip encrypts the plaintext and then decrypts the result. It decrypts for two reasons. First, the response to
+// Decrypt names the key material that was used. Second, a missing kms:Decrypt permission shows up early. The API server
+// caches what it has decrypted, and would notice the missing permission only after its next restart.
 func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, materialObservation,
 	error) {
 	var meta client.Meta

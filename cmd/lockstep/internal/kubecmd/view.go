@@ -35,8 +35,8 @@ const idSeparator = "#"
 
 func (s materialObservation) baseKeyID() string { return s.arn + idSeparator + s.materialID }
 
-// isOlderThan reports whether s is outdated: it names other key material than known does, and it does not come from a
-// later point in the cluster's history.
+// isOlderThan reports whether s is outdated compared with the known observation. That is the case if the two name
+// different key material, and s comes from the same or an earlier log position.
 func (s materialObservation) isOlderThan(known materialObservation) bool {
 	return s.baseKeyID() != known.baseKeyID() && !s.position.after(known.position)
 }
@@ -49,7 +49,7 @@ type keyState struct {
 	mu             sync.Mutex
 	latest         materialObservation
 	keyID          string          // "" before the first observation
-	reportedKeyIDs map[string]bool // the observation names that have been reported as a key_id
+	reportedKeyIDs map[string]bool // the baseKeyID values that have been reported as a key_id
 }
 
 func (v *keyState) current() (keyID string, latest materialObservation) {

@@ -62,8 +62,8 @@ func (m *awsMigration) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// checkSourceIsNotThisCluster returns an error if the AWS environment variables point at this cluster. Otherwise every
-// run would duplicate the cluster's keys.
+// checkSourceIsNotThisCluster returns an error if the AWS environment variables point at this cluster. Without this
+// check, every run would duplicate the cluster's keys.
 func (m *awsMigration) checkSourceIsNotThisCluster(ctx context.Context, key string) error {
 	there, err := m.source.describe(ctx, key)
 	if err != nil {

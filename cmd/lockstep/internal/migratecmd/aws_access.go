@@ -155,7 +155,7 @@ func (t *awsAccessTranslator) translateGrant(g awsGrant) (*kms.CreateGrantReques
 	return r, nil
 }
 
-// translateGrantee is like principal, but converts a bare account id to an ARN.
+// translateGrantee is like translatePrincipal, but converts a bare account id to an ARN.
 func (t *awsAccessTranslator) translateGrantee(s string) string {
 	if s = t.translatePrincipal(s); awsAccountID.MatchString(s) {
 		return fmt.Sprintf("arn:%s:iam::%s:root", t.partition, s)

@@ -18,7 +18,7 @@ const migratedFromTag = "lockstep:migrated-from"
 const (
 	stageCreated = "unfinished"
 	// stageCreatedDisabled is like stageCreated, but the original was disabled when the copy was created. Only in this
-	// stage does the migration disable the copy. Disabling the original later has no effect on the copy.
+	// stage does the migration disable the copy. If the original is disabled later, the copy is not affected.
 	stageCreatedDisabled = "unfinished-disabled"
 	// Only aliases are missing. The copy may be in use, so its grants and state are left alone.
 	stageNeedsAliases = "needs-aliases"

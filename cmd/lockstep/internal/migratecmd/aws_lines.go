@@ -58,8 +58,8 @@ func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
 }
 
 // setResult writes the result of a re-encryption into the row's JSON line. An error normally removes the new_ciphertext
-// that an earlier run wrote. A fatal error, such as an outage, keeps it, because such an error says nothing about
-// that ciphertext.
+// that an earlier run wrote. After a fatal error, such as an outage, the field stays, because the error says nothing
+// about that ciphertext.
 func (r *awsRow) setResult(moved []byte, key string, err error) {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(r.line, &members) // parseAWSRows has already parsed the line as an object.

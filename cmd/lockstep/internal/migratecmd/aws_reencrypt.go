@@ -88,9 +88,9 @@ func (e *awsReEncryption) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// reEncrypt converts an AWS ciphertext to a ciphertext of this cluster, verifies that it decrypts to the same
-// plaintext, and returns it with its key. If earlier holds a ciphertext from a previous run, that ciphertext is
-// verified and returned instead.
+// reEncrypt converts an AWS ciphertext to a ciphertext of this cluster, and returns the new ciphertext with its key. It
+// verifies that both decrypt to the same plaintext. If the parameter earlier holds the result of a previous run, that
+// ciphertext is verified and returned instead.
 func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pairs map[string]string, earlier []byte) (
 	moved []byte, key string, err error) {
 	if len(ciphertext) == 0 || len(ciphertext) > awsMaxCiphertextBytes {

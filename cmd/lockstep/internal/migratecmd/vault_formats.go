@@ -156,8 +156,8 @@ func parseVaultBackup(plain []byte) (*vaultKey, error) {
 	return &k, nil
 }
 
-// parseVaultFile parses a saved Vault response. It can be a backup, which holds the whole key; a description, which has
-// no material; or an export, which has only the name, type and material.
+// parseVaultFile parses a saved Vault response. The response is a backup, a description or an export. A backup holds
+// the whole key. A description has no material. An export has only the name, type and material.
 func parseVaultFile(file []byte) (*vaultKey, error) {
 	if plain, err := cli.DecodeBase64(file); err == nil {
 		defer clear(plain)

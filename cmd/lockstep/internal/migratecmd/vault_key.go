@@ -59,7 +59,7 @@ func (k *vaultKey) isSymmetric() bool { return vaultSpecs[k.Type] == kms.Symmetr
 func (k *vaultKey) isRSA() bool       { return strings.HasPrefix(k.Type, "rsa-") }
 
 // firstVersion returns the oldest version of the key to migrate. Vault's operator has disabled the versions below
-// min_decryption_version on purpose, so they are included only if retired is true.
+// min_decryption_version on purpose, so they are included only if the parameter retired is true.
 func (k *vaultKey) firstVersion(retired bool) int {
 	if retired {
 		return max(1, k.MinAvailable)

@@ -132,8 +132,9 @@ func (m *vaultMigration) fetchMaterial(ctx context.Context, k *vaultKey) (err er
 	return err
 }
 
-// planTargets returns the keys to create in the cluster for the transit key k. The first of them has k's name. Only a
-// symmetric key can have several versions in the cluster, so each version of any other key becomes a key of its own.
+// planTargets returns the keys to create in the cluster for the transit key k. The first of them has k's name. In the
+// cluster, only a symmetric key can have several versions. If k is not symmetric, each of its versions becomes a
+// separate key.
 func (m *vaultMigration) planTargets(k *vaultKey) ([]vaultTarget, error) {
 	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify,
 		k.firstVersion(m.copyRetiredVersions),
@@ -249,9 +250,9 @@ func (m *vaultMigration) importTarget(ctx context.Context, k *vaultKey, t vaultT
 }
 
 // importOrder returns the versions in the order in which to import them. Versions that the cluster already has come
-// first. If the cluster's key is a different key with the same name, their import fails before anything is added. The
-// other versions follow, newest first, so that an interrupted run does not leave the key encrypting with an old
-// version.
+// first. If the name belongs to a different key in the cluster, importing these versions fails before anything is
+// added. The other versions follow, newest first, so that an interrupted run does not leave the key encrypting with an
+// old version.
 func (t vaultTarget) importOrder(present []int) []int {
 	all := slices.Clone(present)
 	for n := t.lastVersion; n >= t.firstVersion; n-- {
