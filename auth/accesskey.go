@@ -21,8 +21,8 @@ const (
 	secretAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 )
 
-// NewAccessKey generates an access key from random, which is crypto/rand.Reader outside tests. The caller must wipe the
-// secret. It fails only if reading from random fails.
+// NewAccessKey generates an access key. The caller must wipe the secret. The parameter random is crypto/rand.Reader
+// outside tests, and is the only source of errors.
 func NewAccessKey(random io.Reader) (id string, sec secret.Bytes, err error) {
 	return newAccessKey(random, idPrefix)
 }

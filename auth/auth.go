@@ -55,8 +55,8 @@ type Principal struct {
 	sessionDocuments  []*policy.Document // the documents of sessionPolicies
 }
 
-// Complete prepares a principal for Decide. Call it once the fields are set. The argument limits holds the session
-// policies, if any.
+// Complete prepares a principal for Decide. Call it once the fields are set. Pass the session policies, if there are
+// any.
 func (p *Principal) Complete(limits []Policy) {
 	p.sessionPolicies = limits
 	for _, one := range p.Identity { // Include each document once, even if several groups have it.
@@ -132,9 +132,9 @@ type Directory interface {
 	// Session decrypts a session token. It returns false if the token is not from this cluster.
 	Session(token string) (*Session, bool)
 	// Assumed returns the principal of a session. For a role session, the principal has the role's current permissions.
-	// Assumed returns false if the session was revoked, the account is disabled, or the role was deleted; a new role
-	// with the same name does not count. For a session without a role, Assumed returns the user or root that requested
-	// the session, provided that the access key used for that request is still usable.
+	// Assumed returns false if the session was revoked, the account is disabled, or the role was deleted. Recreating
+	// the role does not revive its sessions. For a session without a role, the principal is the user or root that
+	// requested the session. The access key that made that request must still be usable.
 	Assumed(s *Session) (*Principal, bool)
 	// SigningKeys returns the cache of SigV4 signing keys, which are derived from access key secrets. The cache lives
 	// only as long as those secrets stay decrypted. A nil result disables caching.

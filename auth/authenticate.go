@@ -256,7 +256,7 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 // signatureError converts a sigv4 error to an authentication error.
 func signatureError(err error, identity string) error {
 	kind, message := FailureIncomplete, "The signature is malformed."
-	// reason goes to the log. By default it is not the sigv4 error's message, because that message can quote malformed
+	// The reason goes to the log, so it is a fixed text by default. The sigv4 error's message can quote malformed
 	// input, which may be a misplaced secret.
 	reason := message
 	if e, ok := errors.AsType[*sigv4.Error](err); ok {
@@ -288,8 +288,8 @@ func ClaimedIdentity(err error) string {
 // headerAccount is the header that names the account whose trust anchors apply to a client certificate.
 const headerAccount = "Lockstep-Account"
 
-// requestedAccount returns the account named in the headers, or def if no account is named. It returns false if the
-// header occurs more than once.
+// requestedAccount returns the account named in the headers, or the given default if no account is named. It returns
+// false if the header occurs more than once.
 func requestedAccount(h http.Header, def string) (account string, ok bool) {
 	switch v := h[headerAccount]; len(v) {
 	case 0:

@@ -22,7 +22,7 @@ import (
 const (
 	maxCachedVerifications = 1024 // size of the cache of verified certificates
 	maxChain               = 4    // longest client chain, including the leaf
-	maxAnchorsTried        = 4    // limit on the trust anchors that one request's chain is verified against
+	maxAnchorsTried        = 4    // maximum number of trust anchors to try for one request
 )
 
 // verificationKey is the cache key for a certificate chain that was verified against one revision of a trust anchor.
@@ -56,7 +56,7 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 	leaf := r.TLS.PeerCertificates[0]
 	tried := 0
 	var valid, invalid *Anchor // the last anchors for which verification succeeded and failed
-	var why error              // why verification against the anchor invalid failed
+	var why error              // the error of the last failed verification
 	for _, a := range dir.Anchors(account) {
 		if !a.mayHaveIssued(r.TLS.PeerCertificates) {
 			continue

@@ -52,8 +52,8 @@ type Decision struct {
 }
 
 // Read returns the records that the decision depends on: the principal's records and, if it was consulted, the key
-// policy. A write that the decision allows must be applied only if these records are unchanged. The same goes for the
-// grant that Decision.Grant names.
+// policy. If the decision allows a write, that write may be applied only while these records are unchanged. The same
+// goes for the grant that Decision.Grant names.
 func (d *Decision) Read() []Ref {
 	if d.principal == nil {
 		return nil
@@ -170,8 +170,8 @@ func (d *Decision) evaluate(q *Query, action string) {
 	d.Reason = d.Decision.Reason.String()
 }
 
-// DefaultKeyPolicy returns the policy document that a key gets if its creator supplies no policy. It is AWS KMS's
-// default policy, as canonical JSON with sorted names and no whitespace. See
+// DefaultKeyPolicy returns the policy for a key that is created without one. It is AWS KMS's default policy, as
+// canonical JSON with sorted names and no whitespace. See
 // https://docs.aws.amazon.com/kms/latest/developerguide/key-policy-default.html
 func DefaultKeyPolicy(partition, account string) string {
 	return `{"Id":"key-default-1","Statement":[{"Action":"kms:*","Effect":"Allow","Principal":{"AWS":"arn:` + partition + `:iam::` + account +

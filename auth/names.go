@@ -13,7 +13,7 @@ import (
 // is ready to use. All calls to Find on one Names must pass the same map.
 type Names struct{ folded map[string]string }
 
-// Find returns the value for name in the map all.
+// Find returns the value for name in the given map.
 func (n *Names) Find(all map[string]string, name string) (string, bool) {
 	if v, ok := all[name]; ok || len(all) == 0 {
 		return v, ok

@@ -23,7 +23,7 @@ type Session struct {
 	Account     string        `cbor:"3,keyasint"` // account of the role, user or root
 	Role        string        `cbor:"4,keyasint"` // the role's name
 	RoleID      string        `cbor:"5,keyasint"` // unique ID; a recreated role gets a new one
-	// copied from the role, which increments it to revoke all of its sessions
+	// Generation is copied from the role. Incrementing the role's generation revokes all of the role's sessions.
 	Generation uint32            `cbor:"6,keyasint"`
 	Name       string            `cbor:"7,keyasint"`
 	Issued     int64             `cbor:"8,keyasint"` // by the Raft log's clock, Unix milliseconds
@@ -42,7 +42,8 @@ type Session struct {
 	// OfKey is set only for a session of a user or root, which has no role. It is the ID of the access key that
 	// requested the session.
 	OfKey string `cbor:"17,keyasint,omitempty"`
-	// Transitive lists the keys of the Tags that pass to sessions created from this session. See level.SessionTags.
+	// Transitive lists the keys of those Tags that are inherited by any session created from this one. See
+	// level.SessionTags.
 	Transitive []string `cbor:"18,keyasint,omitempty"`
 
 	document *policy.Document // Policy, parsed
@@ -55,8 +56,8 @@ type cachedPrincipal struct {
 	principal    *Principal
 }
 
-// CachedPrincipal returns the principal last passed to CachePrincipal, or nil if it was cached for a different version
-// of the replicated state. epoch and index identify that version.
+// CachedPrincipal returns the principal last passed to CachePrincipal. It returns nil if that call was for a different
+// version of the replicated state, that is, for another epoch or index.
 func (s *Session) CachedPrincipal(epoch, index uint64) *Principal {
 	if k := s.cached.Load(); k != nil && k.epoch == epoch && k.index == index {
 		return k.principal
@@ -95,8 +96,8 @@ func (s *Session) Encode() ([]byte, error) {
 
 var errMalformedSession = errors.New("the session token is of another form")
 
-// DecodeSession parses the plaintext of a token. An error says where the content is malformed. It is meant only for
-// code that holds the token encryption key, not for clients.
+// DecodeSession parses the plaintext of a token. An error says where the content is malformed. That detail is meant
+// only for code that holds the token encryption key, not for clients.
 func DecodeSession(plain []byte) (*Session, error) {
 	if len(plain) > MaxSessionToken { // The plaintext is always shorter than its token.
 		return nil, errMalformedSession
@@ -130,7 +131,7 @@ func DecodeSession(plain []byte) (*Session, error) {
 	return s, nil
 }
 
-// Inherited returns the transitive tags, which sessions created from this session get in addition to their own tags.
+// Inherited returns the transitive tags. A session created from this one gets them in addition to its own tags.
 func (s *Session) Inherited() map[string]string {
 	tags := make(map[string]string, len(s.Transitive))
 	for _, key := range s.Transitive {
@@ -147,15 +148,15 @@ func (s *Session) Limits() []Policy {
 	return []Policy{{ID: "session policy", Document: s.document}}
 }
 
-// expired reports whether the session has expired at time now.
+// expired reports whether the session has expired at the given time.
 func (s *Session) expired(now time.Time) bool { return now.UnixMilli() >= s.Expires }
 
 // IssuedAhead is how far in the future a session's issue time may lie, in ms. Signatures allow the same clock skew.
 const IssuedAhead = 5 * 60_000
 
-// CheckIssued rejects a session whose issue time is more than IssuedAhead after now, given in Unix milliseconds. Such a
-// session was issued while the cluster's clocks were ahead, so it would stay valid for longer than its requested
-// duration.
+// CheckIssued rejects a session whose issue time is more than IssuedAhead in the future. Such a session was issued
+// while the cluster's clocks were ahead, so it would stay valid for longer than its requested duration. The parameter
+// now is in Unix milliseconds.
 func (s *Session) CheckIssued(now int64) error {
 	if s.Certificate || s.Issued <= now+IssuedAhead {
 		return nil

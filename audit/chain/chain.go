@@ -14,8 +14,7 @@
 //
 // Any change to a line is thus detected: the hash covers all bytes but the line's ending, and that ending has only one
 // valid form. The hash also covers all earlier lines, so a signed hash, called a head, authenticates all of them. A
-// link has exactly one encoding: for a link that ReadLink accepts and whose hash matches its line, AppendLink
-// reproduces the same bytes.
+// link has exactly one encoding. If ReadLink accepts a line and the hash matches, AppendLink reproduces the same bytes.
 //
 // The most important invariant is that a line is hashed exactly as it is written, so nothing may modify it afterwards.
 package chain
@@ -178,14 +177,14 @@ func (h Head) Verify(key ed25519.PublicKey, sig []byte) bool {
 	return len(key) == ed25519.PublicKeySize && len(h.Cluster) < 1<<16 && len(h.Node) < 1<<16 && ed25519.Verify(key, h.message(), sig)
 }
 
-// Checkpoint holds, for each node of a cluster, the latest signed head that the cluster had stored at one time. Audit
-// files are verified against it offline.
+// Checkpoint is a copy of a cluster's anchors, taken at one moment: the latest signed head of each node. Audit files
+// are verified against it offline.
 type Checkpoint struct {
 	ClusterID string   `json:"cluster_id"`
 	Anchors   []Anchor `json:"anchors"`
 }
 
-// Anchor is the latest signed head of one node's chain that the cluster has stored in its replicated state.
+// Anchor is the latest signed head of one node's chain, as stored in the cluster's replicated state.
 type Anchor struct {
 	Node      string    `json:"node"`
 	PublicKey []byte    `json:"public_key"` // Ed25519 public key of the node's audit key

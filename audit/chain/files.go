@@ -19,9 +19,9 @@ func RotatedName(path string, t time.Time) string {
 // Compressed is the suffix that is appended to the name of a gzip-compressed file.
 const Compressed = ".gz"
 
-// Rotated reports in ok whether the file called name is a rotated, and possibly compressed, version of the file at
-// path. It recognizes two forms. For a name from RotatedName, ours is true and at is the rotation time. For a name from
-// logrotate(8), which adds a number or a date after the name or before its extension, ours is false.
+// Rotated reports whether the file called name is a rotated version of the file at path, possibly compressed. If the
+// name comes from RotatedName, the result ours is true and the result at is the rotation time. If the name comes from
+// logrotate(8), only ok is true. logrotate adds a number or a date, either after the name or before its extension.
 func Rotated(path, name string) (at time.Time, ours, ok bool) {
 	name = strings.TrimSuffix(name, Compressed)
 	base := filepath.Base(path)

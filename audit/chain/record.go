@@ -31,9 +31,9 @@ type Resource struct {
 // Span is the byte range line[From:To] of an audit record's line.
 type Span struct{ From, To int }
 
-// Read parses a line, given without its newline. The line must be exactly one JSON object (RFC 8259) in UTF-8. In the
-// objects from which Read takes fields, it rejects duplicate names and names with escapes, because other JSON parsers
-// might read such a record differently.
+// Read parses a line, given without its newline. The line must be exactly one JSON object (RFC 8259) in UTF-8. Read
+// rejects duplicate field names and names with escapes, because other JSON parsers might read such a record
+// differently. It checks only the objects that it takes fields from.
 func (r *Record) Read(line []byte) error {
 	*r = Record{}
 	if len(line) == 0 || line[0] != '{' {

@@ -131,7 +131,8 @@ func (s *scanner) open(end byte) bool {
 	return false
 }
 
-// next consumes the comma or the closing delimiter end that follows a value. It reports whether another value follows.
+// next consumes the byte after a value, which must be a comma or the given closing delimiter. It reports whether
+// another value follows.
 func (s *scanner) next(end byte) bool {
 	c := s.peek()
 	if c != ',' && c != end {

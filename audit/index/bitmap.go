@@ -56,8 +56,9 @@ func (b *bitmap) last(n int) int {
 	return -1
 }
 
-// match adds to b the rows whose value in column, ANDed with mask, equals want. It examines all rows in the set among,
-// and may examine other rows too. Most rows do not match, so it tests eight rows at a time, two in each 64-bit word.
+// match adds to b the rows of column for which value&mask == want. The parameter among holds the rows that must be
+// examined; other rows may be examined too. Most rows do not match, so it tests eight rows at a time, two in each
+// 64-bit word.
 func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint32) {
 	const half, low = 0x80000000_80000000, 0x7fffffff_7fffffff
 	w, m := uint64(want)<<32|uint64(want), uint64(mask)<<32|uint64(mask)
@@ -83,7 +84,7 @@ func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint3
 	}
 }
 
-// matchSparse is like match, but is faster when among has few rows.
+// matchSparse is like match, but is faster when there are few rows to examine.
 func (b *bitmap) matchSparse(column *[columnSize]byte, among *bitmap, want, mask uint32) {
 	for i, w := range among {
 		for ; w != 0; w &= w - 1 {

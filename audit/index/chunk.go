@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// The numbers of a chunk's columns. A query field that can match several columns has them next to each other.
+// The numbers of a chunk's columns. If a query field can match several columns, those columns are adjacent.
 const (
 	colOffset = iota
 	colTime
@@ -110,7 +110,7 @@ func (c *chunk) appendHeader(b []byte) []byte {
 	return le.AppendUint32(b, crc32.Checksum(b[start:], crcTable))
 }
 
-// readHeader parses the header of the chunk that follows last. For the first chunk, last is nil.
+// readHeader parses a chunk's header. The parameter last is the previous chunk, or nil for the first chunk.
 func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	le := binary.LittleEndian
 	sum := len(b) - 4
@@ -150,7 +150,7 @@ func (t *tail) fits(offset, at int64) bool {
 	return t.rows < maxRows && offset-t.start <= math.MaxUint32 && (t.rows == 0 || delta >= math.MinInt32 && delta <= math.MaxInt32)
 }
 
-// add adds the row of the record in the line at offset.
+// add adds a row for rec, whose line starts at offset.
 func (t *tail) add(rec *chain.Record, offset int64) {
 	if t.rows == 0 {
 		t.baseTime = rec.At
@@ -191,8 +191,8 @@ func (t *tail) appendChunk(b []byte) []byte {
 	return b
 }
 
-// asChunk returns a chunk that describes the tail's current rows, as stored at offset at of the index file. The offset
-// is -1 for rows that are only in memory.
+// asChunk returns a chunk that describes the tail's current rows. The parameter at is the chunk's offset in the index
+// file, or -1 if the rows are only in memory.
 func (t *tail) asChunk(at int64) *chunk {
 	return &chunk{at: at, rows: t.rows, skipped: t.skipped, start: t.start, end: t.end, baseTime: t.baseTime,
 		minTime: t.minTime, maxTime: t.maxTime, maxTimeBefore: t.maxTimeBefore, zeroColumns: t.zeroColumns,
@@ -208,8 +208,7 @@ type columnReader struct {
 	data   [numColumns][columnSize]byte
 }
 
-// open selects the rows that later calls read: those that c describes. They are read from t if t is not nil, and
-// otherwise from the index file.
+// open makes later calls read chunk c. Its rows are read from t if t is not nil, and otherwise from the index file.
 func (w *columnReader) open(file *os.File, t *tail, c *chunk) {
 	w.file, w.tail, w.c, w.loaded = file, t, c, 0
 }

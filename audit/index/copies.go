@@ -13,9 +13,9 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
-// A file that logrotate(8) or another program compressed can only be read sequentially, but a search needs random
-// access. The index therefore keeps a seekable compressed copy next to the file's index. Index.lock is not held while
-// the copy is made. Until the copy exists, searches skip the file and set Page.Partial.
+// A search needs random access, but a file can only be read sequentially if another program, such as logrotate(8), has
+// compressed it. The index therefore keeps a seekable compressed copy next to the file's index. Index.lock is not held
+// while the copy is made. Until the copy exists, searches skip the file and set Page.Partial.
 
 const (
 	tempSuffix = ".tmp" // suffix of an incomplete copy
@@ -23,7 +23,7 @@ const (
 	copyRetryDelay = time.Minute
 )
 
-// copyJob asks for a seekable copy of the compressed audit file at path from, to be written to path to.
+// copyJob holds the path of a compressed audit file, and the path at which to make its seekable copy.
 type copyJob struct{ from, to string }
 
 func (f *logFile) copyPath() string {

@@ -14,8 +14,8 @@
 // The active file has the path of the sink, such as /var/log/lockstep/audit.jsonl. The rotated files are in the same
 // directory, with names that chain.Rotated recognizes. They may be compressed with gzip; offsets always refer to the
 // uncompressed text. A file is ignored if it does not start with '{', has no record in its first MiB, or is a copy of
-// another file. The index of each file is stored in audit.jsonl.index/ (mode 0700), in a file (mode 0600) that is named
-// after the content, so that renaming and compressing do not affect it:
+// another file. Each audit file has an index file (mode 0600) in audit.jsonl.index/ (mode 0700). The index file is
+// named after the audit file's content, so renaming or compressing the audit file does not affect it:
 //
 //	SEQ-HASH.idx    SEQ: sequence number of the first record, 20 digits, or 0
 //	                HASH: 8 bytes of the SHA-256 of its line, in hex
@@ -32,9 +32,9 @@
 //	header = rows 4 | skipped lines 4 | file start 8 | file end 8 | base time 8 | least time 8 | greatest time 8 |
 //	         greatest time before 8 | columns of zeros 4 | 0 8 | checksum of each column 16 x 4 | checksum of all before 4
 //
-// A chunk holds up to 4096 rows, one for each record between its file start and file end. It is written when it is full
-// and more records follow, or when the file is rotated. Until then its rows are in memory and are rebuilt after a
-// restart.
+// A chunk holds up to 4096 rows, one for each record between the offsets "file start" and "file end". A chunk is
+// written when it is full and more records follow, or when the audit file is rotated. Until then its rows are in memory
+// and are rebuilt after a restart.
 //
 //	column  0   offset of the line from the chunk's file start
 //	        1   eventTime minus base time, signed
@@ -53,6 +53,6 @@
 // Records are returned newest first. Files are ordered by the time of their first record, and records within a file by
 // offset. Within a file, eventTime can go backward, because concurrent calls may be recorded in a different order than
 // they began. The time of a position is therefore defined as the greatest eventTime up to that position, which never
-// decreases. A search can therefore resume from (time, file, offset), and the results of several nodes can be merged by
+// decreases. This lets a search resume from (time, file, offset), and lets the results of several nodes be merged by
 // time.
 package index

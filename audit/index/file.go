@@ -42,8 +42,8 @@ type logFile struct {
 	fullyRead      bool   // the file is compressed and fully read, so nothing more will be added
 
 	modified time.Time // modification time of the trail file at the last check
-	// This is when the file's first record was last compared with hash. File timestamps are coarse, so the comparison
-	// is repeated until it has been made more than settleTime after the file was modified.
+	// checkedAt is when the file's first record was last compared with the field hash. File timestamps are coarse, so
+	// the comparison is repeated until checkedAt is more than settleTime after the modification time.
 	checkedAt time.Time
 
 	indexPath string   // path of the index file
@@ -231,7 +231,7 @@ func (f *logFile) indexNewLines(ctx context.Context) error {
 	return nil
 }
 
-// endsLine reports whether the byte before offset at is a newline.
+// endsLine reports whether the byte before the given offset is a newline.
 func endsLine(file io.ReaderAt, at int64) bool {
 	var b [1]byte
 	_, err := file.ReadAt(b[:], at-1)
@@ -272,8 +272,8 @@ func (f *logFile) indexLines(b []byte) (read int, err error) {
 	}
 }
 
-// startTail replaces f.tail with an empty tail that begins at the current read offset. If an old tail is still there,
-// it had no rows and was not written, so the new tail takes over its count of skipped lines.
+// startTail replaces f.tail with an empty tail that begins at the current read offset. An old tail is still there only
+// if it had no rows to write. The new tail then takes over the old tail's count of skipped lines.
 func (f *logFile) startTail() {
 	skipped := uint32(0)
 	if f.tail != nil {

@@ -137,8 +137,8 @@ func (x *Index) update(ctx context.Context) error {
 	return err
 }
 
-// snapshot brings the index up to date and returns snapshots of the files, oldest first. whole is false if part of the
-// trail could not be read.
+// snapshot brings the index up to date and returns snapshots of the files, oldest first. The result whole is false if
+// part of the trail could not be read.
 func (x *Index) snapshot(ctx context.Context) (copies []*logFile, whole bool, err error) {
 	select {
 	case x.lock <- struct{}{}:
@@ -261,7 +261,7 @@ func (x *Index) list() error {
 	if err != nil {
 		return err
 	}
-	// Of several files with the same first record, only the first in names is indexed. That must be the active file.
+	// The active file goes first: if several files begin with the same record, only the first file is indexed.
 	names := []string{filepath.Base(x.path)}
 	for _, e := range entries {
 		if _, _, ok := chain.Rotated(x.path, e.Name()); ok && e.Type().IsRegular() {
@@ -311,8 +311,8 @@ func (x *Index) list() error {
 	return nil
 }
 
-// logFileAt returns the trail file at path, either from known or newly opened. It returns nil if the file is not part
-// of a trail.
+// logFileAt returns the trail file at path. It reuses an entry of the map known if it can. It returns nil if the file
+// is not part of a trail.
 func (x *Index) logFileAt(path string, known map[inode]*logFile) (*logFile, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -342,7 +342,7 @@ func (x *Index) logFileAt(path string, known map[inode]*logFile) (*logFile, erro
 	return f, nil
 }
 
-// removeUnusedFiles removes the index files and seekable copies whose paths are not in used.
+// removeUnusedFiles removes the index files and seekable copies that are missing from the given set of paths.
 func (x *Index) removeUnusedFiles(used map[string]bool) error {
 	entries, err := os.ReadDir(x.dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -33,9 +33,9 @@ type Query struct {
 	Account   string // recipientAccountId, or the account of a resource
 	ReadOnly  *bool
 
-	// Visible is the account on whose behalf the search runs. Only records that name it, as recipientAccountId or as
-	// the account of a resource, are found. All lifts this restriction and shows every record in full, including
-	// records that name no account. One of the two must be set, or nothing is found.
+	// Visible is the account on whose behalf the search runs. The search finds only records that name this account, as
+	// recipientAccountId or as the account of a resource. The field All lifts this restriction and shows every record
+	// in full, including records that name no account. Either Visible or All must be set, or nothing is found.
 	//
 	// Unless All is set, some data is hidden. In the record of a failed call, the resources of other accounts are
 	// hidden, so that the caller cannot learn that they exist. Hidden resources do not match Key or Account. Another
@@ -48,8 +48,8 @@ type Query struct {
 	Bytes int       // maximum total size of the lines; the first line is always returned
 }
 
-// Position is a point in a trail, which is ordered newest first. A search only compares a given Position with the
-// positions of its rows, and never reads at it, so an invalid Position is harmless.
+// Position is a point in a trail, which is ordered newest first. An invalid Position is harmless: a search only
+// compares it with the positions of rows, and never reads the file there.
 type Position struct {
 	Time   int64  // in Unix milliseconds; see the notes on order in the package documentation
 	File   uint64 // id of the file; 0 means that the position is only a time
@@ -106,16 +106,16 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 	}
 }
 
-// predicate requires that at least one of count adjacent columns has a given value.
+// predicate requires a given value in at least one of several adjacent columns.
 type predicate struct {
 	column, count   int
 	want, mask      uint32
 	tested, matched int // rows tested so far, and rows that matched
 }
 
-// cost ranks predicates: a lower cost means that p rules out more rows for each column that it reads, judging by the
-// rows tested so far. The search applies the cheapest predicate first, and reads no more columns of a chunk once all
-// its rows are ruled out.
+// cost ranks predicates by their results so far. A cheaper predicate rules out more rows for each column that it reads.
+// The search applies the cheapest predicate first, and reads no more columns of a chunk once all its rows are ruled
+// out.
 func (p *predicate) cost() float64 {
 	return float64(p.count) / -math.Log((float64(p.matched)+0.5)/(float64(p.tested)+1))
 }
@@ -342,7 +342,7 @@ func (s *search) searchChunk(c *chunk) error {
 	return s.readHits(c)
 }
 
-// applyPredicate keeps the candidate rows that satisfy p. left is the current number of candidates.
+// applyPredicate keeps the candidate rows that satisfy p. The parameter left is the current number of candidates.
 func (s *search) applyPredicate(c *chunk, p *predicate, left int) error {
 	s.anyColumnMatches = bitmap{}
 	for i := p.column; i < p.column+p.count; i++ {
@@ -378,8 +378,8 @@ func (s *search) alreadySearched(c *chunk) bool {
 	}
 }
 
-// isAfterCursor reports whether a row with time at has yet to be searched. The search runs from newest to oldest, so
-// this means that the row is older than s.q.After. Call it only if s.q.After.File is 0.
+// isAfterCursor reports whether a row with the given time has yet to be searched. The search runs from newest to
+// oldest, so this means that the row is older than s.q.After. Call it only if s.q.After.File is 0.
 func (s *search) isAfterCursor(at int64) bool {
 	at = max(at, s.olderFilesMaxTime)
 	return at < s.q.After.Time || s.q.After.With && at == s.q.After.Time

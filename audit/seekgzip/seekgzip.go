@@ -1,8 +1,8 @@
 // Package seekgzip compresses audit trail files with gzip so that they can be read at any offset without decompressing
 // the data before it.
 //
-// Write produces an ordinary gzip file, which gunzip, zcat and any program that supports multiple gzip members (RFC
-// 1952) can read in full. New also reads plain files, and gzip files from other programs, although it reads those only
+// Write produces an ordinary gzip file with multiple members (RFC 1952), so programs such as gunzip and zcat can read
+// all of it. A Reader reads these files, plain files, and gzip files from other programs. It reads the last kind only
 // sequentially.
 //
 // A read returns either the data that was written or an error, because each gzip member and the table have a checksum.
@@ -180,8 +180,8 @@ func (t *Reader) readTable() error {
 	return nil
 }
 
-// Compressed reports whether the file is compressed. ours reports whether it is a complete file from Write, which
-// supports random access.
+// Compressed reports whether the file is compressed. The result ours is true for a complete file from Write. Such a
+// file supports random access.
 func (t *Reader) Compressed() (compressed, ours bool) { return t.zipped, t.blockSize > 0 }
 
 // Size returns the uncompressed size. For a compressed file that Write did not produce, it has to decompress the whole
@@ -277,8 +277,8 @@ func (t *Reader) resetGzip(r io.Reader) (err error) {
 	return noEOF(err)
 }
 
-// skipTo advances to offset at in a file that can only be read sequentially. It returns io.EOF if the offset is past
-// the end.
+// skipTo advances to the given offset in a file that can only be read sequentially. It returns io.EOF if the offset is
+// past the end.
 func (t *Reader) skipTo(at int64) error {
 	if t.unzip == nil || at < t.at {
 		t.at = 0

@@ -10,8 +10,8 @@ import (
 )
 
 // WriterSink is an audit.Sink that writes each batch to a stream in a single write. Write returns once the stream has
-// accepted the bytes, so durability is up to the stream's reader. Write blocks on a pipe that is not being read, which
-// audit.Log detects, and fails on a pipe whose reader is gone.
+// accepted the bytes, so durability is up to the stream's reader. If a pipe is not being read, Write blocks, and
+// audit.Log detects that. If the pipe's reader is gone, Write fails.
 type WriterSink struct {
 	name string
 	to   io.WriteCloser

@@ -157,9 +157,9 @@ func (s *SyslogSink) appendHeader(b, line []byte) []byte {
 	return append(b, " - "...)
 }
 
-// headerValue returns the string value of a JSON field, truncated to the length that a syslog header allows, or "-" if
-// the field is missing. A plain text search for member is enough: its first occurrence is the top-level field, because
-// that field precedes any caller data and quotes within values are escaped.
+// headerValue returns the string value of a JSON field, or "-" if the field is missing. The value is truncated to the
+// length that a syslog header allows. A plain text search finds the right field, because the top-level field precedes
+// any caller data, and quotes within values are escaped.
 func headerValue(line []byte, member string) []byte {
 	_, text, _ := bytes.Cut(line, []byte(member))
 	end := 0
@@ -172,7 +172,7 @@ func headerValue(line []byte, member string) []byte {
 	return text[:end]
 }
 
-// connect ensures that there is a connection that is not known to be dead.
+// connect connects to the collector, unless the current connection still seems to be open.
 func (s *SyslogSink) connect() error {
 	if c := s.conn; c != nil {
 		err, ended := c.hasEnded()

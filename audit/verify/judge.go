@@ -10,7 +10,7 @@ import (
 )
 
 // accept makes r the node's last record, and checks r.event if r is a record such as AuditStarted or AuditHead. The
-// caller has verified r's link in the chain. unreadable is the error from decoding r.event, or nil.
+// caller has verified r's link in the chain. The parameter unreadable is the error from decoding r.event, or nil.
 func (n *node) accept(r *record, unreadable error) {
 	n.recent.add(r.seq(), r.link.Hash)
 	if a := n.anchor; a != nil && a.seq == r.seq() {
@@ -62,9 +62,9 @@ func (n *node) acceptStarted(r *record, e *startedEvent) {
 	}
 }
 
-// foundAtStart reports whether record seq was already in the files when the node started, so that anyone could have
-// added it while the node was stopped. Records after e.Found were written by the starting node itself. If e.Found is 0,
-// every record counts as found.
+// foundAtStart reports whether record seq was already in the files when the node started. If so, anyone could have
+// added the record while the node was stopped. Records after e.Found were written by the starting node itself. If
+// e.Found is 0, every record counts as found.
 func (e *startedEvent) foundAtStart(seq uint64) bool { return e.Found == 0 || seq <= e.Found }
 
 func (n *node) acceptHead(r *record, e *headEvent) {
@@ -135,8 +135,7 @@ func (n *node) checkAnchorFound(r *record, e *anchorFoundEvent) {
 		return
 	default:
 		for _, g := range n.gaps {
-			// An explanation from the same run as r need not be signed yet: the signed head that follows r will cover
-			// it.
+			// An explanation from the same run as r may be unsigned, because the next head will cover it.
 			if g.from <= e.Seq+1 && e.Seq <= g.to && g.isTrustedIn(r.runID()) {
 				n.remarkAt(r, "the sink missed record %d, which the cluster anchored", e.Seq)
 				return
@@ -184,7 +183,7 @@ func (n *node) finishLines() {
 	}
 }
 
-// finishAnchor reports a fault or a remark if the record that the checkpoint names was not found unchanged.
+// finishAnchor reports a fault or a remark if the checkpoint's record is missing or altered.
 func (n *node) finishAnchor() {
 	a := n.anchor
 	switch {
@@ -222,7 +221,7 @@ func (n *node) finishGaps() {
 }
 
 // finishPrefix handles files that begin after record 1. It checks that a record explains why the earlier records are
-// missing. A fault that it finds replaces any fault found before.
+// missing. If this check finds a fault, that fault replaces any earlier one.
 func (n *node) finishPrefix() {
 	p, missing := n.firstAfterMissing, describeRange(1, n.firstAfterMissing.seq()-1)
 	var by explanation

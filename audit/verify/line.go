@@ -28,7 +28,7 @@ type line struct {
 	name           string // eventName
 	time           time.Time
 	isServiceEvent bool   // an event about the trail itself, with eventSource lockstep and eventType AwsServiceEvent
-	details        []byte // a private copy of serviceEventDetails, if service is set
+	details        []byte // a private copy of serviceEventDetails, if isServiceEvent is set
 }
 
 // parse parses a line, given without its newline. If the error is errUnchained, l.node is still valid.
@@ -66,12 +66,13 @@ func isTruncated(b []byte) bool {
 	return bytes.HasPrefix(b, []byte{'{'}) && !chain.Ended(b) && json.NewDecoder(bytes.NewReader(b)).Decode(&object) == io.ErrUnexpectedEOF
 }
 
-// runID identifies the run of the node, from one start to the next stop, that wrote the line. It is valid only if
-// l.isServiceEvent is set. The eventID of such a line begins with a random number that the node chooses at each start.
+// runID identifies the run that wrote the line. A run lasts from a node's start to its next stop. The ID is valid only
+// if l.isServiceEvent is set. The eventID of such a line begins with a random number that the node chooses at each
+// start.
 func (l *line) runID() string { return l.id[:max(0, strings.LastIndexByte(l.id, '-'))] }
 
-// isPrintable reports whether s is non-empty, within the length limit most, and only printable ASCII without spaces.
-// Text from a trail is checked before it is displayed, because the files may come from an untrusted source.
+// isPrintable reports whether s is non-empty, printable ASCII without spaces, and within the given length. Text from a
+// trail is checked before it is displayed, because the files may come from an untrusted source.
 func isPrintable(s string, most int) bool {
 	for _, c := range []byte(s) {
 		if c <= ' ' || c > '~' {

@@ -30,7 +30,7 @@ type badLines struct {
 	why       error
 	count     uint64
 	noNewline bool   // whether the last line lacks its newline
-	corrupt   bool   // some line has damage other than being cut short, which a failed write cannot explain
+	corrupt   bool   // a failed write cannot explain some line, because it is not merely cut short
 	pending   bool   // a later AuditStarted record may still explain the lines as the result of a crash
 	seq       uint64 // the record that is missing at this location; 0 if none is
 }
@@ -61,8 +61,8 @@ type gap struct {
 }
 
 // vouched tracks whether an explanation can be trusted. An explanation is a record that says why earlier records are
-// missing. An attacker who truncates a stopped node's files can also append an explanation, so it is trusted only if
-// the node signed it before its next restart.
+// missing. An attacker who truncates a stopped node's files can also append an explanation. An explanation is therefore
+// trusted only if the node signed it before its next restart.
 type vouched struct {
 	run         string // the run ID that the explanation claims; see line.runID
 	signed      bool   // a signed head from the same run covers the explanation
@@ -77,8 +77,8 @@ func (v *vouched) noteHead(run string) {
 	v.signed = !v.maybeForged
 }
 
-// noteStart updates v for an AuditStarted record. found says that the explanation was already in the files when the
-// node started.
+// noteStart updates v for an AuditStarted record. The parameter found says that the explanation was already in the
+// files when the node started.
 func (v *vouched) noteStart(found bool) { v.maybeForged = v.maybeForged || found && !v.signed }
 
 // isTrustedIn reports whether the explanation can be trusted when checking a record from the given run of the node. The
@@ -103,8 +103,8 @@ type node struct {
 	bad           *badLines
 	gap           *gap // a gap that is waiting for the record that explains it
 	branch        *gap // records whose numbers were used again; an AuditStarted record must explain them
-	// suspect is a record that has the expected sequence number, but whose prev differs from the hash of n.last. One of
-	// these two records was altered, and the record after suspect shows which.
+	// suspect is a record that has the expected sequence number, but whose link.Prev differs from the last record's
+	// hash. One of these two records was altered, and the next record shows which.
 	suspect *record
 
 	firstAfterMissing  *record // the first record, if it is not record 1
@@ -234,7 +234,7 @@ func (n *node) noteUnchained(at place, before *badLines) {
 func (n *node) add(r *record) {
 	n.noteFile(r.file)
 	if r.altered && r.link.Prev == n.expectedLink().Prev {
-		// r links to the previous record, so use the expected number: r's may be altered.
+		// r's sequence number may be the altered part. r links to the previous record, so use the expected number.
 		r.link.Seq = n.expectedLink().Seq
 	}
 	f := &n.result
@@ -283,8 +283,8 @@ func (n *node) checkLink(r *record) bool {
 	switch {
 	case follows:
 	case n.gap != nil && n.branch == nil && r.seq() > n.last.seq()+1:
-		// A second gap follows an unexplained gap. The records between them are the start of a batch whose write failed
-		// too, and they report the losses of other sinks. Merge the gaps: one AuditRecordsMissed record must cover
+		// A second gap follows an unexplained gap. The records between the gaps report the losses of other sinks. They
+		// are the start of a batch whose write failed too. Merge the gaps: one AuditRecordsMissed record must cover
 		// both.
 		n.gap.to = r.seq() - 1
 	case n.hasPending() && (n.gap != nil || n.branch != nil || r.seq() <= n.last.seq()+1):
@@ -344,8 +344,8 @@ func (n *node) checkFirst(r *record) bool {
 }
 
 // handleRewind handles a record whose sequence number was already seen. This can be legitimate after an unclean stop.
-// The node resumes its chain from the last record of its first sink. If the sink that wrote these files had received
-// more records, their numbers are used again, and those extra records are not part of the chain.
+// The node resumes its chain from the last record of its first sink. These files may come from another sink, which had
+// received more records. Those extra records are not part of the chain, and their numbers are used again.
 func (n *node) handleRewind(r *record) {
 	_, start := r.event.(*startedEvent)
 	hash, known := n.recent.lookup(r.seq() - 1)
@@ -365,7 +365,7 @@ func (n *node) handleRewind(r *record) {
 	}
 }
 
-// discardFrom forgets everything learned from the records from seq on, because they are not part of the chain.
+// discardFrom forgets everything learned from record seq and later records, because they are not part of the chain.
 func (n *node) discardFrom(seq uint64) {
 	n.recent, n.heads = n.recent[:n.recent.index(seq)], n.heads[:n.heads.index(seq)]
 	n.result.SignedSeq, n.lastHeadSeq = min(n.result.SignedSeq, seq-1), min(n.lastHeadSeq, seq-1)
@@ -390,8 +390,9 @@ func (m *missedEvent) covers(from, to uint64) bool {
 	return m.AfterSeq < m.From && m.From <= from && m.To >= to
 }
 
-// explain checks whether r explains the pending gap, branch or bad lines before it, and clears them if so. If r is an
-// AuditRecordsMissed record about other records, they stay pending. Any other record makes them a fault.
+// explain checks whether r explains the pending gap, branch or bad lines before it, and clears them if so. These
+// problems stay pending if r is an AuditRecordsMissed record about a different range. Any other record turns them into
+// a fault.
 func (n *node) explain(r *record) {
 	m, isMissed := r.event.(*missedEvent)
 	switch {
@@ -469,8 +470,8 @@ func (n *node) isFromSink(name string) bool {
 	return n.sink == name
 }
 
-// precedesFirstRecord reports whether the deleted file that e describes came directly before the first record in the
-// files. Records that the sink missed may lie between the two. run is the run ID of e's record.
+// precedesFirstRecord reports whether e describes a deleted file that came directly before the first remaining record.
+// Records that the sink missed may lie between the two. The parameter run is the run ID of e's record.
 func (n *node) precedesFirstRecord(e *removedEvent, run string) bool {
 	if n.firstAfterMissing == nil {
 		return false
@@ -505,7 +506,8 @@ func (n *node) explainPrefix(r *record, sink, format string, args ...any) {
 func clip(s string) string { return s[:min(len(s), maxNodeName)] }
 
 // resolveSuspect reports a fault for n.last or n.suspect, which have consecutive numbers but whose hashes do not link.
-// It uses the following record, next, to decide which of the two was altered. next is nil at the end of the trail.
+// The record after them shows which of the two was altered. The parameter next is that record, or nil at the end of the
+// trail.
 func (n *node) resolveSuspect(next *record) {
 	before, r := n.last, n.suspect
 	h, isHead := r.event.(*headEvent)

@@ -1,21 +1,21 @@
 // Package verify checks the files of an audit trail offline. It verifies that they hold everything that the nodes
 // wrote, unchanged and in order.
 //
-// Every line that a node's audit key or a checkpoint vouches for must be present byte for byte. Otherwise the report
-// names, for each node, the first record that is altered, missing, repeated, moved or foreign. The trail itself
+// If a node's audit key or a checkpoint vouches for a line, that line must be present byte for byte. Otherwise the
+// report names, for each node, the first record that is altered, missing, repeated, moved or foreign. The trail itself
 // explains some gaps: a sink that failed, a file that retention deleted, or an unclean stop. If the explanation is
 // consistent with the files, such a gap is a remark rather than a fault. Memory use is bounded however long the files
 // are.
 //
 // Each line has its own hash, so any changed bit in a complete line is detected. However, an attacker who can write the
-// files can replace some records together with their hashes: the records after the last signed head, and a record just
-// before a gap left by a failed sink. Without a checkpoint, a truncated trail looks like a trail that simply ended
-// earlier, and the node's key is taken from the trail itself.
+// files can replace some records together with their hashes. This is possible after the last signed head, and for the
+// record just before the gap that a failed sink leaves. Without a checkpoint, a truncated trail looks like a trail that
+// simply ended earlier, and the node's key is taken from the trail itself.
 //
 // The most important invariant concerns records that explain why signed records are missing, such as the report of a
 // deleted file or a failed sink. An attacker who can truncate a file can also append such an explanation, so it counts
-// only if a later head signs it. In two cases the node must also have signed that head before its next restart: if the
-// beginning of the trail is missing, and if the missing record is the one that the cluster stored as the node's anchor.
+// only if a later head signs it. The rule is stricter if the beginning of the trail or the node's anchored record is
+// missing: the node must then have signed that head before its next restart.
 package verify
 
 import (
@@ -245,8 +245,8 @@ func sortFiles(files []File) ([]fileStart, error) {
 	return all, nil
 }
 
-// findStart determines where f belongs in the trail. It uses the first record whose hash the next record confirms, so
-// that a damaged first line does not put the file in the wrong place.
+// findStart determines where f belongs in the trail. It uses the first record that a later record links to, so that a
+// damaged first line does not put the file in the wrong place.
 func findStart(f File) (fileStart, error) {
 	s := fileStart{File: f}
 	in, err := f.Open()
@@ -323,8 +323,8 @@ func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
 	}
 }
 
-// verifyFile verifies one file. Lines that are not records are attributed to the node of the previous record in the
-// file or, if there is none, of the next record.
+// verifyFile verifies one file. A line that is not a record is attributed to the node that wrote the previous record in
+// the file. If there is no previous record, the next record decides.
 func (v *verifier) verifyFile(f fileStart) (err error) {
 	in, err := f.Open()
 	if err != nil {

@@ -22,9 +22,9 @@ type BackoffConfig struct {
 	WaitingPerSource int // maximum number of responses delayed at once for one source, 32 by default
 }
 
-// Backoff delays the responses to failed authentication. It counts the failures of each pair of source and claimed
-// identity, and the number of failing identities per source. The longer of the two resulting delays applies. A source
-// is an IPv4 address or an IPv6 /64, the typical allocation of one subscriber.
+// Backoff delays the responses to failed authentication. It keeps two counts: the failures of each claimed identity at
+// a source, and the failing identities at that source. The longer of the two resulting delays applies. A source is an
+// IPv4 address or an IPv6 /64, the typical allocation of one subscriber.
 //
 // Callers behind one NAT share their source's delay, but only for failed attempts. Once a source has reached the
 // longest delay, further identities from it are not recorded, because they could not increase the delay. With the
@@ -175,8 +175,8 @@ func (b *Backoff) hashSource(source string) uint64 {
 	}
 }
 
-// hashPair hashes a source and an identity. group is the source's hash. The identity is hashed with a different seed,
-// because the XOR of two equal hashes would be 0.
+// hashPair hashes a source and an identity. The parameter group is the source's hash. The identity is hashed with a
+// different seed, because the XOR of two equal hashes would be 0.
 func (b *Backoff) hashPair(group uint64, identity string) uint64 {
 	return group ^ maphash.String(b.identitySeed, identity)
 }

@@ -1,6 +1,6 @@
 // Package limit limits the load that one caller can put on a node. Backoff delays the responses to failed
-// authentication, Quota limits the request rate of an identity, and Source determines the client address that both of
-// them and the audit trail use.
+// authentication. Quota limits the request rate of an identity. Source determines the client's address, for these
+// limits and for the audit trail.
 //
 // Memory use is bounded by the configuration, whatever callers send. No caller-chosen data is stored, only hashes with
 // a per-process seed. A successful request normally takes no lock. The exceptions are an identity with recent failures,

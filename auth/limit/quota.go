@@ -121,8 +121,8 @@ func (q *Quota) Take(identity string) (ok bool, retry time.Duration) {
 	}
 }
 
-// claim assigns a bucket to key and counts the first request. It does both under the lock, because a bucket with no
-// counted request is full, and another identity could take it. It returns false if it lost a race with another request.
+// claim assigns a bucket to key and counts the first request. Both happen under the lock: until a request is counted,
+// the bucket is full, and another identity could take it. The result is false if another request won a race.
 func (q *Quota) claim(key uint64, now time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -141,8 +141,8 @@ func (q *Quota) claim(key uint64, now time.Duration) bool {
 }
 
 // find returns the bucket that key owns, or else a bucket that key may claim, or nil if all are in use. The search ends
-// at the first bucket that was never used. No key can be stored beyond it, because a used bucket never returns to that
-// state.
+// at the first bucket that was never used. No key can be stored beyond that bucket, because a used bucket never becomes
+// unused again.
 //
 // The result full is the bucket's fullAt. A compare-and-swap of fullAt from this value succeeds only while key still
 // owns the bucket. The reason is the order of the accesses: find reads fullAt before the owner, while claim clears the

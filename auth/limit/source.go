@@ -12,14 +12,14 @@ const (
 )
 
 // Source returns the address of the client that sent a request. The TCP peer is the client, unless it is a trusted
-// proxy. In that case Source reads forwarded, the values of all X-Forwarded-For lines in order, from the right, where
-// the nearest proxy appended its entry. The first untrusted address is the client, and all entries to its left are
-// unverified claims of that client. If all addresses are trusted, the leftmost is the client.
+// proxy. In that case Source uses the parameter forwarded, which holds all X-Forwarded-For lines in order. It reads the
+// entries from the right, where the nearest proxy appended its own. The first untrusted address is the client, and all
+// entries to its left are unverified claims of that client. If all addresses are trusted, the leftmost is the client.
 //
 // Source stops early at an entry that is not an address, or after maxHops entries. It then returns the last address
 // that it accepted, so the request is attributed to that proxy. Addresses may have a port, but the result has no port
-// or zone. IPv4-mapped IPv6 addresses are converted to IPv4, so trusted must list them as IPv4 prefixes. A peer that is
-// not an IP address, such as a Unix socket, is returned unchanged.
+// or zone. IPv4-mapped IPv6 addresses are converted to IPv4, so a trusted proxy needs an IPv4 prefix for such an
+// address. A peer that is not an IP address, such as a Unix socket, is returned unchanged.
 func Source(peer string, forwarded []string, trusted []netip.Prefix) string {
 	source, ok := parseAddr(peer)
 	if !ok {

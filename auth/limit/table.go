@@ -38,8 +38,8 @@ func newTable(entries int, forget time.Duration) *table {
 	return &table{forgetAfter: forget, sets: make([]set, (entries+slotsPerSet-1)/slotsPerSet)}
 }
 
-// update changes the failure count of key by the amount by, and returns the new count. If key is not in the table, it
-// is inserted only if add is true; otherwise the result is 0.
+// update changes the failure count of key by the given amount, and returns the new count. The parameter add says
+// whether to insert a missing key. If the key stays missing, the result is 0.
 func (t *table) update(key uint64, now time.Duration, by int, add bool) int {
 	key = hashKey(key)
 	s := t.set(key)

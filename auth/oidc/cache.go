@@ -7,14 +7,14 @@ import (
 
 // Limits of the cache of issuers' keys.
 const (
-	// Fetched keys are fresh, that is, used without a new fetch, for as long as the issuer's Cache-Control header says,
-	// within minFresh and maxFresh. defaultFresh applies if the header gives no time.
+	// Keys are used without a new fetch while they are fresh. The issuer's Cache-Control header says how long that is,
+	// between minFresh and maxFresh. If the header gives no time, defaultFresh applies.
 	minFresh     = 5 * time.Minute
 	defaultFresh = time.Hour
 	maxFresh     = 24 * time.Hour
 	maxStale     = 24 * time.Hour // how long expired keys are still used while the issuer is unreachable
-	// While an issuer is failing and its expired keys are still in use, it is tried at most once per staleInterval, so
-	// that it does not delay every login.
+	// A failing issuer is tried at most once per staleInterval while its expired keys are still usable. This keeps the
+	// issuer from delaying every login.
 	staleInterval = 5 * time.Second
 	// Fetches for unknown key ids are spaced by this interval, so that made-up ids cannot flood the issuer.
 	refetchInterval  = 30 * time.Second
@@ -53,7 +53,7 @@ type keySet struct {
 
 // pendingFetch is one fetch, shared by all callers that wait for it.
 type pendingFetch struct {
-	done         chan struct{} // closed once set and err are final
+	done         chan struct{} // closed once the fields set and err are final
 	set          *keySet
 	err          error
 	retryWaiters int // guarded by Verifier.mu: logins waiting despite an earlier failure
@@ -89,8 +89,8 @@ func (v *Verifier) currentKeys(ctx context.Context, p *Provider) (*keySet, error
 	return nil, err
 }
 
-// refetchKeys is called when a token's signing key is not in set. It returns newer keys, fetching them if necessary. If
-// an unknown key has already caused a fetch within refetchInterval, it returns set unchanged.
+// refetchKeys is called when the given key set lacks a token's signing key. It returns newer keys, fetching them if
+// necessary. It returns the same key set if an unknown key has already caused a fetch within refetchInterval.
 func (v *Verifier) refetchKeys(ctx context.Context, p *Provider, set *keySet) (*keySet, error) {
 	v.mu.Lock()
 	now := v.now()

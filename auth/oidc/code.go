@@ -63,7 +63,7 @@ func (v *Verifier) Redeem(ctx context.Context, p *Provider, c Code) (token strin
 	return token, err
 }
 
-// withEndpoint looks up an endpoint in the issuer's discovery document and calls use with it.
+// withEndpoint looks up an endpoint in the issuer's discovery document and passes it to the given function.
 func (v *Verifier) withEndpoint(ctx context.Context, p *Provider, name string,
 	use func(context.Context, *http.Client, string, map[string]any) error) error {
 	ctx, cancel := context.WithTimeout(ctx, v.timeout)

@@ -139,8 +139,7 @@ func (v *Verifier) checkRedirect(request *http.Request, via []*http.Request) err
 }
 
 // freshness returns how long a response is fresh according to its Cache-Control header (RFC 9111, 5.2.2). The result is
-// at least minFresh, so that not every login causes a fetch, and at most maxFresh, so that a withdrawn key stops
-// working.
+// at least minFresh, to avoid a fetch for every login. It is at most maxFresh, so that a withdrawn key stops working.
 func freshness(header http.Header) time.Duration {
 	fresh := defaultFresh
 	for directive := range strings.SplitSeq(strings.Join(header.Values("Cache-Control"), ","), ",") {

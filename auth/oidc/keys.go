@@ -85,8 +85,8 @@ func parseKeys(document []byte) ([]key, error) {
 	return keys, nil
 }
 
-// checkKeys validates a JWK Set that a user configures. It is stricter than parseKeys: an unusable key is an error,
-// unless the key is merely not meant for signatures. The error text is worded to follow "The JWK Set".
+// checkKeys validates a JWK Set that a user configures. It is stricter than parseKeys: it skips keys for purposes other
+// than signing, but any other unusable key is an error. The error text is worded to follow "The JWK Set".
 func checkKeys(document string) error {
 	entries, err := parseSet([]byte(document))
 	if err != nil {

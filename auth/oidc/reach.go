@@ -52,8 +52,8 @@ func ParseReach(places []string) (r Reach, err error) {
 	return r, nil
 }
 
-// checkAddress returns an error if an issuer may not be contacted at an address. host is the name or address that
-// resolved to it.
+// checkAddress returns an error if an issuer may not be contacted at an address. The parameter host is the host as
+// written in the URL, before it was resolved.
 func (r *Reach) checkAddress(ctx context.Context, host string, at netip.AddrPort) error {
 	address := unembedIPv4(at.Addr())
 	within := func(n netip.Prefix) bool { return n.Contains(address) }
@@ -87,7 +87,7 @@ var forbiddenNetworks = []netip.Prefix{
 	netip.MustParsePrefix("fd00:42::42/128"),        // Scaleway
 }
 
-// isForbiddenAddr reports whether a must never be dialed: it is link-local, multicast, unspecified or in
+// isForbiddenAddr reports whether an address must never be dialed: it is link-local, multicast, unspecified or in
 // forbiddenNetworks. Loopback and private addresses are allowed.
 func isForbiddenAddr(a netip.Addr) bool {
 	return a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsUnspecified() ||
@@ -135,7 +135,7 @@ func (r *Reach) dial(ctx context.Context, network, address string) (net.Conn, er
 // Rate limits for fetches. Unauthenticated callers can submit tokens, so they control when fetches happen. After an
 // idle period a burst of fetches may start at once, followed by one fetch per interval. There are three limits: for all
 // fetches together, for each issuer, and for each Provider.Owner. An owner over its limit is not refused. Instead it
-// may use only half of the other two bursts, which leaves the rest for other owners.
+// may use only half of the total burst and half of the issuer's burst, which leaves the rest for other owners.
 const (
 	burstAll, intervalAll = maxCachedIssuers, 50 * time.Millisecond
 	// One issuer needs a sizable burst, because each account that trusts it fetches the keys separately.

@@ -55,7 +55,7 @@ type token struct {
 	claims    map[string]any
 }
 
-// Peek returns a token's issuer without verifying anything, so that the caller can find the provider to verify it with.
+// Peek returns a token's issuer without verifying anything. The caller uses the issuer to find the provider for Verify.
 // The error is an *Error with the failure Malformed.
 func Peek(raw string) (issuer string, err error) {
 	t, err := parseToken(raw)
@@ -210,8 +210,8 @@ func (t *token) readStrings(c *Claims) error {
 	return nil
 }
 
-// flatten stores value under name, or the fields of an object under names that start with name. It returns false if a
-// limit is exceeded or a name is a duplicate.
+// flatten stores a claim's value in the map. If the value is an object, each field is stored as name/field. It returns
+// false if a limit is exceeded or a name is a duplicate.
 func flatten(to map[string][]string, name string, value any) bool {
 	if object, ok := value.(map[string]any); ok {
 		for inner, value := range object {

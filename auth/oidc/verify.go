@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	leeway       = 5 * time.Minute // leeway is the allowed clock skew after exp, as in AWS STS, and before nbf and iat.
+	leeway       = 5 * time.Minute // allowed clock skew for exp (as in AWS STS), nbf and iat
 	maxKeysTried = 16              // keys to try for one token
 )
 

@@ -2,8 +2,8 @@ package policy
 
 import "slices"
 
-// Assuming returns a copy of the document that assumes the best case for some condition keys: those for which free
-// returns true. Allow statements lose their conditions on those keys, and Deny statements with such a condition are
+// Assuming returns a copy of the document that assumes the best case for some condition keys. The function free selects
+// those keys. Allow statements lose their conditions on those keys, and Deny statements with such a condition are
 // dropped. If the result denies a request, the original document denies it for all values of those keys. Use the result
 // only for analysis, never to authorize a request.
 func (d *Document) Assuming(free func(name string) bool) *Document {

@@ -30,9 +30,9 @@ type condition struct {
 	matcher    valueMatcher
 }
 
-// holds reports whether the request satisfies the condition. deny says that the condition is in a Deny statement. This
-// matters if a policy variable has no value. A comparison with such a variable is false, except that a negated operator
-// in a Deny statement is true.
+// holds reports whether the request satisfies the condition. The parameter deny says that the condition is in a Deny
+// statement. This matters if a policy variable has no value. A comparison with such a variable is normally false, but
+// it is true for a negated operator in a Deny statement.
 func (c *condition) holds(e *evaluation, deny bool) bool {
 	values, present := e.lookUp(c.name, c.sub)
 	switch {
@@ -41,9 +41,9 @@ func (c *condition) holds(e *evaluation, deny bool) bool {
 	case !present && c.ifExists:
 		return true
 	}
-	// every says whether all of the request's values must pass, rather than at least one. ForAllValues requires this.
-	// So does a plain negated operator such as StringNotEquals, which means "no value matches". Both hold if there are
-	// no values.
+	// The variable every says whether all of the request's values must pass, rather than at least one. ForAllValues
+	// requires this. So does a plain negated operator such as StringNotEquals, which means "no value matches". Both
+	// hold if there are no values.
 	every := c.quantifier == forAll || c.quantifier == noQuantifier && c.negated
 	if !present || c.quantifier != noQuantifier && values.Len() == 1 && values.At(0) == "" {
 		return every // A set operator treats a single empty string as an empty set.

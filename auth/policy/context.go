@@ -2,10 +2,10 @@ package policy
 
 // Context provides the condition keys of one request.
 //
-// name is in lower case, because condition keys are case-insensitive. A key that ends in a tag name or an encryption
-// context key is looked up in two parts, name and sub. "aws:PrincipalTag/Team" becomes ("aws:principaltag", "Team"),
-// and aws:ResourceTag and aws:RequestTag work the same way. "kms:EncryptionContext:App" becomes
-// ("kms:encryptioncontext", "App"). All other keys, including those of identity providers, have an empty sub.
+// name is in lower case, because condition keys are case-insensitive. Some condition keys end in a tag name or an
+// encryption context key. These are looked up in two parts, name and sub. "aws:PrincipalTag/Team" becomes
+// ("aws:principaltag", "Team"), and aws:ResourceTag and aws:RequestTag work the same way. "kms:EncryptionContext:App"
+// becomes ("kms:encryptioncontext", "App"). All other keys, including those of identity providers, have an empty sub.
 //
 // sub is spelled as in the policy. An implementation must compare it case-insensitively, as AWS does for the tag keys
 // and encryption context keys within a condition key.

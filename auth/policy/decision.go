@@ -72,8 +72,8 @@ func (v Via) String() string {
 // account, so it must not reach a caller who is denied.
 type Reason uint8
 
-// These are the possible reasons. The table reasons, below, has a sentence for each. "Silent" means that a policy has
-// no statement that allows the request, and "Foreign" that the resource belongs to another account.
+// These are the possible reasons. The table below has a sentence for each. "Silent" means that a policy has no
+// statement that allows the request, and "Foreign" that the resource belongs to another account.
 const (
 	NothingAllows       Reason = iota // the zero value
 	DeniedByStatement                 // explicit deny

@@ -103,8 +103,8 @@ func (q *Query) findGrant() (id string, via Via, ok bool) {
 	return id, via, ok
 }
 
-// withKeyStatement records the key policy statement that allowed the caller. It becomes the deciding statement, or the
-// Delegation if another policy decided.
+// withKeyStatement records the key policy statement that allowed the caller. That statement is the deciding one, unless
+// another policy decided. In that case it is stored in d.Delegation.
 func (d Decision) withKeyStatement(doc *Document, statement int) Decision {
 	if d.Document == nil && d.Source == FromKeyPolicy {
 		d.Document, d.Statement = doc, statement
@@ -175,7 +175,7 @@ func (q *Query) decideWithoutKeyPolicy() Decision {
 	return q.decideByIdentity(IdentityAllows, IdentitySilent)
 }
 
-// decideVia decides on a caller whom the key policy or a grant names in the way given by via. It follows the table of
+// decideVia decides on a request, given how the key policy or a grant names the caller. It follows the table of
 // resource-based policies and implicit denies in the IAM User Guide.
 func (q *Query) decideVia(via Via, source Source) Decision {
 	d := q.decisionForVia(via, source)
@@ -270,9 +270,9 @@ func (d *Document) bestAllow(q *Query) (index int, best Via) {
 	return index, best
 }
 
-// find returns the index of the first Deny statement (or Allow statement, if deny is false) that applies to the
-// request, or -1. The statements of an identity policy have no principal, and apply to the identity that the policy is
-// attached to.
+// find returns the index of the first statement that applies to the request, or -1. The parameter deny selects whether
+// it looks for Deny or Allow statements. The statements of an identity policy have no principal, and apply to the
+// identity that the policy is attached to.
 func (d *Document) find(q *Query, deny bool) int {
 	if d == nil || deny && !d.hasDeny {
 		return -1

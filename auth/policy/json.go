@@ -36,7 +36,7 @@ type jsonField struct {
 	value  node
 }
 
-// list returns the items of an array, or a list of just n if n is not an array.
+// list returns the items of an array. Any other node becomes a list of one item.
 func (n *node) list() []node {
 	if n.kind == '[' {
 		return n.items

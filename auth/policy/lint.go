@@ -13,7 +13,7 @@ type Warning struct {
 }
 
 // Lint returns warnings about likely mistakes in a document, in the order of its text. It checks an action's name only
-// if the vocabulary words has actions of the same service.
+// if the vocabulary has actions of the same service.
 func Lint(d *Document, words *Vocabulary) []Warning {
 	if d == nil || d.kind == 0 {
 		return nil

@@ -29,8 +29,8 @@ const (
 	OnNothing = "*"
 )
 
-// checkActionResources warns about resources that none of the statement's actions apply to, and about actions that
-// apply to none of its resources.
+// checkActionResources warns about a resource that fits none of the statement's actions, and about an action that fits
+// none of the statement's resources.
 func (l *linter) checkActionResources(actions, resources *jsonField) {
 	var all []string // the resource types of all the actions
 	judged, impossible := true, false
@@ -69,7 +69,7 @@ func (l *linter) checkActionResources(actions, resources *jsonField) {
 	}
 }
 
-// resourceTypesOf returns the resource types of the actions that match the pattern text, or nil if they are not known.
+// resourceTypesOf returns the resource types of the actions that match a pattern, or nil if the types are unknown.
 func (l *linter) resourceTypesOf(text string) (on []string) {
 	pattern, _ := compilePattern(strings.ToLower(text), syntax{wildcards: true, fold: true})
 	var e evaluation
@@ -94,7 +94,7 @@ func canMatchAnyType(resource string, on []string) bool {
 	return slices.ContainsFunc(on, func(one string) bool { return canMatchType(resource, one) })
 }
 
-// canMatchType reports whether a policy's resource pattern can match a KMS resource of the type on.
+// canMatchType reports whether a policy's resource pattern can match a KMS resource of the given type.
 func canMatchType(resource, on string) bool {
 	if resource == "*" || on == OnNothing {
 		return resource == "*"
@@ -115,7 +115,7 @@ func canMatchPrefix(pattern, prefix string) bool {
 	return strings.HasPrefix(pattern[:at], prefix) || strings.HasPrefix(prefix, pattern[:at])
 }
 
-// invalidARNReason returns the reason why no key or alias can have the ARN, or "" if the ARN is possible.
+// invalidARNReason explains why an ARN cannot belong to a key or alias. It returns "" if it finds no problem.
 func invalidARNReason(arn string) string {
 	parts := strings.SplitN(arn, ":", 6)
 	switch {

@@ -173,8 +173,8 @@ func (c *compiler) statement(n *node) statement {
 	return s
 }
 
-// elementOrNegation returns the statement's element named is or isNot, such as Action or NotAction, and reports whether
-// it found isNot. The statement must have exactly one of the two.
+// elementOrNegation returns an element of the statement or its negation, such as Action or NotAction. It reports
+// whether it found the negation. The statement must have exactly one of the two.
 func (c *compiler) elementOrNegation(n *node, is, isNot string) (*jsonField, bool) {
 	m, not := n.field(is), n.field(isNot)
 	switch {

@@ -113,8 +113,9 @@ func (v *element) resolve(e *evaluation) (string, bool) {
 
 // glob reports whether text matches p. The stars divide p into parts. The first part must match at the start of text,
 // and the last part at the end. Each part in between is matched at its first occurrence. No backtracking is needed,
-// because the next star can match any text that an early match leaves over. This also holds for stars that cannot match
-// a colon: they come before all other stars, and a part between two of them always matches the same number of colons.
+// because the next star can match any text that an early match leaves over. This also holds for a starSegment, which
+// cannot match a colon. Such stars come before all other stars, and the part between two of them always matches the
+// same number of colons.
 func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation) bool {
 	n := p.matchPrefix(p.elements[:p.firstStar], text, values, e)
 	if n < 0 || p.firstStar == len(p.elements) {
@@ -150,7 +151,7 @@ func (v *element) literalText(values *[maxVariables]string) string {
 	return v.text
 }
 
-// matchPrefix matches a part that has no stars at the start of text. It returns the number of bytes matched, or -1.
+// matchPrefix matches a star-free part against the start of text. It returns the number of bytes matched, or -1.
 func (p *pattern) matchPrefix(part []element, text string, values *[maxVariables]string, e *evaluation) int {
 	pos := 0
 	for i := range part {
@@ -182,7 +183,7 @@ func (p *pattern) matchPrefix(part []element, text string, values *[maxVariables
 	return pos
 }
 
-// matchSuffix matches a part that has no stars at the end of text. It returns the number of bytes matched, or -1.
+// matchSuffix matches a star-free part against the end of text. It returns the number of bytes matched, or -1.
 func (p *pattern) matchSuffix(part []element, text string, values *[maxVariables]string, e *evaluation) int {
 	end := len(text)
 	for i := len(part) - 1; i >= 0; i-- {
@@ -227,9 +228,9 @@ func joinLiterals(part []element, size int, values *[maxVariables]string) string
 	return b.String()
 }
 
-// search finds the first match in text of a part that has no stars. It returns the match's offset and size, or a size
-// of -1. Plain text is found in a single pass. If the part has ? wildcards or the pattern ignores case, every position
-// is tried.
+// search finds the first place where a star-free part matches in text. It returns the match's offset and size, or a
+// size of -1. Plain text is found in a single pass. If the part has ? wildcards or the pattern ignores case, every
+// position is tried.
 func (p *pattern) search(part []element, hasQuestion bool, text string, values *[maxVariables]string, e *evaluation) (
 	from, size int) {
 	if e.exhausted() {
@@ -263,8 +264,8 @@ func (p *pattern) search(part []element, hasQuestion bool, text string, values *
 	return 0, -1
 }
 
-// foldPrefix returns the length of the prefix of text that equals want ignoring case, or -1. The length may differ from
-// len(want), because the upper and lower case of some characters have different lengths in UTF-8.
+// foldPrefix returns the length of the wanted prefix in text, ignoring case, or -1 if text lacks it. The length may
+// differ from len(want), because the upper and lower case of some characters have different lengths in UTF-8.
 func foldPrefix(text, want string) int {
 	if len(text) >= len(want) && strings.EqualFold(text[:len(want)], want) {
 		return len(want)
@@ -306,8 +307,8 @@ func foldSuffix(text, want string) int {
 	return len(text) - end
 }
 
-// matchAny compares text with each pattern. It returns yes if any pattern matches, otherwise unresolved if any pattern
-// is unresolved, and otherwise no.
+// matchAny compares text with each pattern. The result is yes if any pattern matches. If none does, the result is no,
+// unless some pattern is unresolved: then the result is unresolved too.
 func matchAny(patterns []pattern, text string, e *evaluation) matchResult {
 	result := no
 	for i := range patterns {
@@ -452,8 +453,8 @@ func parseVariable(text string) (element, int, string) {
 var keyFamilyPrefixes = [...]string{"aws:principaltag/", "aws:resourcetag/", "aws:requesttag/",
 	"kms:encryptioncontext:"}
 
-// splitKey splits a condition key into the name to look up in a Context and, for a key in families, the part after the
-// '/' or ':'.
+// splitKey splits a condition key into the two arguments of Context.Lookup. If the key starts with one of
+// keyFamilyPrefixes, sub is the part after that prefix. Otherwise sub is empty.
 func splitKey(key string) (name, sub string) {
 	for _, family := range keyFamilyPrefixes {
 		if n := len(family); len(key) > n && strings.EqualFold(key[:n], family) {

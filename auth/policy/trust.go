@@ -1,6 +1,6 @@
 package policy
 
-// Names reports whether some statement of a trust policy would allow the caller the action if conditions were ignored.
+// Names reports whether an Allow statement of a trust policy matches the caller and the action. It ignores conditions.
 func Names(d *Document, r *Request) bool {
 	if d == nil || d.kind != TrustPolicy || !r.Caller.isComplete() {
 		return false

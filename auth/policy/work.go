@@ -1,7 +1,7 @@
 package policy
 
-// MaxWork is the budget for all policy evaluations of one request, and corresponds to a few milliseconds. The largest
-// set of ordinary policies that a caller can have uses a fifth of it; see BenchmarkEvaluateFull.
+// MaxWork is the budget for all policy evaluations of one request, and corresponds to a few milliseconds. A caller with
+// the largest possible set of ordinary policies uses a fifth of the budget; see BenchmarkEvaluateFull.
 const MaxWork Work = 400_000
 
 // Work is a remaining budget for policy evaluation, in units of about ten nanoseconds. Comparing a value costs one

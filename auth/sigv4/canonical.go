@@ -33,8 +33,8 @@ func checkRequestLine(r *Request) error {
 }
 
 // isNormalPath reports whether every client and router would interpret a raw path in the same way. The path must be
-// absolute and have only complete escapes. It must contain nothing, escaped or not, that normalization (RFC 3986,
-// section 5.2.4) or the merging of slashes would remove.
+// absolute and have only complete escapes. A segment is refused if normalization (RFC 3986, section 5.2.4) or the
+// merging of slashes would remove it. Segments are unescaped for this check.
 func isNormalPath(raw string) bool {
 	if raw == "" {
 		return true

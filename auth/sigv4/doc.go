@@ -26,11 +26,10 @@
 //
 // # Design decisions
 //
-//   - Path: services other than S3 sign the path with each segment escaped twice, which is the path as sent, escaped
-//     again. curl signs the path as sent, so this second form is also accepted wherever it cannot be confused with the
-//     first form of another path (see mayBeSignedAsSent). Some clients sign the normalized path and others sign the
-//     path they send, so a path is accepted only if the two are the same. Empty, "." and ".." segments are therefore
-//     refused, even when escaped.
+//   - Path: for services other than S3, AWS clients escape the already escaped path once more before they sign it. curl
+//     signs the path as sent. That form is accepted too, unless it could be confused with another path (see
+//     mayBeSignedAsSent). Some clients sign the normalized path and others sign the path they send, so a path is
+//     accepted only if the two are the same. Empty, "." and ".." segments are therefore refused, even when escaped.
 //   - Query: names and values are unescaped as net/url does, with '+' for a space, and are then escaped again and
 //     sorted by name and value. Empty pairs and invalid escapes are refused. A name that begins with X-Amz-, in any
 //     case or escaping, is refused, because presigned URLs are not accepted.

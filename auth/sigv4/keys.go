@@ -27,7 +27,7 @@ type Keys struct {
 }
 
 // shard is one part of the cache. It evicts with the clock (second-chance) algorithm: a cursor, the field hand, cycles
-// through the entries. The first entry that has not been used since the cursor last passed it is evicted.
+// through the entries. It evicts the first entry that has not been used since the cursor's previous pass.
 type shard struct {
 	size int // maximum number of entries
 
@@ -107,7 +107,7 @@ func (k *Keys) hashSecret(secret []byte) [32]byte {
 	return sha256.Sum256(data)
 }
 
-// put adds a key that get did not find and that has verified a request.
+// put caches a key after a cache miss. The key must have verified a request.
 func (k *Keys) put(id keyID, t lookupState, key [32]byte) {
 	if k == nil {
 		return

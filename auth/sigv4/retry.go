@@ -9,10 +9,9 @@ import (
 
 const headerInvocation = "Amz-Sdk-Invocation-Id"
 
-// RetryID returns an id by which a server can recognize a retry or a replay of a signed request. If the header
-// Amz-Sdk-Invocation-Id is signed, the id is based on it, because an SDK keeps that header across retries but signs
-// each retry anew. Otherwise the id is based on the signature. Any copy of a request that verifies has the same
-// RetryID, however its unsigned parts were changed.
+// RetryID returns an id by which a server can recognize a retry or a replay of a signed request. An SDK signs each
+// retry anew, but keeps the header Amz-Sdk-Invocation-Id. The id is therefore based on that header if it is signed, and
+// on the signature otherwise. Changing the unsigned parts of a valid request does not change its RetryID.
 //
 // The result is "" if the request has no SigV4 Authorization header. RetryID does not verify the signature.
 func RetryID(h http.Header) string {
@@ -34,10 +33,10 @@ func RetryID(h http.Header) string {
 	return "sigv4:" + hex.EncodeToString(a.signature[:])
 }
 
-// InvocationID is like RetryID, but also uses an invocation id that is not signed. This is for botocore, which
-// underlies boto3 and the AWS CLI and adds the id after signing. For those clients, only the id links a retry to its
-// first attempt, and only the id tells apart two identical requests signed in the same second. The drawback is that a
-// replay with a changed id counts as a new request. AWS does not prevent such replays either.
+// InvocationID is like RetryID, but also uses an invocation id that is not signed. This is for boto3 and the AWS CLI,
+// whose library botocore adds the id after signing. For those clients, only the id links a retry to its first attempt,
+// and only the id tells apart two identical requests signed in the same second. The drawback is that a replay with a
+// changed id counts as a new request. AWS does not prevent such replays either.
 func InvocationID(h http.Header) string {
 	of := RetryID(h)
 	if id := h[headerInvocation]; of != "" && len(id) == 1 && isInvocationID(id[0]) {

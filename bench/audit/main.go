@@ -1,5 +1,5 @@
-// Command audit measures how much the audit trail adds to the cost of an encrypt request: for each durability setting,
-// with one and two sinks, and while rotated files are being compressed.
+// Command audit measures how much the audit trail adds to the cost of an encrypt request. It covers each durability
+// setting, one and two sinks, and the compression of rotated files.
 //
 // It starts a one-node 'lockstep dev' cluster for each audit configuration. A baseline cluster writes its records to
 // /dev/null, but still renders, chains and delivers them. A separate bench/load process then loads the clusters one

@@ -36,8 +36,8 @@ type failure struct {
 	Rule check.Rule
 }
 
-// add adds a result to the record. It reports whether the result violates a rule that no earlier result of this run has
-// violated. Only a result's first violation counts.
+// add adds a result to the record. It reports whether the result is the first in this run to violate its rule. Only a
+// result's first violation counts.
 func (p *runRecord) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	p.Schedules++
 	p.Lived += r.Length
@@ -62,7 +62,7 @@ func (p *runRecord) add(s chaos.Schedule, r chaos.Result) (news bool) {
 // ledger holds the summaries of this command's runs on the current source code. They are kept in a file, so that the
 // totals of several runs add up.
 type ledger struct {
-	path, commit, code string // "" if there is no ledger file
+	path, commit, code string // all three are "" if there is no ledger file
 	runs               []runRecord
 }
 

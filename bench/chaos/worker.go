@@ -23,10 +23,10 @@ import (
 const (
 	workerEnvVar     = "LOCKSTEP_CHAOS_WORKER" // set in a worker process, to its scratch directory
 	realBinaryEnvVar = "LOCKSTEP_CHAOS_REAL"   // path of the lockstep binary to run; unset to simulate
-	traceFile        = "trace"                 // name of the trace's file, which outlives a worker's panic
+	traceFile        = "trace"                 // file that holds the trace, so that it outlives a worker's panic
 	stallTimeout     = 3 * time.Minute         // real-time limit for a schedule, which normally takes a second
-	// A worker process is restarted after this many schedules, because goroutines that Raft leaks keep their clusters
-	// in memory.
+	// A worker process is restarted after this many schedules, because Raft leaks goroutines, and they keep their
+	// clusters in memory.
 	schedulesPerProcess = 100
 )
 
