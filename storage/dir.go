@@ -145,7 +145,7 @@ func (d *Dir) Close() error {
 }
 
 // createNode generates the identity of a new directory. It rejects a directory that has Raft state but has lost its
-// identity, because a new identity would attribute the old log and votes to a node that never made them.
+// identity. A new identity would attribute the old log and votes to a node that never made them.
 func (d *Dir) createNode() error {
 	_, noLog := os.Stat(d.RaftDir())
 	if _, noEpoch := os.Stat(filepath.Join(d.path, epochFile)); noLog == nil || noEpoch == nil {
@@ -161,8 +161,8 @@ func (d *Dir) createNode() error {
 	return nil
 }
 
-// makePrivate durably creates the directory path with mode 0700 or, if it exists, removes its group and other
-// permissions.
+// makePrivate durably creates a directory with mode 0700. If the directory exists, makePrivate removes its group and
+// other permissions.
 func makePrivate(path string) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {

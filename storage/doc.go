@@ -10,8 +10,8 @@
 // checksums detect accidents, not attacks. It does not repair damage: a damaged node starts with an empty directory and
 // copies the state from the other nodes.
 //
-// The most important invariant is that a log entry with a wrong checksum never reaches the state machine, and that a
-// vote or term is never sent to another node unless it is known to be on disk.
+// Two invariants matter most. A log entry with a wrong checksum never reaches the state machine. A vote or term is sent
+// to another node only when it is known to be on disk.
 //
 // # Faults and their effects
 //
@@ -29,7 +29,7 @@
 //
 // If StoreLogs fails, it is unknown until the next start whether the entries reached the disk.
 //
-// After LogStore.Arm, the calls whose errors would make Raft panic block instead of failing.
+// Raft panics if certain calls return an error. After LogStore.Arm, those calls block instead of failing.
 //
 // # Design decisions
 //
@@ -39,7 +39,7 @@
 // When the log is opened, the pages of the bolt file are also checked, without using bbolt (see scan). There are two
 // reasons. First, bbolt looks for free pages in its own goroutine, where a panic or memory fault cannot be recovered.
 // Second, bbolt silently falls back to the previous transaction if the newest meta page is damaged. One risk remains:
-// bbolt looks for free pages again after a failed write, so a disk that then also fails reads can crash the process.
+// bbolt looks for free pages again after a failed write. If reads then fail too, the process can crash.
 //
 // The bbolt library never shrinks its file, so the store does that itself while Raft is running. See shrink.go.
 //

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The raft-boltdb store keeps no checksums, so each entry gets a checksum at the end of its Extensions, which avoids
-// copying the data:
+// The raft-boltdb store keeps no checksums, so this package adds one to each entry. The checksum goes at the end of the
+// entry's Extensions, which avoids copying the data:
 //
 //	extensions | CRC-32C, 4 bytes, big endian
 //

@@ -17,10 +17,10 @@ type epochs struct {
 	Began  uint64 `json:"began"`            // the epoch in which this directory's log began; 0 if unknown
 	Newest uint64 `json:"newest,omitempty"` // the latest epoch heard of, if it is later than Began
 
-	// Recovered is set from an operator's recovery of this directory until the node starts in the new epoch.
+	// Recovered is set when an operator recovers this directory, and cleared when the node starts in the new epoch.
 	Recovered bool `json:"recovered,omitempty"`
 
-	// NodeID and ClusterID repeat the IDs in node.json, which has no checksum, so that damage to that file is detected.
+	// NodeID and ClusterID repeat the IDs in node.json. That file has no checksum, and the copies reveal damage to it.
 	// The epochs need the checksum too: one flipped bit could make all other nodes look outdated.
 	NodeID    string `json:"node_id,omitempty"`
 	ClusterID string `json:"cluster_id,omitempty"`
@@ -31,8 +31,8 @@ func (e epochs) sum() uint32 {
 	return crc32.Checksum(fmt.Appendln(nil, e.Began, e.Newest, e.Recovered, e.NodeID, e.ClusterID), castagnoli)
 }
 
-// Epochs returns the epoch in which this directory's log began, or 0 if that is unknown, and the latest epoch passed to
-// SetEpochs.
+// Epochs returns the epoch in which this directory's log began (0 if unknown). It also returns the latest epoch that
+// was passed to SetEpochs.
 func (d *Dir) Epochs() (began, newest uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,8 +80,8 @@ func (d *Dir) saveEpochs(next epochs) error {
 	return nil
 }
 
-// loadEpochs reads epoch.json and checks that its IDs match n. The file is missing if the directory is from release 1
-// or its node was never a member.
+// loadEpochs reads epoch.json and checks its IDs against the node's identity. The file is missing if the directory is
+// from release 1 or its node was never a member.
 func loadEpochs(dir string, n nodeIdentity) (epochs, error) {
 	path := filepath.Join(dir, epochFile)
 	b, err := readSmall(path)

@@ -63,8 +63,8 @@ func checkStart(tail span, s *SnapshotStore) error {
 	case tail.from > from+1:
 		return errors.Join(fmt.Errorf("the raft entries %d to %d are neither in the log nor in an intact snapshot", from+1, tail.from-1), damaged)
 	}
-	// Raft can fall back to an older snapshot only if the log has all the entries that the newer, unusable snapshot
-	// covers. The log may lack them if that snapshot came from a leader or from a recovery.
+	// If a newer snapshot is unusable, Raft falls back to an older one. The log must then have all the entries that the
+	// newer snapshot covers. It may lack them if that snapshot came from a leader or from a recovery.
 	for _, id := range ids {
 		if later := parseSnapshotID(id); slices.Compare(later[:2], parseSnapshotID(chosen)[:2]) > 0 &&
 			later[1] > tail.to {

@@ -254,8 +254,8 @@ func (l *LogStore) tick() {
 	}
 }
 
-// probeSpace measures the free disk space and the unused bytes in the bolt file. hour is true once an hour, and then
-// probe also shrinks the file if much of it has stayed unused.
+// probeSpace measures the free disk space and the unused bytes in the bolt file. The parameter hour is true once an
+// hour. probeSpace then also shrinks the file if much of it has stayed unused.
 func (l *LogStore) probeSpace(hour bool) {
 	free, err := l.options.Free(l.path)
 	idle := l.Stats().FreeAlloc

@@ -27,8 +27,8 @@ type Held struct {
 // Held reports whether an operator has sealed this node or the whole cluster.
 func (d *Dir) Held() Held { return *d.held.Load() }
 
-// Hold applies change to the value that Held returns. The new value takes effect immediately. It survives a restart
-// only after the caller has called the returned write function successfully.
+// Hold updates the value that Held returns, using the function change. The new value takes effect immediately. It
+// survives a restart only after the caller has called the returned write function successfully.
 func (d *Dir) Hold(change func(Held) Held) (write func() error) {
 	for {
 		was := d.held.Load()

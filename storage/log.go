@@ -49,10 +49,11 @@ type LogOptions struct {
 	HangTicks int
 	// Wrap, if set, wraps the bolt store. The wrapper sits below all of the LogStore's checks.
 	Wrap func(Store) Store
-	// OnTrouble is called when a write hangs (ErrDiskHung), when a write fails or corruption is found (ErrFailed,
-	// wrapping a *CorruptError for corruption), or when commands are refused for lack of space (ErrDiskLow). It is
-	// called again when one problem replaces another. OnRecovered is called when no problem remains, which never
-	// happens after ErrFailed. Both are called in order, one at a time, from a dedicated goroutine, and may block.
+	// OnTrouble is called with ErrDiskHung when a write hangs, and with ErrDiskLow when commands are refused for lack
+	// of space. It is called with ErrFailed when a write fails or corruption is found. For corruption, the error also
+	// wraps a *CorruptError. OnTrouble is called again when one problem replaces another. OnRecovered is called when no
+	// problem remains, which never happens after ErrFailed. Both are called in order, one at a time, from a dedicated
+	// goroutine, and may block.
 	OnTrouble   func(error)
 	OnRecovered func()
 	// OnAppend is called with the time that it took to store a batch durably, and the number of entries. It must not
@@ -73,7 +74,7 @@ var (
 	ErrClosed   = errors.New("the log store is closed")
 )
 
-// CorruptError reports that the data read differs from the data stored.
+// CorruptError reports that a read found damage in the stored data.
 type CorruptError struct {
 	Index  uint64 // Raft index of the entry; 0 if the damage is not in an entry
 	Detail string
@@ -94,11 +95,11 @@ type LogStore struct {
 	path    string     // path of the bolt file
 	options LogOptions // with defaults filled in
 
-	// swapMu is read-locked during each read of the store. shrink locks it while replacing the bolt file. Writes do
-	// not need it, because shrink also holds the writing lock.
+	// swapMu is read-locked during each read of the store. shrink locks it while replacing the bolt file. Writes do not
+	// need it, because shrink also holds writeLock.
 	swapMu sync.RWMutex
-	store  Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapping
-	bolt   *raftboltdb.BoltStore // replaced under swapping
+	store  Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapMu
+	bolt   *raftboltdb.BoltStore // replaced under swapMu
 
 	blockOnError atomic.Bool
 	released     chan struct{} // closed by Release
@@ -108,7 +109,7 @@ type LogStore struct {
 	writeLock chanLock // held by the write in progress; acquired before mu
 
 	mu           sync.Mutex
-	inflight     []*pendingWrite // guarded by mu; writes that are running or waiting for the writing lock
+	inflight     []*pendingWrite // guarded by mu; writes that are running or waiting for writeLock
 	failedErr    error           // guarded by mu; the first failure or corruption, never cleared
 	lowSpaceErr  error           // guarded by mu; set while commands are refused for lack of space
 	hungErr      error           // guarded by mu; set while a write hangs
@@ -184,8 +185,8 @@ func openStore(path string, o LogOptions) (store Store, bolt *raftboltdb.BoltSto
 	return bolt, bolt, nil
 }
 
-// chanLock is a lock for operations that may take long. Unlike with a sync.Mutex, time in a testing/synctest bubble
-// keeps advancing while a goroutine waits for it.
+// chanLock is a lock for operations that may take long. While a goroutine waits for it, time in a testing/synctest
+// bubble keeps advancing. A sync.Mutex would stop that time.
 type chanLock chan struct{}
 
 func (t chanLock) Lock()   { t <- struct{}{} }
@@ -351,8 +352,8 @@ func (l *LogStore) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// DeleteRange implements raft.LogStore. It deletes in chunks, so that appends can run in between. It deletes a prefix
-// of the log from the front and a suffix from the back, so that the remaining log has no gap if the process dies
+// DeleteRange implements raft.LogStore. It deletes in chunks, so that appends can run in between. A prefix of the log
+// is deleted from the front, and a suffix from the back. The remaining log therefore has no gap if the process dies
 // midway.
 func (l *LogStore) DeleteRange(from, to uint64) error {
 	first, err := l.FirstIndex()

@@ -27,8 +27,8 @@ func (l *LogStore) GetNote(key string) ([]byte, error) {
 	return value, err
 }
 
-// birthTimeKey is the key under which a shrunken log file stores its own creation time, followed by that of the
-// original file. Both are in nanoseconds, as 8 bytes, big endian.
+// birthTimeKey is the key of a note in a shrunken log file. The note holds that file's creation time, followed by the
+// creation time of the original file. Both are in nanoseconds, as 8 bytes, big endian.
 const birthTimeKey = "lockstep.born"
 
 // BirthTime returns the creation time of the log's file in nanoseconds, or 0 if the file system does not record it. A

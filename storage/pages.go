@@ -177,7 +177,7 @@ func (f *boltFile) page(id uint64) (*page, error) {
 	return p, nil
 }
 
-// bytes returns n bytes of the page, starting at offset at.
+// bytes returns n bytes of the page, starting at the given offset.
 func (p *page) bytes(at, n int64) ([]byte, error) {
 	if at+n <= int64(len(p.head)) {
 		return p.head[at : at+n : at+n], nil
@@ -211,9 +211,9 @@ type element struct {
 
 func (e element) value() ([]byte, error) { return e.page.bytes(e.at, e.n) }
 
-// forEachElement calls do for each element of a branch or leaf, in order. It checks that the keys and values follow
-// each other without gaps, as bbolt writes them, which detects a corrupt count or length. Keys must be at least low and
-// less than high. A nil bound is ignored.
+// forEachElement calls the function do for each element of a branch or leaf, in order. It checks that the keys and
+// values follow each other without gaps, as bbolt writes them, which detects a corrupt count or length. Keys must lie
+// in the range [low, high). A nil bound is ignored.
 func (p *page) forEachElement(low, high []byte, do func(element) error) error {
 	end := int64(pageHeaderSize) * int64(1+p.count)
 	for i := range p.count {
@@ -252,7 +252,8 @@ func (p *page) forEachElement(low, high []byte, do func(element) error) error {
 	return nil
 }
 
-// walkTree calls do for each element in the leaves under a page, in order. An element is valid only until do returns.
+// walkTree calls the function do for each element in the leaves under a page, in order. An element is valid only during
+// that call.
 func (f *boltFile) walkTree(id uint64, low, high []byte, depth int, do func(element) error) error {
 	p, err := f.page(id)
 	switch {
@@ -283,7 +284,7 @@ func (f *boltFile) walkTree(id uint64, low, high []byte, depth int, do func(elem
 	return nil
 }
 
-// walkBucket calls do for each element in the bucket e.
+// walkBucket calls the function do for each element in the bucket e.
 func (f *boltFile) walkBucket(e element, do func(element) error) error {
 	if e.flags != bucketFlag || e.n < pageHeaderSize {
 		return corruptf("%s: %q is no bucket", e.page.name, e.key)
@@ -306,7 +307,7 @@ func (f *boltFile) walkBucket(e element, do func(element) error) error {
 	return p.forEachElement(nil, nil, do)
 }
 
-// forEachBucket calls do for each bucket of the file.
+// forEachBucket calls the function do for each bucket of the file.
 func (f *boltFile) forEachBucket(do func(element) error) error {
 	p, err := f.page(f.root)
 	if err != nil {

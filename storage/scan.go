@@ -36,8 +36,8 @@ func (s *span) noteDeleted(from, to uint64) {
 }
 
 // scan checks the bolt file at path without modifying it, and returns the contiguous ranges of entries in ascending
-// order. It returns no ranges if the file does not exist. entry, if not nil, is called for each entry and may reject
-// it.
+// order. It returns no ranges if the file does not exist. The optional callback is called for each entry, and may
+// reject that entry.
 //
 // scan must run before bbolt opens the file. bbolt trusts the file and walks its pages in its own goroutines, where a
 // damaged page would crash the process. bbolt can safely walk any file that scan accepts.

@@ -15,11 +15,11 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// bbolt never returns pages to the file system, so a log that was once large, as after an import of many keys, would
-// keep its file size forever. If most of the file has been free for a whole hour, the log is copied into a new file
-// while Raft continues to write. Entries that changed in the meantime are copied again until few remain. The rest is
-// copied with writes blocked. The new file is then renamed over the old one, and the directory is synced before the
-// next write.
+// bbolt never returns pages to the file system. A log that was once large, as after an import of many keys, would keep
+// its file size forever. If most of the file has been free for a whole hour, the log is copied into a new file while
+// Raft continues to write. Entries that changed in the meantime are copied again until few remain. The rest is copied
+// with writes blocked. The new file is then renamed over the old one, and the directory is synced before the next
+// write.
 //
 // Whenever the process ends, the log's name therefore refers to a file with all acknowledged data. A failure before the
 // rename does not harm the log. A failure after the rename counts as a failed write and stops the store, because it is
@@ -48,8 +48,8 @@ func removeCopies(path string) error {
 	return err
 }
 
-// maybeShrink starts shrinking the file in the background if the idle bytes are more than half of it. The caller holds
-// mu.
+// maybeShrink starts shrinking the file in the background if more than half of it is unused. The parameter idle is the
+// number of unused bytes. The caller holds mu.
 func (l *LogStore) maybeShrink(idle int) {
 	if l.shrinking || l.closed || l.failedErr != nil || l.lowSpaceErr != nil {
 		return
@@ -153,7 +153,8 @@ func (l *LogStore) step(what string) {
 	}
 }
 
-// catchUp copies entries until only those written during the last step remain.
+// catchUp copies entries in steps. When it returns, the copy lacks only the entries that were written during the last
+// step.
 func (c *logCopy) catchUp() error {
 	l := c.log
 	l.mu.Lock()
@@ -179,7 +180,7 @@ func (c *logCopy) advance() (all bool, err error) {
 	l := c.log
 	l.mu.Lock()
 	tail := l.tail
-	// This step copies the entries that were written since the last step. Only later writes make its copies outdated.
+	// This step also copies the entries that were written since the last step, so only later writes need tracking.
 	c.next, l.lowestWritten = min(c.next, l.lowestWritten), math.MaxUint64
 	l.mu.Unlock()
 	if err := c.dropStale(tail); err != nil {
@@ -224,7 +225,7 @@ func (l *LogStore) readRawEntry(index uint64) (*raft.Log, error) {
 	return log, verifyEntry(index, &checked)
 }
 
-// verifyFrom reads back and verifies the copied entries, starting at index from.
+// verifyFrom reads back and verifies the copied entries, starting at the given index.
 func (c *logCopy) verifyFrom(from uint64) error {
 	for i := from; i <= c.last; i++ {
 		var log raft.Log
@@ -238,7 +239,7 @@ func (c *logCopy) verifyFrom(from uint64) error {
 	return nil
 }
 
-// dropStale deletes from the copy the entries that the log has since deleted or rewritten.
+// dropStale removes entries from the copy if the log has since deleted or rewritten them.
 func (c *logCopy) dropStale(tail span) error {
 	if c.next = min(c.next, tail.to+1); c.last > 0 && c.next <= c.last {
 		c.log.step("deleting copied entries")

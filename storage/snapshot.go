@@ -58,8 +58,8 @@ type SnapshotStore struct {
 	damaged    sync.Map // ids of snapshots found to be damaged, which List omits
 }
 
-// OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir). The store keeps the newest retain snapshots.
-// Files left by interrupted writes are removed.
+// OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir). The parameter retain says how many of the
+// newest snapshots the store keeps. Files left by interrupted writes are removed.
 func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore, error) {
 	if retain < 1 {
 		return nil, errors.New("at least one snapshot must be kept")
@@ -84,8 +84,8 @@ func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore,
 	return s, nil
 }
 
-// LeaveRoomFor makes s stop writing a snapshot before the free disk space falls below the amount that l requires
-// (LogOptions.LowWater). It must be called before s is used.
+// LeaveRoomFor reserves disk space for the log. The store then stops writing a snapshot before the free space falls
+// below the log's LogOptions.LowWater. Call LeaveRoomFor before the store is used.
 func (s *SnapshotStore) LeaveRoomFor(l *LogStore) {
 	s.lowWater, s.freeSpace = l.options.LowWater, l.options.Free
 }
@@ -116,8 +116,8 @@ func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return sink, nil
 }
 
-// List implements raft.SnapshotStore. It returns at most retain snapshots that are not known to be damaged, newest
-// first. A damaged file is logged, and is kept until a later snapshot is written.
+// List implements raft.SnapshotStore. It returns at most s.retain snapshots, newest first, and omits those that are
+// known to be damaged. A damaged file is logged, and is kept until a later snapshot is written.
 func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.list()
 	if err != nil {
@@ -157,8 +157,8 @@ func (s *SnapshotStore) noteUnusable(id string, why error) {
 	}
 }
 
-// parseSnapshotID returns the term, index and time from a snapshot's name, which is available even if the content is
-// damaged. It returns zeros for a malformed name.
+// parseSnapshotID returns the term, index and time from a snapshot's name, so it works even if the content is damaged.
+// It returns zeros for a malformed name.
 func parseSnapshotID(id string) []uint64 {
 	place := make([]uint64, 3)
 	if _, err := fmt.Sscanf(id, "%d-%d-%d", &place[0], &place[1], &place[2]); err != nil {
@@ -251,8 +251,8 @@ func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 
 func (s *SnapshotStore) path(id string) string { return filepath.Join(s.dir, id+snapshotSuffix) }
 
-// reap removes all but the newest retain snapshots. It also removes the damaged snapshots that the newly written
-// snapshot supersedes.
+// reap keeps the newest snapshots, up to s.retain, and removes the rest. It also removes the damaged snapshots that the
+// newly written snapshot supersedes.
 func (s *SnapshotStore) reap(written string) error {
 	metas, err := s.list()
 	if err != nil {

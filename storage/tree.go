@@ -102,8 +102,8 @@ func (t *Tree[K, V]) Min() (K, V, bool) {
 	return p.key, p.value, ok
 }
 
-// Ascend calls visit for every key that is at least from, in order, until visit returns false. The tree must not be
-// changed meanwhile.
+// Ascend calls visit for each key in order, until visit returns false. It starts at the first key >= from. The tree
+// must not be changed meanwhile.
 func (t *Tree[K, V]) Ascend(from K, visit func(K, V) bool) {
 	t.pairs.Ascend(t.pivot(from), func(p pair[K, V]) bool { return visit(p.key, p.value) })
 }

@@ -13,16 +13,16 @@ import (
 // Call asks the named node to run method (1 to 64 bytes) and returns the response, which the caller may keep. payload
 // is not used after Call returns. The handler's context has the deadline of ctx and is cancelled when ctx ends.
 //
-// The error is a *RemoteError if the peer responded with an error. It is a *CallError if there was no response, and
-// then says whether the request may have run. A request that could not be written because the connection had died is
-// retried once on a new connection.
+// The error is a *RemoteError if the peer responded with an error. If there was no response, the error is a *CallError,
+// which says whether the request may have run. If the connection had died before the request could be written, Call
+// retries once on a new connection.
 func (t *Transport) Call(ctx context.Context, name, method string, payload []byte) ([]byte, error) {
 	return t.CallPeer(ctx, name, method, payload, nil)
 }
 
 // CallPeer is like Call, but lets the caller check the peer before anything is sent. Use it for a payload so sensitive
-// that a valid certificate for the name is not enough. CallPeer calls accept with the connected peer, and returns an
-// error from accept inside a CallError.
+// that a valid certificate for the name is not enough. CallPeer passes the connected peer to the function accept. An
+// error from that function is returned inside a CallError.
 func (t *Transport) CallPeer(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {
 	answer, err := t.call(ctx, name, method, payload, accept)
 	var failed *CallError
@@ -96,8 +96,8 @@ func (t *Transport) caller(name string) *caller {
 	return c
 }
 
-// connection returns the live connection, or dials a new connection. fresh reports whether it was dialed for this
-// request.
+// connection returns the live connection, or dials a new connection. The result fresh reports whether the connection
+// was dialed for this request.
 func (c *caller) connection(ctx context.Context) (l *callLink, fresh bool, err error) {
 	c.mu.Lock()
 	if c.current != nil && c.current.failure() == nil {
@@ -226,8 +226,8 @@ func isCode(err error, code string) bool {
 	return errors.As(err, &remote) && remote.Code == code
 }
 
-// abandon gives up on a call. If the request may have been sent, it tells the peer to cancel it. gone is false if the
-// call has already finished.
+// abandon gives up on a call. If the request may have been sent, it tells the peer to cancel it. The result gone is
+// false if the call has already finished.
 func (l *callLink) abandon(id uint64, c *call) (sent, gone bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

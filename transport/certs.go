@@ -196,8 +196,8 @@ func (ca *CA) Pool() *x509.CertPool {
 	return pool
 }
 
-// IssueNode issues the certificate of the named node. It is valid for the peer port, and as a TLS server certificate
-// for hosts, an optional list of DNS names and IP addresses.
+// IssueNode issues the certificate of the named node. It is valid for the peer port. It is also a TLS server
+// certificate for the given hosts, an optional list of DNS names and IP addresses.
 func (ca *CA) IssueNode(name string, hosts []string, v Validity) (*Pair, error) {
 	return ca.issue(Identity{RoleNode, name}, hosts, v,
 		x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
@@ -254,9 +254,9 @@ func (ca *CA) issue(id Identity, hosts []string, v Validity, usages ...x509.ExtK
 	return &Pair{CertPEM: pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der}), KeyPEM: keyPEM}, nil
 }
 
-// Renew issues a certificate with the same key, names and usages as old, which may have expired. If old is a CA
-// certificate, it must be this CA's own. Certificates that the CA signed earlier remain valid under the renewed
-// certificate.
+// Renew issues a certificate with the same key, names and usages as the old one, which may have expired. A CA can renew
+// its own certificate, but not that of another CA. Certificates that the CA signed earlier remain valid under the
+// renewed certificate.
 func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error) {
 	parent, life := ca.Cert, leafLife
 	template := &x509.Certificate{

@@ -20,6 +20,6 @@
 // certificate's public key, they must be told of a new key before it is used. [Transport.Try] asks a peer whether it
 // accepts a certificate, and [Transport.Untrusted] reports which peers would be cut off by a different set of CAs.
 //
-// The most important invariant is that no byte of a channel reaches Raft, a handler or gossip until TLS, the name in
-// the certificate and the hello have all been checked. Only (*Transport).accept and (*Transport).dial create streams.
+// The most important invariant: TLS, the name in the certificate and the hello are all checked before any byte of a
+// channel reaches Raft, a handler or gossip. Only (*Transport).accept and (*Transport).dial create streams.
 package transport

@@ -55,7 +55,7 @@ func (e *CallError) Error() string {
 
 func (e *CallError) Unwrap() error { return e.Err }
 
-// NeverRan reports whether err is an error from Call for which the peer certainly did not run the handler.
+// NeverRan reports whether an error from Call proves that the peer did not run the handler.
 func NeverRan(err error) bool {
 	var call *CallError
 	if errors.As(err, &call) {

@@ -29,7 +29,7 @@ type GossipConfig struct {
 	Advertise string // host:port at which this node can be reached; at most 255 bytes
 	Meta      []byte // at most 250 bytes; other nodes see it in Member.Meta
 	// Seeds returns the nodes to contact first, as "name=host:port" or "host:port". The list may include this node.
-	// Seeds is called again as long as any of them is not up.
+	// Seeds is called repeatedly until all of those nodes are up.
 	Seeds  func() []string
 	Logger *slog.Logger // nil discards the log; memberlist's own lines keep their levels
 

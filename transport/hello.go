@@ -220,8 +220,8 @@ func sendRefusal(w io.Writer, refusal error) error {
 }
 
 // checkPeer checks a peer's identity. The hello must have this protocol version and the same name as the certificate,
-// and that name must not be this node's own. If these checks pass, checkPeer calls check (Config.Check), unless it is
-// nil.
+// and that name must not be this node's own. If all of that holds, checkPeer calls the optional function check, which
+// is Config.Check.
 func checkPeer(p Peer, certName, ownName string, check func(Peer) error) error {
 	refuse := func(format string, args ...any) error {
 		return &RefusedError{Message: fmt.Sprintf(format, args...)}

@@ -46,7 +46,7 @@ type link struct {
 	err     error      // guarded by mu: why the link failed
 }
 
-// outgoing is a frame that is waiting to be written. On the dialer's side, call is the call that it belongs to.
+// outgoing is a frame that is waiting to be written. On the dialer's side, it also points to the frame's call.
 type outgoing struct {
 	frame []byte
 	call  *call
@@ -118,8 +118,8 @@ func (l *link) sendPong() {
 	l.signal()
 }
 
-// read reads frames and calls use for each. If reading fails or use returns an error, read fails the link and returns.
-// An oversized frame is passed without a body and with tooLong set.
+// read reads frames and passes each to the callback. If reading fails or the callback returns an error, read fails the
+// link and returns. An oversized frame is passed without a body and with tooLong set.
 func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
 	in := bufio.NewReaderSize(countingReader{l.stream, &l.bytesRead}, readBufferSize)
 	for {
@@ -196,8 +196,8 @@ func (l *link) flush(buf []byte) []byte {
 	}
 }
 
-// nextChunk moves as many frames as fit in writeChunk from the queue to buf, and at least one. It skips calls that were
-// abandoned while queued. The other calls count as sent from now on.
+// nextChunk moves frames from the queue to buf. It takes as many as fit in writeChunk, and at least one. It skips calls
+// that were abandoned while queued. The other calls count as sent from now on.
 func (l *link) nextChunk(buf []byte) ([]byte, []outgoing) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -119,8 +119,8 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 	return fmt.Errorf("node %s: %w", name, err)
 }
 
-// Untrusted returns the nodes in names that might be cut off if this node trusted only cas. A node is included if it
-// has no open stream, or if its certificate on any open stream does not chain to one of cas.
+// Untrusted returns those of the named nodes that might be cut off if this node trusted only the given CAs. A node is
+// included if it has no open stream, or if the CAs reject its certificate on any open stream.
 func (t *Transport) Untrusted(cas *x509.CertPool, names []string) (all []string) {
 	t.mu.Lock()
 	open := t.openStreams(func(*stream) bool { return true })

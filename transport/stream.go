@@ -219,8 +219,9 @@ func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *str
 	return s, certName, nil
 }
 
-// finishHandshake clears the handshake deadline and registers the stream. stop cancels the callback that closes the
-// connection when the handshake's context ends. If stop returns false, the connection is already being closed.
+// finishHandshake clears the handshake deadline and registers the stream. A callback would close the connection when
+// the handshake's context ends, and the function stop cancels that callback. If stop returns false, the connection is
+// already being closed.
 func (t *Transport) finishHandshake(s *stream, stop func() bool) error {
 	if !stop() {
 		return context.Canceled

@@ -40,7 +40,7 @@ const (
 	acceptBackoff    = 50 * time.Millisecond
 )
 
-// Hello is the description of itself that a node sends when a stream opens.
+// Hello is the message in which a node describes itself when a stream opens.
 type Hello struct {
 	Protocol     uint32 // filled in by the transport
 	FeatureLevel uint32
@@ -163,7 +163,7 @@ func New(cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// complete fills in defaults and validates the configuration, including that peers would accept this node's
+// complete fills in defaults and validates the configuration. It also checks that peers would accept this node's
 // certificate.
 func (c *Config) complete() error {
 	switch {

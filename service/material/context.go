@@ -38,7 +38,8 @@ func AppendContext(dst []byte, context map[string]string) ([]byte, error) {
 
 type contextPair struct{ key, value string }
 
-// contextPairs validates a context, appends its pairs to pairs, and returns the length of its canonical form.
+// contextPairs validates a context and appends its entries to the slice pairs. size is the length of the context's
+// canonical form.
 func contextPairs(pairs []contextPair, context map[string]string) (_ []contextPair, size int, err error) {
 	size = 2
 	for key, value := range context {

@@ -33,7 +33,8 @@ func nistCurve(spec kms.KeySpec) (elliptic.Curve, asn1.ObjectIdentifier) {
 	}
 }
 
-// generateNIST returns a new key without its ECDH form, which would cost as much again and is not needed for encoding.
+// generateNIST returns a new key without its ECDH form. Encoding does not need that form, and computing it would double
+// the cost.
 func generateNIST(spec kms.KeySpec) (*nistKey, error) {
 	curve, _ := nistCurve(spec)
 	key, err := ecdsa.GenerateKey(curve, rand.Reader)
@@ -119,9 +120,8 @@ func (k *nistKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, sig
 }
 
 // SharedSecret returns the raw ECDH shared secret, which is the full-length x coordinate. peerSPKI is the peer's public
-// key, as a DER SubjectPublicKeyInfo with an uncompressed point. Errors: CodeValidation for a peer key that is
-// malformed, belongs to another curve or is not on the curve; CodeInvalidKeyUsage for a spec without key agreement;
-// CodeSealed.
+// key, as a DER SubjectPublicKeyInfo with an uncompressed point. A peer key that is malformed or is not on this key's
+// curve gives CodeValidation. A spec without key agreement gives CodeInvalidKeyUsage, and a wiped key gives CodeSealed.
 func (k *Key) SharedSecret(peerSPKI []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Agreement, kms.ECDH) {
 		return nil, errAlgorithm(kms.ECDH, k.spec)
@@ -164,8 +164,8 @@ type ecRaw struct {
 	public []byte       // the public point; empty if the encoding omits it
 }
 
-// checkPublic returns an error if the encoding includes a public key that differs from point, the public key computed
-// from the scalar.
+// checkPublic compares the encoded public key, if there is one, with the point that was computed from the scalar. It
+// returns an error if they differ.
 func (r ecRaw) checkPublic(point []byte) error {
 	if len(r.public) == 0 || bytes.Equal(r.public, point) {
 		return nil

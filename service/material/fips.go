@@ -10,9 +10,8 @@ import (
 // process starts, so Open checks a key's spec once and later operations need not check it again.
 func FIPS() bool { return fips140.Enabled() }
 
-// AllowedFIPS reports whether keys of a spec may be created and used in FIPS mode. It returns false for the specs that
-// the Go standard library's FIPS 140-3 module does not implement: secp256k1, ML-KEM-512, and ML-DSA as long as it comes
-// from another module.
+// AllowedFIPS reports whether keys of a spec may be created and used in FIPS mode. It returns false for secp256k1,
+// ML-KEM-512 and ML-DSA, whose implementations come from outside Go's FIPS 140-3 module.
 func AllowedFIPS(spec kms.KeySpec) bool {
 	switch spec {
 	case kms.ECCSECGP256K1, kms.MLKEM512, kms.MLDSA44, kms.MLDSA65, kms.MLDSA87:

@@ -10,8 +10,8 @@ import (
 // ecdsaSignature is Ecdsa-Sig-Value of RFC 3279, 2.2.3.
 type ecdsaSignature struct{ R, S *big.Int }
 
-// ecdsaScalarSize returns the size in bytes of each of r and s in a spec's ECDSA signatures, or 0 if the spec does not
-// use ECDSA.
+// ecdsaScalarSize returns the size in bytes of one scalar (r or s) in a spec's ECDSA signatures. It returns 0 if the
+// spec does not use ECDSA.
 func ecdsaScalarSize(spec kms.KeySpec) int {
 	switch spec {
 	case kms.ECCNISTP256, kms.ECCSECGP256K1:

@@ -168,9 +168,10 @@ func errImport(spec kms.KeySpec, cause error) error {
 	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not that of a key of key spec %s.", spec).WithCause(cause)
 }
 
-// Fingerprint returns 64 hexadecimal digits that identify the material, whoever imports it and however it was encoded.
-// Without secretKey, the digits reveal nothing about the material. The fingerprint is an HMAC-SHA256 over the spec and
-// the material, or over the spec and the public key for asymmetric specs. plain is the stored encoding.
+// Fingerprint returns 64 hexadecimal digits that identify the material. They do not depend on who imports the material
+// or how it was encoded. Without secretKey, the digits reveal nothing about the material. The fingerprint is an
+// HMAC-SHA256 over the spec and the material, or over the spec and the public key for asymmetric specs. plain is the
+// stored encoding.
 func Fingerprint(secretKey []byte, spec kms.KeySpec, plain []byte) (string, error) {
 	k, err := Open(spec, plain)
 	if err != nil {

@@ -77,9 +77,9 @@ func generatePrivate(spec kms.KeySpec) (privateKey, error) {
 	}
 }
 
-// Open returns a handle on a copy of plain, the stored encoding of a spec's material. Private keys are parsed once,
-// here. Unusable material gives CodeUnavailable with a cause. In FIPS mode, a spec that AllowedFIPS rejects gives
-// CodeUnsupported. The caller remains responsible for wiping plain.
+// Open returns a handle on a copy of the material. The parameter plain holds the material in its stored encoding.
+// Private keys are parsed once, here. Unusable material gives CodeUnavailable with a cause. In FIPS mode, a spec that
+// AllowedFIPS rejects gives CodeUnsupported. The caller remains responsible for wiping plain.
 func Open(spec kms.KeySpec, plain []byte) (*Key, error) {
 	if _, known := spec.Spec(); !known {
 		return nil, errUnusable(fmt.Errorf("key spec %s", spec))
@@ -159,7 +159,7 @@ func (k *Key) Wipe() {
 }
 
 // rlockIfOpen read-locks k.mu, so that the material cannot be wiped while it is in use. The caller must release the
-// lock. If the key is already wiped, pin returns CodeSealed and does not hold the lock.
+// lock. If the key is already wiped, rlockIfOpen returns CodeSealed and does not hold the lock.
 func (k *Key) rlockIfOpen() error {
 	k.mu.RLock()
 	if !k.usable {

@@ -14,9 +14,9 @@ type signer interface {
 	verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error
 }
 
-// Sign signs message, which is a raw message, a digest or ML-DSA's precomputed hash mu, as t says. An empty t means
-// RAW. Errors: CodeInvalidKeyUsage for an algorithm that the spec does not support, CodeValidation for a message type
-// or digest length that the algorithm does not accept, CodeSealed.
+// Sign signs a message. The message type t says whether it is a raw message, a digest or ML-DSA's precomputed hash mu.
+// An empty type means RAW. Errors: CodeInvalidKeyUsage for an algorithm that the spec does not support, CodeValidation
+// for a message type or digest length that the algorithm does not accept, CodeSealed.
 func (k *Key) Sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Signing, a) {
 		return nil, errAlgorithm(a, k.spec)

@@ -60,10 +60,10 @@ func errInvalidCiphertext() error {
 	return kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext is not valid: it was changed, or it was made with another encryption context.")
 }
 
-// Encrypt encrypts plaintext under the key version that keyID and version name, and appends the ciphertext to dst. The
-// ciphertext is Overhead bytes longer than plaintext. The existing content of dst is never changed, and dst must not
-// overlap plaintext. Errors: CodeValidation for a context that AppendContext rejects, CodeInvalidKeyUsage for a spec
-// other than SYMMETRIC_DEFAULT, CodeSealed after Wipe.
+// Encrypt encrypts plaintext and appends the ciphertext to dst. The parameters keyID and version identify this material
+// in the ciphertext's header. The ciphertext is Overhead bytes longer than plaintext. The existing content of dst is
+// never changed, and dst must not overlap plaintext. Errors: CodeValidation for a context that AppendContext rejects,
+// CodeInvalidKeyUsage for a spec other than SYMMETRIC_DEFAULT, CodeSealed after Wipe.
 func (k *Key) Encrypt(dst []byte, keyID [16]byte, version uint32, context map[string]string, plaintext []byte) ([]byte, error) {
 	if k.spec != kms.SymmetricDefault {
 		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
@@ -83,8 +83,8 @@ func (k *Key) Encrypt(dst []byte, keyID [16]byte, version uint32, context map[st
 	return aead.Seal(header.appendTo(dst), k.plain, ciphertextLabel, aad[2:HeaderSize], aad, plaintext)
 }
 
-// Decrypt decrypts ciphertext and appends the plaintext to dst. Every ciphertext that was not made with this material
-// and this context gives the same CodeInvalidCiphertext. The other errors are those of Encrypt.
+// Decrypt decrypts ciphertext and appends the plaintext to dst. The ciphertext must have been made with this material
+// and this context. All other input gives the same CodeInvalidCiphertext. The other errors are those of Encrypt.
 func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte, error) {
 	if k.spec != kms.SymmetricDefault {
 		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
@@ -109,8 +109,8 @@ func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte
 }
 
 // associatedData returns the data that a ciphertext authenticates besides its plaintext: header | canonical context.
-// The header's key id and key version also serve as the key derivation info. Two key versions that shared material by
-// mistake would therefore still derive different keys.
+// The header's key id and key version also serve as the key derivation info. So even if two key versions shared
+// material by mistake, they would derive different keys.
 func associatedData(h Header, context map[string]string) ([]byte, error) {
 	const usual = 128 // typical size of header and context, in bytes
 	return AppendContext(h.appendTo(make([]byte, 0, usual)), context)

@@ -52,8 +52,8 @@ func (k *Key) EncryptXKS(keyID [16]byte, version uint32, data, plaintext []byte)
 	return aead.SealCompact(blob, k.plain, xksLabel, info, aad, plaintext)
 }
 
-// DecryptXKS decrypts a blob from EncryptXKS. Every blob that was not made with this material, key id and data gives
-// the same CodeInvalidCiphertext as Decrypt. The other errors are those of EncryptXKS.
+// DecryptXKS decrypts a blob from EncryptXKS. The blob must have been made with this material, key id and data. All
+// other input gives the same CodeInvalidCiphertext as Decrypt. The other errors are those of EncryptXKS.
 func (k *Key) DecryptXKS(keyID [16]byte, data, blob []byte) ([]byte, error) {
 	if err := k.checkXKS(data); err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxAliases limits the aliases restored with one key, across all its regions, so that they fit into the key's
-// transaction.
+// maxAliases limits how many aliases are restored with one key, across all its regions. The aliases must fit into the
+// key's transaction.
 const maxAliases = 100
 
 // keyName identifies the keys that share material: a single key, or all related keys of a multi-Region key.
@@ -184,8 +184,8 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	return nil
 }
 
-// linkRegions joins the keys into one multi-Region key. The first key's primary region stays primary if the group has a
-// key in that region.
+// linkRegions joins the keys into one multi-Region key. It keeps the primary region that the first key names, provided
+// that the group has a key in that region.
 func linkRegions(group []*kms.Key) {
 	together := &kms.MultiRegion{}
 	for _, k := range group {
@@ -201,8 +201,8 @@ func linkRegions(group []*kms.Key) {
 	}
 }
 
-// writeKeys adds writes to p for the keys in p.keys, and for their material that the cluster lacks. If the material
-// does not fit into one transaction, p writes only some of the material and is marked as partial.
+// writeKeys plans the writes of p.keys, and of any of their material that the cluster lacks. If the material does not
+// fit into one transaction, p writes only some of the material and is marked as partial.
 func (m *merger) writeKeys(r *gate.Request, p *plan, offer *backupMaterial) error {
 	materials := &gate.Change{Event: p.Event, Guards: p.Guards}
 	more, err := offer.write(r, materials, p.keys)

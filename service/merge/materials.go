@@ -62,7 +62,8 @@ func (o *backupMaterial) wipe() {
 	}
 }
 
-// forKey returns a copy of o whose key is k, the backup's key in one region. The copy shares o's material records.
+// forKey returns a copy of o for one region. k is the backup's key in that region. The copy shares o's material
+// records.
 func (o *backupMaterial) forKey(k *kms.Key) *backupMaterial {
 	return &backupMaterial{key: k, records: o.records, ids: o.ids, now: o.now}
 }
@@ -72,8 +73,8 @@ func (o *backupMaterial) canSupply(m kms.Material) bool {
 	return o.records[m.ID] != nil && !m.Missing && (m.Expires == 0 || m.Expires > o.now)
 }
 
-// restrictImports marks imported material in k as missing unless the backup has it for k's region. k is a replica key
-// that is being restored, and had is the same key as the backup stores it.
+// restrictImports updates k, a replica key that is being restored. It marks imported material as missing unless the
+// backup has that material for k's region. The parameter had is the same key as the backup stores it.
 func (o *backupMaterial) restrictImports(k, had *kms.Key) {
 	if k.Origin != kms.OriginExternal {
 		return
@@ -95,9 +96,8 @@ func (o *backupMaterial) restrictImports(k, had *kms.Key) {
 	}
 }
 
-// asMerged returns m, an element of Key.Materials, in the form in which Key.Merged stores it. Imported material gets a
-// new ID. Its original ID is a fingerprint, which would collide if the same material were imported again as another
-// version.
+// asMerged converts an element of Key.Materials to the form that Key.Merged stores. Imported material gets a new ID.
+// Its original ID is a fingerprint, which would collide if the same material were imported again as another version.
 func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 	if o.key.Origin == kms.OriginExternal {
 		id := o.ids.Hash("merged material", m.ID, strconv.Itoa(int(m.Version)))
@@ -106,8 +106,8 @@ func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 	return m
 }
 
-// trimUnavailable updates the restored key k for material that the backup cannot supply. Imported material is marked as
-// missing, and any other material is removed from k.
+// trimUnavailable deals with material of the restored key k that the backup cannot supply. Imported material is marked
+// as missing, and any other material is removed from k.
 func (o *backupMaterial) trimUnavailable(k *kms.Key) {
 	for _, list := range []*[]kms.Material{&k.Materials, &k.Merged} {
 		for i := range *list {
@@ -149,7 +149,8 @@ func (o *backupMaterial) isRotatedFrom(k *kms.Key) bool {
 		})
 }
 
-// addMaterial adds to the cluster's key k the material that only the backup has, and records the changes in p.
+// addMaterial finds the material that only the backup has, and adds it to the cluster's key k. It records the changes
+// in p.
 func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) error {
 	if k.Destroying {
 		p.noteSkipped("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")
@@ -204,8 +205,8 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 	return nil
 }
 
-// write plans the writes of the material records that the keys refer to and the cluster lacks. It reports whether more
-// records remain than fit into this transaction.
+// write plans to store the keys' material records that the cluster lacks. The result more is true if some of them did
+// not fit into this transaction.
 func (o *backupMaterial) write(r *gate.Request, c *gate.Change, keys []*kms.Key) (more bool, err error) {
 	written := map[string]bool{}
 	for _, k := range keys {

@@ -1,5 +1,5 @@
-// Package merge copies keys and secrets into the current state from another history of the cluster, that is, from an
-// earlier state that the cluster did not continue. The source can be a backup, the state that a restore replaced, or
+// Package merge copies keys and secrets from another history of the cluster into the current state. Another history is
+// an earlier state that the cluster did not continue. The source can be a backup, the state that a restore replaced, or
 // the data directory of a node whose state a recovery discarded.
 //
 // A merge only adds. It never replaces key material or a secret's value, and it restores a deliberately destroyed
@@ -66,8 +66,8 @@ type merger struct {
 	backup   *catalog.View // the decrypted backup
 	selected selection
 
-	// previewedKeys holds the ARNs of the keys that the merge would restore or add material to. The preview of a secret
-	// assumes that these keys are usable. The map is nil except during the preview.
+	// previewedKeys holds the ARNs of the keys that the merge would restore, or that would gain material. The preview
+	// of a secret assumes that these keys are usable. The map is nil except during the preview.
 	previewedKeys map[string]bool
 }
 

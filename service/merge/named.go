@@ -51,7 +51,8 @@ func (m *merger) selectNamed(q *ceremony.MergeSnapshotRequest) (selection, error
 	return s, selectARNs(s.secrets, "secret", q.Secrets, secrets)
 }
 
-// selectARNs adds the ARNs found for each name to set. It returns an error if a name is unknown or ambiguous.
+// selectARNs looks up each name in the map found, and adds its ARNs to the map set. It returns an error if a name is
+// unknown or ambiguous.
 func selectARNs(set map[string]bool, what string, names []string, found map[string][]string) error {
 	for _, name := range names {
 		switch arns := found[name]; {
@@ -73,13 +74,12 @@ const (
 	// minDeletionWait is the shortest time, in ms, between a request to delete a key and its destruction.
 	minDeletionWait = int64(7 * 24 * time.Hour / time.Millisecond)
 
-	// epochStartSlack is a tolerance, in ms, for comparing the time of a backup with the start of an epoch (a new
-	// history of the cluster, as a restore begins). A backup made at most this long before the start counts as the
-	// final state of the previous epoch.
+	// epochStartSlack is a tolerance in ms. A backup counts as the final state of an epoch if it was made at most this
+	// long before the next epoch began. An epoch is one history of the cluster, and a restore begins a new one.
 	epochStartSlack = int64(time.Hour / time.Millisecond)
 )
 
-// deletionsKnownSince returns the time, in ms, from which the cluster knows of every deletion of a record of the given
+// deletionsKnownSince returns a time in ms. The cluster knows of every deletion since then, for records of the given
 // kind.
 func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
 	known := state.DeletionsKnownSince(kind)
@@ -89,8 +89,9 @@ func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
 	return known
 }
 
-// whyKeyDestroyed returns the reason to suspect that a key missing from the cluster was destroyed on purpose, or "" if
-// the key was merely lost. The cluster remembers a deletion for only a week, so any key in an old backup is suspect.
+// whyKeyDestroyed judges a key that is missing from the cluster. It returns a reason to suspect that the key was
+// destroyed on purpose, or "" if the key was merely lost. The cluster remembers a deletion for only a week, so any key
+// in an old backup is suspect.
 func (m *merger) whyKeyDestroyed(now *catalog.View, k *kms.Key) string {
 	earliest := m.backup.LogTime() + minDeletionWait
 	if k.Deletion > 0 {

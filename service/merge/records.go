@@ -31,8 +31,8 @@ func isDeleted(v *catalog.View, ref fsm.Ref) bool {
 	return revision > 0 && !live
 }
 
-// forEachRecord calls visit for each record of the given kind in from. It skips records that cannot be decrypted. If
-// the view unless is not nil, it also skips records that are identical there.
+// forEachRecord calls visit for each record of the given kind in the first view. It skips records that cannot be
+// decrypted, and records that are identical in the second view. The second view may be nil.
 func forEachRecord[T any](from *catalog.View, kind fsm.Kind, unless *catalog.View, visit func(*T)) {
 	from.State().Ascend(kind, "", func(id fsm.ID, theirs fsm.Record) bool {
 		if unless != nil {

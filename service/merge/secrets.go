@@ -187,7 +187,7 @@ func (s *secretMerge) sameVersion(ours, theirs kms.SecretVersion) bool {
 	return bytes.Equal(a.plaintext, b.plaintext)
 }
 
-// keepCurrent writes the version that was current before the merge again, as the newest version.
+// keepCurrent copies the version that was current before the merge, and adds the copy as the newest version.
 func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
 	number := s.ours.Current().Version + 1
 	if current.Destroyed {
@@ -237,8 +237,8 @@ func (s *secretMerge) open(in *catalog.View, v kms.SecretVersion) (opened decryp
 	return opened, err
 }
 
-// write reads version v of the secret from the given view, and plans to store it in the cluster as version number. If
-// that is impossible, it returns the reason. The value is re-encrypted, because the version number is part of its
+// write reads version v of the secret from the given view, and plans to store it in the cluster under the given number.
+// If that is impossible, it returns the reason. The value is re-encrypted, because the version number is part of its
 // encryption context.
 func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (why string) {
 	opened, err := s.open(in, v)

@@ -11,14 +11,14 @@ import (
 )
 
 // bindAnchorHandlers registers the operations on audit anchors. An anchor is a replicated record that holds the latest
-// head (sequence number and hash) of one node's audit trail. An attacker who can change only the audit files cannot
-// alter the audit records up to that head without being detected.
+// head (sequence number and hash) of one node's audit trail. If an attacker can change only the audit files, any change
+// to the records up to that head is detectable.
 func bindAnchorHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAuditCheckpoint] = gate.Read(nil, auditCheckpoint)
 }
 
-// auditCheckpoint returns, for each node, the latest head (sequence number and hash) of its audit trail that the node
-// has stored in the replicated state.
+// auditCheckpoint returns the head (sequence number and hash) of each node's audit trail, as the node last stored it in
+// the replicated state.
 func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err

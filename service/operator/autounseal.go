@@ -59,8 +59,8 @@ func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer
 	return a
 }
 
-// AutoUnsealTerms describes the addition of this node's auto-unseal provider, for the share holders who must approve
-// it. It returns an error if the node has no provider.
+// AutoUnsealTerms returns the terms that share holders must approve before this node's auto-unseal provider is added.
+// It returns an error if the node has no provider.
 func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	if err := r.View.Allow(level.AutoUnseal); err != nil {
 		return ceremony.Terms{}, err
@@ -116,7 +116,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	return putAutoUnsealKeys(r, "auto_unseal.added", append(others, *made))
 }
 
-// isOwnKey reports whether the provider key called name is a key of this cluster.
+// isOwnKey reports whether the provider's key with the given name belongs to this cluster.
 func isOwnKey(r *gate.Request, name string) bool {
 	ref, err := kms.ParseKeyRef(strings.TrimPrefix(name, provider.SchemeKMS))
 	if err != nil || ref.ID == "" {

@@ -76,9 +76,9 @@ func (l *lookupQueues) destructionStatus(r *gate.Request, _ *ceremony.Destructio
 	return answer, nil
 }
 
-// remainingCopies returns the copies of the state on one node that may still contain a key that was deleted at the
-// given time. These are the copies from before the deletion. A restore can write the key to the Raft log again, so the
-// log and the snapshots also count if they date from before the last restore (restoredAt).
+// remainingCopies returns one node's copies of the state that may still contain a deleted key. The parameter deleted is
+// the time of the deletion, and every older copy counts. A restore can write the key to the Raft log again. The log and
+// the snapshots therefore also count if they predate the last restore (restoredAt).
 func remainingCopies(c *ceremony.Copies, deleted, restoredAt int64) (all []ceremony.LeftCopy) {
 	from := func(oldest, to int64) bool { return oldest > 0 && oldest <= to }
 	if from(c.Log, max(deleted, restoredAt)) {
@@ -112,8 +112,8 @@ func optionalTime(ms int64) *time.Time {
 	return &t
 }
 
-// askCopyAges asks every node for the age of its oldest Raft log entries, snapshots and backups. A node that cannot
-// tell is left out of copies, and its entry in nodes gives the reason.
+// askCopyAges asks every node for the age of its oldest Raft log entries, snapshots and backups. The result copies has
+// only the nodes that could tell. For each other node, its entry in the result nodes gives the reason.
 func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
 	members, err := r.Cluster.Members(r.Ctx)
 	if err != nil {
@@ -167,8 +167,8 @@ func oldest(a, b int64) int64 {
 	return min(a, b)
 }
 
-// findDeletionInTrail searches the audit trail for the deletion time of a key that was deleted so long ago that no
-// tombstone is left.
+// findDeletionInTrail searches the audit trail for the time of a key's deletion. It is for keys that were deleted so
+// long ago that no tombstone is left.
 func (l *lookupQueues) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 	s := r.Scope
 	if r.Key.Scope.Region != "" {

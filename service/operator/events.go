@@ -20,9 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// In a lookup, each node searches its own audit file, and the node that received the request merges the results. That
-// node also decides from the caller's account which records the caller may see, and asks the other members only for
-// those records.
+// In a lookup, each node searches its own audit file, and the node that received the request merges the results. The
+// caller's account determines which records the caller may see, and the other members are asked only for those records.
 
 const (
 	maxEvents     = 1000
@@ -42,8 +41,9 @@ const (
 )
 
 // lookupQueues limits the number of concurrent searches of the audit trail, in total and per account, because each
-// search costs disk reads and memory on every node. Searches that this node starts and searches that it runs for other
-// nodes have separate queues. With one queue, two nodes could fill their queues and then wait for each other forever.
+// search costs disk reads and memory on every node. One queue is for the searches that this node starts, and another
+// for those that it runs for other nodes. With one queue, two nodes could fill their queues and then wait for each
+// other forever.
 type lookupQueues struct {
 	asking    *fairqueue.Queue // lookups that this node starts across all nodes' trails
 	answering *fairqueue.Queue // searches of this node's trail for other members
@@ -347,9 +347,9 @@ func decodeEventPosition(s string) (*eventPosition, error) {
 		Offset: int64(n(16))}}, nil
 }
 
-// mergeEvents merges the nodes' results into a page. next is where the following page begins, or nil if there is none.
-// A node may have stopped its search early. The page then ends where that node stopped, because the part that it did
-// not search may hold the records that come next.
+// mergeEvents merges the nodes' results into a page. It also returns the position where the following page begins, or
+// nil after the last page. A node may have stopped its search early. The page then ends where that node stopped,
+// because the part that it did not search may hold the records that come next.
 func mergeEvents(found []eventsAnswer, limit, bytes int) (hits []index.Hit, next *eventPosition) {
 	size := 0
 	for {

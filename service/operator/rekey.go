@@ -37,7 +37,8 @@ const (
 
 	restoreIdleTimeout = 10 * time.Minute // a restore that is inactive for this long counts as abandoned
 
-	// provenReserveBytes is the room left in the rekey record for the numbers of the shares that holders submit later.
+	// provenReserveBytes is the room that the rekey record keeps free. When holders later submit their shares, the
+	// share numbers are stored there.
 	provenReserveBytes = 128
 )
 
@@ -290,7 +291,7 @@ func unprovenShares(pending *kms.Rekey, next seal.Config) []int {
 	return all
 }
 
-// markProven verifies the submitted shares and records their numbers in pending.
+// markProven verifies the submitted shares and adds their numbers to pending.Proven.
 func markProven(pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) error {
 	for _, s := range shares {
 		x, err := next.ShareNumber(string(s))
@@ -355,8 +356,8 @@ func replayCancel(r *gate.Request, _ *gate.Records) (any, error) {
 }
 
 // endRekey returns the change that deletes the rekey record. tookOver is the log time at which the new shares took
-// effect, or 0 if they never did. The record's tombstone is kept for a week. The tombstone lets a retried request be
-// answered, and it records how long sessions that were issued under the replaced keys stay valid.
+// effect, or 0 if they never did. The record's tombstone is kept for a week. It is used to answer a retried request. It
+// also records when the sessions that were issued under the replaced keys expire.
 func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64, answer any) (*gate.Change, error) {
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: event, Answer: answer}
@@ -432,9 +433,9 @@ type keysAnswer struct {
 }
 
 // distributeNewKeys loads the new keys of a rekey on this node and on the other unsealed members. It fails if a healthy
-// member does not load them. An unreachable member is only listed in the result, and will seal itself after the rekey.
-// But distributeNewKeys also fails if the unreachable members are at least as many as the members with the new keys.
-// This node may then be cut off from the rest, and finishing the rekey would seal most of the cluster.
+// member does not load them. An unreachable member is listed in the result, and will seal itself after the rekey. The
+// members with the new keys must outnumber the unreachable ones, or distributeNewKeys fails. Without that majority,
+// this node may be cut off from the rest, and finishing the rekey would seal most of the cluster.
 func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) (
 	*distributionResult, error) {
 	if err := r.View.Barrier().Prepare(next, shareStrings(shares)); err != nil {

@@ -28,8 +28,8 @@ const (
 	maxResealRun      = 45 * time.Second // limit on one call of Reseal, which delays other scheduled work
 )
 
-// Reseal re-encrypts the records that are still encrypted under keys replaced by a rekey. Once no record needs those
-// keys, it removes them from the keyring. The leader calls Reseal periodically.
+// Reseal re-encrypts the records that still use the keys from before a rekey. Once no record needs those keys, it
+// removes them from the keyring. The leader calls Reseal periodically.
 func Reseal(ctx context.Context, s *gate.Gate) error {
 	v := s.Catalog.View()
 	if v == nil {
@@ -83,8 +83,8 @@ func resealBatch(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.
 	return part, err
 }
 
-// retireTerms removes the keys that rekeys have replaced (the old terms) from the keyring. It does so only when no
-// record uses them and the sessions and tokens that were issued under them have expired.
+// retireTerms removes the keys that rekeys have replaced (the old terms) from the keyring. It waits until no record
+// uses those keys, and until all sessions and tokens from those terms have expired.
 func retireTerms(ctx context.Context, s *gate.Gate) error {
 	due := func(v *catalog.View) bool {
 		end, unused := v.TermsEnd()
@@ -132,7 +132,8 @@ func errUndecryptableRecords(all []fsm.Ref) error {
 	return fmt.Errorf("%d records do not open, and stay sealed under the keys before the rekey: %s", len(all), strings.Join(names, ", "))
 }
 
-// oldKeysStatus reports why the keys that a rekey replaced still exist. It returns nil if there are no such keys.
+// oldKeysStatus reports why the keyring still holds keys that a rekey replaced. It returns nil if there are no such
+// keys.
 func oldKeysStatus(v *catalog.View) *ceremony.OldKeys {
 	end, _ := v.TermsEnd()
 	if end == 0 {

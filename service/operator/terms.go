@@ -42,8 +42,7 @@ func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) 
 	return describePendingRekey(pending, next), next, nil
 }
 
-// rekeyCollections lists the ceremonies that are still collecting key shares from their holders in order to begin or
-// finish a rekey.
+// rekeyCollections lists the ceremonies that are still collecting key shares to begin or finish a rekey.
 func rekeyCollections(r *gate.Request) []ceremony.Collection {
 	if r.Collector() == nil {
 		return nil

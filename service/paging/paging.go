@@ -28,8 +28,9 @@ func Of(r *gate.Request, marker string, limit, defaultLimit int) (Page, error) {
 	return Page{After: after, ReadLimit: cmp.Or(limit, defaultLimit) + 1, request: r}, err
 }
 
-// Cut trims the entries that were read to one page, and returns that page and the marker of the next page, or "" after
-// the last page. The position function returns an entry's position in the listing, in the format of Page.After.
+// Cut trims the entries that were read to one page. It returns that page and the marker of the next page. The marker is
+// "" after the last page. The position function returns an entry's position in the listing, in the format of
+// Page.After.
 func Cut[E any](p Page, read []E, position func(E) string) (shown []E, next string) {
 	if len(read) < p.ReadLimit {
 		return read, ""

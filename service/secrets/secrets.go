@@ -1,11 +1,11 @@
-// Package secrets implements the operations on secrets, which are versioned values that are encrypted under a key and
+// Package secrets implements the operations on secrets. A secret is a versioned value that is encrypted under a key and
 // returned to authorized callers. Databases that do their own encryption store their keys this way. The Vault door
 // serves secrets as KV version 2.
 //
 // A database needs an old version for as long as any page or backup is encrypted with it, and Lockstep cannot know how
-// long that is. The most important invariant is therefore that a value is removed only at the request of a caller who
-// is allowed to destroy it. When a limit is reached, the write is rejected and no old version is dropped. A key cannot
-// be deleted while a value is encrypted under it.
+// long that is. Hence the most important invariant: a value is removed only at the request of a caller who may destroy
+// it. When a limit is reached, the write is rejected and no old version is dropped. A key cannot be deleted while a
+// value is encrypted under it.
 package secrets
 
 import (

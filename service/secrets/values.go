@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// mountAliasPrefix, followed by a mount (the first part of a secret's name), is the alias of the key that encrypts
-	// new secrets in that mount.
+	// mountAliasPrefix plus the name of a mount is an alias. That alias names the key that encrypts the mount's new
+	// secrets. A mount is the first part of a secret's name.
 	mountAliasPrefix = kms.AliasPrefix + "kv/"
 	defaultAlias     = keys.SecretsAlias // alias of the key for all other secrets
 )

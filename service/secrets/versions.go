@@ -26,8 +26,8 @@ func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 // versionFunc changes one version of a secret.
 type versionFunc func(*gate.Request, *gate.Change, *kms.Secret, *kms.SecretVersion) error
 
-// eachVersion returns a handler that applies do to each version that a request names. Like Vault, the handler skips
-// versions that do not exist. It fails if none of the named versions exists.
+// eachVersion returns a handler that calls the given function for each version that a request names. Like Vault, the
+// handler skips versions that do not exist. It fails if none of the named versions exists.
 func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVersionsRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.SecretVersionsRequest) (*gate.Change, error) {
 		s, err := find(r, q.Name)

@@ -106,7 +106,7 @@ func (do Caller) WantMaterials(t testing.TB, key string, want ...string) {
 	}
 }
 
-// After returns the time d after the last command in the log.
+// After returns the log time of the last command, plus the duration d.
 func (w *World) After(d time.Duration) *time.Time { return new(kms.Time(w.State().LogTime()).Add(d)) }
 
 // Import is an import in progress, with its wrapping key.
@@ -164,7 +164,7 @@ func (c *Import) wrap(t testing.TB, plain []byte) []byte {
 	return append(oaep(kek), wrapped...)
 }
 
-// Request returns the request that imports plain, after applying the changes to it.
+// Request returns a request that imports the material. Each function in changes may modify the request.
 func (c *Import) Request(t testing.TB, plain []byte,
 	changes ...func(*kms.ImportKeyMaterialRequest)) *kms.ImportKeyMaterialRequest {
 	t.Helper()
@@ -260,12 +260,12 @@ func ImportRequest(t testing.TB, w *World, key string, plain []byte) *kms.Import
 	return &kms.ImportKeyMaterialRequest{KeyID: key, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
 }
 
-// PutSecretRequest returns a request that writes a value with the number n to a secret.
+// PutSecretRequest returns a request that writes the value {"secret number":n} to a secret.
 func PutSecretRequest(name, key string, n int) *kms.PutSecretRequest {
 	return &kms.PutSecretRequest{Name: name, KeyID: key, Value: fmt.Appendf(nil, `{"secret number":%d}`, n)}
 }
 
-// WantSecret fails the test unless a version of the secret has the value with the number n.
+// WantSecret fails the test unless the given version of the secret has the value {"secret number":n}.
 func (do Caller) WantSecret(t *testing.T, name string, version, n int) {
 	t.Helper()
 	if a := do.Must(t, kms.OpGetSecret, &kms.GetSecretRequest{Name: name,

@@ -55,7 +55,7 @@ func (ca *IssuingCA) PEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}))
 }
 
-// Client issues a client certificate, after applying change to its template.
+// Client issues a client certificate. The function change, if not nil, modifies the template first.
 func (ca *IssuingCA) Client(t *testing.T, name string, change func(*x509.Certificate)) *x509.Certificate {
 	t.Helper()
 	template := &x509.Certificate{SerialNumber: big.NewInt(0xabc123), Subject: pkix.Name{CommonName: name, OrganizationalUnit: []string{"shop"}}, NotBefore: ca.now.Add(-time.Minute), NotAfter: ca.now.Add(time.Hour),

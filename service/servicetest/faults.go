@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// BeforeFirstProposal returns a fault that calls do before the next proposal.
+// BeforeFirstProposal returns a fault that calls the given function once, before the next proposal.
 func BeforeFirstProposal(do func()) Faults {
 	done := false
 	return Faults{BeforePropose: func(*fsm.Txn) {
@@ -20,7 +20,8 @@ func BeforeFirstProposal(do func()) Faults {
 	}}
 }
 
-// CorruptRecord corrupts a record, so that it cannot be decrypted. which selects the record.
+// CorruptRecord corrupts a record, so that it cannot be decrypted. The function in the last parameter selects the
+// record.
 func (w *World) CorruptRecord(t *testing.T, which func(catalog.IDs) fsm.Ref) {
 	t.Helper()
 	b := w.Barrier()

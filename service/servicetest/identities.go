@@ -63,7 +63,7 @@ func (w *World) NewGroup(t testing.TB, name string, document kms.PolicyDocument,
 	}
 }
 
-// IdentityKindOf returns the element of IdentityKinds whose Noun is noun, such as "user/".
+// IdentityKindOf returns the element of IdentityKinds with the given ARNPrefix, such as "user/".
 func IdentityKindOf(noun string) IdentityKind {
 	for _, k := range IdentityKinds {
 		if k.ARNPrefix == noun {
@@ -117,7 +117,7 @@ func (w *World) Login(n *Node, role, token string) (*kms.SessionAnswer, error) {
 	return a.(*kms.SessionAnswer), nil
 }
 
-// NewUserOf creates a user with an access key in owner's account. Unless document is "", the user gets it as an inline
+// NewUserOf creates a user with an access key in the owner's account. A non-empty document becomes the user's inline
 // policy.
 func (w *World) NewUserOf(t testing.TB, owner Credentials, name string, document kms.PolicyDocument) Credentials {
 	t.Helper()
@@ -140,8 +140,8 @@ func (w *World) PutInline(t testing.TB, owner Credentials, op *kms.Operation, na
 // are issued in log time and the node checks them against its clock.
 var SessionOptions = Options{Regions: TwoRegions.Regions, Now: func() time.Time { return time.UnixMilli(Epoch) }}
 
-// NewSession creates a role in owner's account that any identity of the account may assume, and returns a Caller for a
-// session of that role.
+// NewSession creates a role in the owner's account, and returns a Caller for a session of that role. Any identity of
+// the account may assume the role.
 func (w *World) NewSession(t testing.TB, owner Credentials, name string, document kms.PolicyDocument,
 	limits ...kms.PolicyDocument) Caller {
 	t.Helper()
@@ -210,7 +210,8 @@ func (w *World) Assume(t testing.TB, who Credentials, q *kms.AssumeRoleRequest) 
 	return w.Must(t, who, kms.OpAssumeRole, q).(*kms.SessionAnswer)
 }
 
-// DoWithProof calls an operation on n. proof adds the credentials to the call; see Bearer, SignedBy and ByCertificate.
+// DoWithProof calls an operation on the node. The function proof adds the credentials to the call; see Bearer, SignedBy
+// and ByCertificate.
 func DoWithProof(n *Node, proof func(*gate.Call), op *kms.Operation, request any) (any, error) {
 	call := Call(Credentials{}, op, request)
 	proof(call)

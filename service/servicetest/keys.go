@@ -15,7 +15,7 @@ import (
 const Day = 24 * time.Hour
 
 // MustRunDue lets each node apply the whole log and then run the scheduled work that is due, such as rotations and
-// deletions. Without nodes, it uses the first node.
+// deletions. If no nodes are given, it uses the first node.
 func (w *World) MustRunDue(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	if nodes == nil {
@@ -73,7 +73,7 @@ func CountAudited(event, key string, nodes ...*Node) (all, failed int) {
 	return all, failed
 }
 
-// ScheduleDeletion schedules a key for deletion in window days.
+// ScheduleDeletion schedules a key for deletion. The parameter window is the waiting period in days.
 func (w *World) ScheduleDeletion(t testing.TB, key string, window int) kms.KeyMetadata {
 	t.Helper()
 	return w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
@@ -143,8 +143,8 @@ func (c ScheduledTasks) Events() map[string]string {
 	return map[string]string{"RotateKey": c.Rotate, "DeleteKey": c.Destroy, "DeleteExpiredKeyMaterial": c.expire}
 }
 
-// WantDone fails the test unless each task was done exactly once and has one audit record on one of the nodes.
-// uncertain is the number of those records that must report an error, such as an unknown outcome.
+// WantDone fails the test unless each task was done exactly once and has one audit record on one of the nodes. The
+// parameter uncertain is the number of those records that must report an error, such as an unknown outcome.
 func (c ScheduledTasks) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {

@@ -71,8 +71,8 @@ func (r gateNode) Lease() error {
 	return nil
 }
 
-// AwaitAll implements gate.Node. It waits until every unsealed node that is not lagging has the index in its
-// catalog.
+// AwaitAll implements gate.Node. It waits until the index has reached the catalog of every node, except for sealed and
+// lagging nodes.
 func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
 	if f := r.countCall(func(c *Counts) { c.Awaits++ }); f.AwaitAll != nil {
 		return f.AwaitAll(ctx, index)

@@ -97,7 +97,7 @@ func TrustPolicy(arn string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Principal":{"AWS":"` + arn + `"}}]}`)
 }
 
-// These are the limits on a user's groups, on the policies attached to a group, and on the length of a policy.
+// These limit the number of a user's groups, the number of policies on a group, and the length of a policy.
 const (
 	maxGroups       = 10
 	MaxAttached     = 9 // one below the limit, so that a test can attach another policy
@@ -131,7 +131,7 @@ func FullPolicy(value string) kms.PolicyDocument {
 	return Permit("kms:Encrypt", "*", `{"StringLike":{"kms:EncryptionContext:x":["`+strings.Join(values, `","`)+`"]}}`)
 }
 
-// FillGroups adds a user to the maximum number of groups, each with the maximum number of policies.
+// FillGroups adds a user to the maximum number of groups, each with MaxAttached policies.
 func (w *World) FillGroups(t testing.TB, name string, document kms.PolicyDocument) {
 	t.Helper()
 	for g := range maxGroups {

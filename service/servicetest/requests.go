@@ -303,7 +303,8 @@ var UnsupportedOps = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCu
 	kms.OpDeleteCustomKeyStore,
 	kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore}
 
-// ExpectedCode returns the error code that the request in ValidRequests gets for op, or "" if the request succeeds.
+// ExpectedCode returns the error code to expect for the operation's entry in ValidRequests, or "" if that request
+// succeeds.
 func ExpectedCode(op *kms.Operation) kms.Code {
 	switch {
 	case slices.Contains(UnsupportedOps, op):

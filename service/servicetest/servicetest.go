@@ -193,7 +193,8 @@ func (c *Cluster) State() *fsm.View {
 	return c.state.View()
 }
 
-// Faults describes the faults to inject into a node. Each func may be nil; otherwise it is called on every use.
+// Faults describes the faults to inject into a node. Each func is optional. One that is set is called every time, not
+// just once.
 type Faults struct {
 	// ReadStaged replaces the reading of the staged backup during a merge.
 	ReadStaged func(context.Context, *ceremony.MergeSnapshotRequest, func(*catalog.View) (bool, error)) (uint64, error)
@@ -212,7 +213,7 @@ type Faults struct {
 	Copies        ceremony.Copies // the ages of its log, snapshots and backups that the node reports
 	// Unhealthy makes the member list report the node as unhealthy.
 	Unhealthy bool
-	// If Alone returns true, the node reaches no other member and sees none as healthy.
+	// If Isolated returns true, the node reaches no other member and sees none as healthy.
 	Isolated func() bool
 	// AwaitAll replaces the wait for all nodes to reach an index.
 	AwaitAll func(ctx context.Context, index uint64) ([]string, error)

@@ -23,9 +23,9 @@ type Field struct {
 	Members   []Field // fields of a struct, or of each struct in a list
 }
 
-// FieldsOf parses the tags of message type t, `is:"[required,][noted,][later,][SHAPE]"`, and returns the fields in the
-// order in which they are checked. An embedded struct, or a struct tagged "inline", is replaced by its own fields.
-// wireName returns the name of a field in requests.
+// FieldsOf returns the fields of message type t, in the order in which they are checked. It parses their tags, which
+// have the form `is:"[required,][noted,][later,][SHAPE]"`. An embedded struct, or a struct tagged "inline", is replaced
+// by its own fields. wireName returns the name of a field in requests.
 //
 // FieldsOf panics if a tag names an unknown shape. isCustomShape, if not nil, reports the additional shapes that the
 // caller checks itself.
@@ -137,8 +137,9 @@ func (m *Field) Check(prefix string, v reflect.Value) error {
 	return nil
 }
 
-// CheckFields checks the fields of the struct v. sent reports whether an empty string field was present in the request.
-// If sent is nil, empty strings count as absent. Pointers, blobs, lists and maps are absent if they are nil.
+// CheckFields checks the fields of the struct v. The function sent reports whether an empty string field was present in
+// the request. If that function is nil, empty strings count as absent. Pointers, blobs, lists and maps are absent if
+// they are nil.
 func (f *Findings) CheckFields(prefix string, v reflect.Value, members []Field, sent func(*Field) bool) {
 	for i := range members {
 		m := &members[i]

@@ -20,7 +20,7 @@ const maxFindings = 20
 const maxShownBytes = 8 << 10
 
 // Findings collects the first twenty validation errors of a request, in AWS's wording. Fields are named as in
-// "tags.1.member.tagKeyPattern".
+// "tags.1.member.tagKey".
 type Findings struct {
 	OmitValues bool // leave the values out of the messages
 
@@ -42,16 +42,16 @@ func (f *Findings) Err() error {
 	return kms.Errorf(kms.CodeValidation, "%d validation error%s detected: %s", len(f.all), plural, strings.Join(f.all, "; "))
 }
 
-// add records that the field named member violates a constraint. must completes the phrase "Member must ...". If must
-// is empty, add does nothing. value is the text to show, with a leading space, or "".
+// add records that a field violates a constraint. The parameter must completes the phrase "Member must ...", and
+// nothing is recorded if it is empty. The parameter value is the text to show, with a leading space, or "".
 func (f *Findings) add(value, member, must string) {
 	if must != "" && !f.Full() {
 		f.all = append(f.all, "Value"+value+" at '"+member+"' failed to satisfy constraint: Member must "+must)
 	}
 }
 
-// Refusal returns the validation error for the field named member. must completes the phrase "Member must ...", as in
-// "not be null". The error does not show the field's value.
+// Refusal returns the validation error for the named field. The parameter must completes the phrase "Member must ...",
+// as in "not be null". The error does not show the field's value.
 func Refusal(member, must string) error {
 	f := Findings{}
 	f.add("", member, must)
@@ -124,12 +124,12 @@ func (s *Shape) CheckText(member, text string) error {
 	return s.refusal(member, must)
 }
 
-// CheckNumber is like Refuse, but checks a number.
+// CheckNumber is like CheckText, but checks a number.
 func (s *Shape) CheckNumber(member string, n int) error {
 	return s.refusal(member, s.boundsViolation("value", n))
 }
 
-// CheckLength is like Refuse, but checks only the length of a blob, list or map.
+// CheckLength is like CheckText, but checks only the length of a blob, list or map.
 func (s *Shape) CheckLength(member string, n int) error {
 	return s.refusal(member, s.boundsViolation("length", n))
 }

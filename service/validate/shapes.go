@@ -9,10 +9,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// Shape is a set of constraints on a value. Least and Most bound the characters of a string, the bytes of a blob, the
+// Shape is a set of constraints on a value. Min and Max bound the characters of a string, the bytes of a blob, the
 // elements of a list, or the value of a number.
 type Shape struct {
-	Min, Max   int // a Most of 0 means no upper limit
+	Min, Max   int // a Max of 0 means no upper limit
 	Pattern    *Pattern
 	Enum       []string // allowed values; nil allows any value
 	Each       string   // name of the shape of a list's elements; "" allows any value
@@ -20,9 +20,9 @@ type Shape struct {
 	Forbidden  bool     // no value is allowed
 	CountBytes bool     // String length is counted in bytes, not characters, for text that is not meant for people.
 
-	// Message, if set, replaces the text of the violated constraint in the errors of Refuse, Number and Length. It
-	// completes the phrase "Member must ...". If Code is also set, Says is the whole message of an error with that
-	// code.
+	// Message, if set, replaces the text of the violated constraint in the errors of CheckText, CheckNumber and
+	// CheckLength. It completes the phrase "Member must ...". If Code is also set, Message is the whole message of an
+	// error with that code.
 	Message string
 	Code    kms.Code
 }
@@ -321,8 +321,8 @@ func EnumValues(t reflect.Type) []string {
 	return nil
 }
 
-// TagEnumValues returns the name of the shape in a field's tag, and the values that the shape allows. words is nil if
-// the shape is not an enumeration.
+// TagEnumValues returns the name of the shape in a field's tag, and the values that the shape allows. The values are
+// nil if the shape is not an enumeration.
 func TagEnumValues(tag reflect.StructTag) (shape string, words []string) {
 	is := tag.Get("is")
 	shape = is[strings.LastIndexByte(is, ',')+1:]
@@ -332,8 +332,8 @@ func TagEnumValues(tag reflect.StructTag) (shape string, words []string) {
 	return shape, words
 }
 
-// LimitsOf returns the minimum and maximum length or value that a field's tag allows. most is 0 if the shape has no
-// upper limit.
+// LimitsOf returns the minimum and maximum length or value that a field's tag allows. The maximum is 0 if the shape has
+// no upper limit.
 func LimitsOf(tag reflect.StructTag) (least, most int) {
 	is := tag.Get("is")
 	if s := shapes[is[strings.LastIndexByte(is, ',')+1:]]; s != nil {
