@@ -223,10 +223,10 @@ func CodeOf(err error) Code {
 	return AsError(err).Code
 }
 
-// IsRefusal reports whether err can depend on the caller's permissions or on an object's state. A node whose state is
-// out of date can produce such an error wrongly, so it confirms the error against up-to-date state before sending it.
-// Some of these codes are also used for requests that are invalid in any state. IsRefusal returns true for those errors
-// too, although they need no confirmation.
+// IsRefusal reports whether err can depend on the caller's permissions or on an object's state. An out-of-date node can
+// produce such an error wrongly. A node therefore confirms the error against up-to-date state before sending it. Some
+// of these codes are also used for requests that are invalid in any state. IsRefusal returns true for those errors too,
+// although they need no confirmation.
 func IsRefusal(err error) bool {
 	if err == nil {
 		return false

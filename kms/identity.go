@@ -140,7 +140,7 @@ type Provider struct {
 
 	URL       string   `cbor:"5,keyasint,omitempty"` // the issuer's URL
 	Audiences []string `cbor:"6,keyasint,omitempty"` // client ids accepted in the issuer's tokens
-	// the CA, in PEM, that signed an issuer's TLS certificate or that signs a trust anchor's client certificates
+	// The CA in PEM. For an issuer, it signs the TLS certificate. For a trust anchor, it signs client certificates.
 	CA   string `cbor:"7,keyasint,omitempty"`
 	Keys string `cbor:"8,keyasint,omitempty"` // a JWK Set to use instead of the keys that the issuer serves
 

@@ -71,8 +71,8 @@ const DetailKeyringTerm = "keyringTerm"
 // ScheduledEvents lists the events that happen to keys on a schedule.
 var ScheduledEvents = []string{EventRotateKey, EventDeleteKey, EventDeleteExpiredKeyMaterial}
 
-// CheckState returns nil if rule allows the state, and otherwise the error that AWS KMS would return. arn names the key
-// in the error message. A state that this release does not know allows only reads.
+// CheckState returns nil if the rule allows the state. Otherwise it returns the same error as AWS KMS. arn names the
+// key in the error message. A state that this release does not know allows only reads.
 func CheckState(rule StateRule, state KeyState, arn string) error {
 	if rule == AnyState || state == StateEnabled && rule != StatesCancel || allowedStates[rule][state] {
 		return nil
@@ -108,8 +108,8 @@ func (k *Key) lacksMaterial() bool {
 	return len(k.Materials) == 0
 }
 
-// lacksMaterialAt reports whether any imported version of the key's material has expired at now (Unix milliseconds),
-// even if the material is not deleted yet. Such a key counts as pending import.
+// lacksMaterialAt reports whether any imported version of the key's material has expired at the given time (Unix
+// milliseconds), even if the material is not deleted yet. Such a key counts as pending import.
 func (k *Key) lacksMaterialAt(now int64) bool {
 	if k.Origin != OriginExternal {
 		return false
@@ -122,8 +122,8 @@ func (k *Key) lacksMaterialAt(now int64) bool {
 	return false
 }
 
-// StateAt returns the key's state at now (Unix milliseconds). A key with expired material is pending import, even if
-// the scheduler has not deleted the material yet.
+// StateAt returns the key's state at the given time (Unix milliseconds). A key with expired material is pending import,
+// even if the scheduler has not deleted the material yet.
 func (k *Key) StateAt(now int64) KeyState {
 	if (k.State == StateEnabled || k.State == StateDisabled) && k.lacksMaterialAt(now) {
 		return StatePendingImport
@@ -135,8 +135,8 @@ func (k *Key) StateAt(now int64) KeyState {
 func (k *Key) AfterCancel() KeyState { return k.stateWithMaterial(StateDisabled) }
 
 // AfterImport returns the key's state after material was imported or deleted. A key that is pending import becomes
-// enabled once all its material is present, and an enabled or disabled key becomes pending import if material is
-// missing. Other states do not change.
+// enabled once all its material is present. An enabled or disabled key becomes pending import if material is missing.
+// Other states do not change.
 func (k *Key) AfterImport() KeyState {
 	switch k.State {
 	case StateEnabled, StateDisabled:

@@ -17,15 +17,15 @@ type (
 // These are the requests and responses for aliases, accounts, settings and the cluster. The other messages are in
 // messages_keys.go, messages_crypto.go, messages_stores.go, messages_audit.go and messages_iam.go.
 //
-// The json tags give the field names of the REST door. Doors with other spellings derive them from the Go names, which
-// match AWS's. A field tagged `path` is filled from the URL path, and a field tagged `query` from the query string.
-// Neither is accepted in a body.
+// The json tags give the field names of the REST door. Doors with other spellings derive their field names from the Go
+// names, which match AWS's. A field tagged `path` is filled from the URL path, and a field tagged `query` from the
+// query string. Neither is accepted in a body.
 //
 // The tag `is` names the validation rules of a field (see package service/validate). Validation errors are reported in
 // field order.
 //
-// Do not reorder the fields of a write request. Nodes recognize a retried write by its fields in order, and the retry
-// may reach a node of another release. New fields go last, with the tag `since` giving their release.
+// Do not reorder the fields of a write request. Nodes rely on the field order to recognize a retried write, and the
+// retry may reach a node of another release. New fields go last, with the tag `since` giving their release.
 type (
 	// CreateAliasRequest creates an alias for a key. AliasName includes the prefix "alias/".
 	CreateAliasRequest struct {
@@ -177,8 +177,8 @@ type (
 	// AllowMemberRequest allows a node to join the cluster. It is needed if a node of that name was removed, or if the
 	// name is not among the expected nodes.
 	AllowMemberRequest struct {
-		// the fingerprint ("SHA256:" and 64 hexadecimal digits) of a certificate key to allow again; the key of a
-		// removed node is otherwise refused
+		// the fingerprint ("SHA256:" and 64 hexadecimal digits) of a certificate key to allow again. A removed node's
+		// key is refused until it is allowed in this way.
 		Key  string `json:"key,omitempty" is:"noted,KeyFingerprint"`
 		Name string `json:"-" path:"name" is:"required,noted,NodeName"`
 	}

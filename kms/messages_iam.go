@@ -477,9 +477,8 @@ type (
 		// 3600.
 		DurationSeconds *int   `json:"duration_seconds,omitempty" is:"noted,SessionDuration"`
 		RoleARN         string `json:"role_arn" is:"required,RoleARN"`
-		// RoleSessionName is the name of the session. It is empty if the caller has a client certificate and assumes
-		// the role to which that certificate is mapped. The session is then named after the certificate's serial
-		// number.
+		// RoleSessionName is the name of the session. It is empty if the caller assumes the role that its client
+		// certificate maps to. The session is then named after the certificate's serial number.
 		RoleSessionName string `json:"role_session_name" is:"required,noted,SessionName"`
 		// an inline session policy
 		Policy PolicyDocument `json:"policy,omitempty" is:"SessionPolicy"`
@@ -487,7 +486,8 @@ type (
 		PolicyARNs []string `json:"policy_arns,omitempty" is:"noted,SessionPolicies"`
 		// the session tags
 		Tags map[string]string `json:"tags,omitempty" is:"Tags"`
-		// TransitiveTagKeys is the list of the keys in Tags that are inherited by sessions requested from this session.
+		// TransitiveTagKeys is a list of keys in Tags. If this session requests another session, the new session
+		// inherits these tags.
 		TransitiveTagKeys []string `json:"transitive_tag_keys,omitempty" is:"TransitiveTags"`
 	}
 

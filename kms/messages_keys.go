@@ -213,9 +213,9 @@ type (
 	}
 
 	// GetResourcesRequest lists the tagged keys of the account and region, like GetResources of the AWS Resource Groups
-	// Tagging API. It returns the keys that match all filters, or the keys in ResourceARNList, which cannot be combined
-	// with filters. A page can be short or even empty although more keys follow. The listing is complete only when the
-	// response has no marker.
+	// Tagging API. It returns either the keys that match all filters or the keys in ResourceARNList. A request cannot
+	// have both filters and that list. A page can be short or even empty although more keys follow. The listing is
+	// complete only when the response has no marker.
 	GetResourcesRequest struct {
 		// ResourcesPerPage is the maximum number of keys on a page, from 1 to 100. A value of 0 means 50.
 		ResourcesPerPage int `json:"limit,omitempty" is:"noted,Page100"`

@@ -47,7 +47,7 @@ type (
 		NextMarker string      `json:"next_marker,omitempty"`
 	}
 
-	// LockedKey is a key whose policy nobody can change, or a key for which that may become true.
+	// LockedKey is a key that is locked or may become locked. A key is locked if nobody can change its policy.
 	LockedKey struct {
 		ARN          string     `json:"arn"`
 		Lock         Lock       `json:"lock"`

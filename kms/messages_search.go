@@ -4,9 +4,9 @@ import "time"
 
 // Requests and responses for searching keys.
 type (
-	// SearchKeysRequest searches the keys of the account and region that the caller may describe. Results are ordered
-	// by key id. A page can be short or even empty although more keys follow. The search is complete only when the
-	// response has no marker.
+	// SearchKeysRequest searches the keys of the account and region. It finds only keys that the caller may describe.
+	// Results are ordered by key id. A page can be short or even empty although more keys follow. The search is
+	// complete only when the response has no marker.
 	SearchKeysRequest struct {
 		// Query is a list of search words. Each word must occur in an alias, the description, a tag (KEY=VALUE) or the
 		// id of the key. Case is ignored.

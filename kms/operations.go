@@ -32,8 +32,8 @@ type Operation struct {
 	// Mutates means that the operation requests a change, usually through a Raft entry. If it is false, the audit
 	// record is marked readOnly.
 	Mutates bool
-	// Revokes means that the operation can take permissions away. Its response waits until no member can still serve
-	// requests under the old permissions.
+	// Revokes means that the operation can take permissions away. Its response waits until all members have stopped
+	// serving requests under the old permissions.
 	Revokes bool
 	// Crypto means that a node serves the operation from its own memory while its lease is valid, without contacting
 	// the leader.
@@ -50,8 +50,8 @@ type Operation struct {
 	response         reflect.Type
 }
 
-// For returns the operation that the caller must be permitted to perform for the given request. That is usually o, but
-// a request for a data key without its plaintext needs only permission for GenerateDataKeyWithoutPlaintext.
+// For returns the operation against which the given request is authorized. That is usually o. But a request for a data
+// key without its plaintext is authorized as GenerateDataKeyWithoutPlaintext.
 func (o *Operation) For(request any) *Operation {
 	if q, ok := request.(interface{ withoutPlaintext() bool }); ok && o.withoutPlaintext != nil &&
 		q.withoutPlaintext() {

@@ -69,8 +69,8 @@ func (g *SecretGone) Error() string {
 	return fmt.Sprintf("version %d is deleted or destroyed", g.Version)
 }
 
-// secretOp declares an operation on secrets. Every change counts as a revocation and so waits for all members.
-// Otherwise a member could still return the old value, because members serve GetSecret without asking the leader.
+// secretOp declares an operation on secrets. Members serve GetSecret without asking the leader, so they could return an
+// old value. Every change therefore counts as a revocation and waits for all members.
 func secretOp[Request, Answer any](name string, o Operation) *Operation {
 	o.Name, o.Action, o.Source, o.Resource, o.Revokes = name, "kv:"+name, sourceLockstep, ResourceSecret, o.Mutates
 	return op[Request, Answer](o)

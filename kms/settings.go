@@ -14,8 +14,8 @@ var Settings = map[string]struct {
 	}},
 }
 
-// SettingRevocationBound names the setting that limits how long a node that has lost contact with the leader may keep
-// honouring revoked permissions. Its value is a Go duration.
+// SettingRevocationBound names the setting that limits how long a node may keep honouring revoked permissions after it
+// loses contact with the leader. Its value is a Go duration.
 const SettingRevocationBound = "revocation_bound"
 
 // The default and the limits of the revocation bound.

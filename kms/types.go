@@ -297,8 +297,8 @@ type Setting struct {
 	Schema uint8  `cbor:"0,keyasint"` // always 1
 	Name   string `cbor:"1,keyasint"`
 	Value  string `cbor:"2,keyasint"`
-	// Longest is set only for revocation_bound. It is the longest earlier value of the setting that could still apply
-	// to a node's lease at the time Changed.
+	// Longest is set only for revocation_bound. When the setting was last changed, leases under earlier values could
+	// still be running. Longest is the longest of those values.
 	Longest string `cbor:"3,keyasint,omitempty"`
 	Changed int64  `cbor:"4,keyasint,omitempty"` // time of the last change, in Unix milliseconds
 }

@@ -236,9 +236,9 @@ func (b *Barrier) recordAAD(kind uint8, id string, revision uint64) []byte {
 }
 
 // NameID derives a record id from a name, which consists of label and parts. The id never changes within a cluster and
-// does not reveal the name. It is the HMAC-SHA256 of the label and the parts, each preceded by its 4-byte length, under
-// a key kept for this purpose (the index key). After Wipe, NameID returns the zero id. That is harmless, because a
-// wiped Barrier cannot encrypt a record for any id.
+// does not reveal the name. It is an HMAC-SHA256 under the index key, which has no other use. The input is the label
+// and the parts, each preceded by its 4-byte length. After Wipe, NameID returns the zero id. That is harmless, because
+// a wiped Barrier cannot encrypt a record for any id.
 func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

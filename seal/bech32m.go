@@ -7,8 +7,9 @@ import (
 
 // This file implements Bech32m as in BIP-350, with two differences. First, strings of any length are allowed. BIP-350
 // limits the length because the checksum is guaranteed to detect up to four changed characters only in strings of up to
-// 89. In a longer string it misses about one change in 2^30, which is acceptable because a key share is also checked
-// against a MAC. Second, characters are translated without table lookups that depend on secret data.
+// 89 characters. In a longer string, the checksum misses about one change in 2^30. That is acceptable, because a key
+// share is also checked against a MAC. Second, characters are translated without table lookups that depend on secret
+// data.
 
 const (
 	bech32mAlphabet       = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
@@ -120,8 +121,8 @@ func fromChar(c byte) (v byte, ok int) {
 	return v, ok
 }
 
-// regroup converts groups of from bits into groups of to bits, most significant first. If pad is true, the last group
-// is filled with zero bits. Otherwise any leftover bits must be zero and fewer than from.
+// regroup converts bit groups from one width to another, most significant bit first. If pad is true, the last group is
+// filled with zero bits. Otherwise any leftover bits must be zero and shorter than one input group.
 func regroup(in []byte, from, to uint, pad bool) ([]byte, error) {
 	out := make([]byte, 0, (uint(len(in))*from+to-1)/to)
 	var acc uint32

@@ -7,10 +7,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Open unwraps the keys in c from shares that are all given at once, as in a ceremony. It needs at least a threshold of
-// c's shares, and checks every share given. The caller owns the returned Barrier. Open returns the same errors as
-// Unsealer.Submit for an invalid share, CodeValidation if there are too few shares, and CodeUnavailable if c does not
-// verify.
+// Open unwraps the keys in c. It takes all key shares at once, as a ceremony supplies them. It needs at least a
+// threshold of c's shares, and checks each of them. The caller owns the returned Barrier. Open returns the same errors
+// as Unsealer.Submit for an invalid share, CodeValidation if there are too few shares, and CodeUnavailable if c does
+// not verify.
 func (c Config) Open(shares []string, allowUnlocked bool) (*Barrier, error) {
 	if err := c.validate(); err != nil {
 		return nil, err

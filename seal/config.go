@@ -20,9 +20,9 @@ const (
 )
 
 // Config is the seal configuration: the cluster's keys in encrypted form, and the data needed to check key shares. It
-// is stored, in canonical CBOR, as the body of a record that is not encrypted, and it holds no secret in plaintext. MAC
-// covers every other field under the root key, so tampering is detected at unseal. Until then, a Config cannot be
-// trusted. A Config is immutable, and copies share their slices.
+// is stored as canonical CBOR in an unencrypted record, and holds no secret in plaintext. The field MAC authenticates
+// all other fields with the root key, so tampering is detected at unseal. Until then, a Config cannot be trusted. A
+// Config is immutable, and copies share their slices.
 type Config struct {
 	Schema          uint8      `cbor:"1,keyasint"` // always 1
 	ClusterID       [16]byte   `cbor:"2,keyasint"`

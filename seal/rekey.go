@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Prove returns an error unless shares contains a threshold of the shares of c, which must be the cluster's
-// configuration. It returns the same errors as Config.Open.
+// Prove checks that the given key shares reach the threshold of c, and that c is the cluster's configuration. It
+// returns the same errors as Config.Open.
 func (b *Barrier) Prove(c Config, shares []string) error {
 	again, err := c.Open(shares, b.allowUnlocked)
 	if err == nil {
@@ -27,8 +27,8 @@ func (b *Barrier) Prove(c Config, shares []string) error {
 // Its keyring has one more key, which will encrypt new records. The old shares cannot decrypt any of the new keys.
 //
 // If sharesOnly is true, the root key and the keyring are kept, so c's shares can still recover them from any copy of
-// c. The key from which record ids are derived (the index key) is always kept. c stays valid until the new Config
-// replaces it. The caller must hand out the shares and then wipe them. Rekey returns the same errors as Initialize.
+// c. The index key, which derives record ids, is always kept. c stays valid until the new Config replaces it. The
+// caller must hand out the shares and then wipe them. Rekey returns the same errors as Initialize.
 func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.Bytes, error) {
 	p.AllowUnlocked = b.allowUnlocked
 	if err := checkSplit(p.Threshold, p.Shares, p.AllowSingle); err != nil {
@@ -79,8 +79,8 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	return next, shares, nil
 }
 
-// addTerm copies keyring into grown, which must be one entry longer. It fills the extra entry with a random key under
-// the next term (key number), and makes that key the active key.
+// addTerm copies the keyring into the buffer grown, which must be one entry longer. It fills the extra entry with a
+// random key under the next term (key number), and makes that key the active key.
 func addTerm(grown, keyring []byte) {
 	copy(grown, keyring)
 	entry := grown[len(keyring):]
@@ -90,9 +90,9 @@ func addTerm(grown, keyring []byte) {
 	binary.BigEndian.PutUint32(grown[1:], term)
 }
 
-// Retire returns a copy of c, the Barrier's current configuration, whose keyring has only the active key. Call it once
-// nothing is encrypted under the older keyring keys. The shares and all other keys stay the same. Passing the result to
-// Follow wipes the older keys from memory. If the keyring has only one key, Retire returns c.
+// Retire returns a copy of c with only the active key in its keyring. c must be the Barrier's current configuration.
+// Call it once nothing is encrypted under the older keyring keys. The shares and all other keys stay the same. Passing
+// the result to Follow wipes the older keys from memory. If the keyring has only one key, Retire returns c.
 func (b *Barrier) Retire(c Config) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -128,8 +128,8 @@ func (b *Barrier) OldestTerm() uint32 {
 	return slices.Min(slices.Collect(maps.Keys(b.current.keysByTerm)))
 }
 
-// Prepare decrypts the keys of c, the configuration that a rekey is about to install, with a threshold of c's shares.
-// It stores the keys until Follow switches to them. In the meantime, the Barrier can already decrypt data that was
+// Prepare uses a threshold of c's shares to decrypt c's keys. c is the configuration that a rekey is about to install.
+// Prepare stores the keys until Follow switches to them. In the meantime, the Barrier can already decrypt data that was
 // encrypted under them. Prepare returns the same errors as Config.Open, and CodeUnavailable if c lacks a key that is in
 // use.
 func (b *Barrier) Prepare(c Config, shares []string) error {
@@ -154,7 +154,7 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	return nil
 }
 
-// hasAllKeysOf reports whether r has every keyring key that the given ring has, and the same index key.
+// hasAllKeysOf reports whether r has the index key and all keyring keys of the given key set.
 func (r *keySet) hasAllKeysOf(now *keySet) bool {
 	for term, key := range now.keysByTerm {
 		if !secret.Equal(key, r.keysByTerm[term]) {

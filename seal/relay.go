@@ -36,12 +36,13 @@ type RelayConfig struct {
 }
 
 // Relay holds submitted key shares and keeps delivering all of them to every sealed member, including a member that
-// restarts midway. A member refuses a share that was submitted before the member was last sealed, and the Relay does
-// not send it that share again. A Relay is safe for concurrent use, and runs goroutines only while it holds shares.
+// restarts midway. A member refuses any share that was submitted before the member was last sealed. The Relay does not
+// resend a refused share to that member. A Relay is safe for concurrent use, and runs goroutines only while it holds
+// shares.
 //
 // The Relay wipes the shares once its work is done: it holds a threshold of shares, and every member has reported being
-// unsealed since the last share arrived. It also wipes them when they expire, when shares of another set arrive, and in
-// Drop and Close.
+// unsealed since the last share arrived. It also wipes the shares when they expire or when shares of another set
+// arrive. Drop and Close wipe them too.
 type Relay struct {
 	config RelayConfig
 
@@ -56,16 +57,16 @@ type Relay struct {
 type delivery struct {
 	config Config          // immutable
 	wake   chan struct{}   // immutable
-	ctx    context.Context // immutable; done when the round ended
+	ctx    context.Context // immutable; done once the delivery has ended
 	cancel context.CancelFunc
 
-	shares          shareBuffer     // the shares, whose memory is closed when the round ends
-	submittedAt     []time.Time     // when each share in holding was last submitted
+	shares          shareBuffer     // the shares, whose memory is closed when the delivery ends
+	submittedAt     []time.Time     // when each held share was last submitted
 	submissionCount uint64          // number of submissions so far
 	checking        bool            // whether checkMembers is running
-	busy            map[string]bool // members for which visit is running
-	// unsealedAtCount holds the members that reported being unsealed. Each value is count at the time the member was
-	// asked, which shows whether a share has arrived since.
+	busy            map[string]bool // members for which deliverIfSealed is running
+	// unsealedAtCount holds the members that reported being unsealed. Each value is the submissionCount at the time
+	// when the member was asked. It shows whether a share has arrived since.
 	unsealedAtCount map[string]uint64
 	// refusedUpTo holds, for each member, the submission time of the newest share that the member refused as too old.
 	refusedUpTo map[string]time.Time
@@ -85,9 +86,10 @@ func NewRelay(config RelayConfig) *Relay {
 	return &Relay{config: config}
 }
 
-// Add accepts one share of c's set and starts delivering it. A share that is already held counts as submitted now. Once
-// a threshold is held, a new share replaces the share that was submitted longest ago. Add returns the same errors as
-// Unsealer.Submit for an invalid share, and kms.CodeUnavailable if memory cannot be locked or the Relay is closed.
+// Add accepts one share of c's set and starts delivering it. If the share is already held, Add renews its submission
+// time. Once a threshold is held, a new share replaces the share with the oldest submission time. Add returns the same
+// errors as Unsealer.Submit for an invalid share, and kms.CodeUnavailable if memory cannot be locked or the Relay is
+// closed.
 func (r *Relay) Add(c Config, text string) error {
 	s, err := c.checkShare(text)
 	if err != nil {
@@ -189,7 +191,7 @@ func (h *shareBuffer) replace(i int, s *share) {
 	h.shareNumbers[i] = s.x
 }
 
-// checkNow makes run check the members immediately.
+// checkNow wakes Relay.run, which then checks the members immediately.
 func (n *delivery) checkNow() {
 	select {
 	case n.wake <- struct{}{}:
@@ -221,8 +223,8 @@ func (r *Relay) run(n *delivery) {
 	}
 }
 
-// checkMembers starts a goroutine for each member, which delivers the shares if the member is sealed. If n holds a
-// threshold of shares and no member needs them any more, checkMembers ends n instead.
+// checkMembers starts a goroutine for each member, which delivers the shares if the member is sealed. If a threshold of
+// shares is held and no member needs them any more, checkMembers ends the delivery instead.
 func (r *Relay) checkMembers(n *delivery, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	defer cancel()
@@ -258,8 +260,8 @@ func (n *delivery) neededBy(member string) bool {
 	return slices.ContainsFunc(n.submittedAt, n.refusedUpTo[member].Before)
 }
 
-// deliverIfSealed asks a member whether it is sealed and, if so, delivers n's shares to it. count is the value of
-// n.submissionCount when the visit began.
+// deliverIfSealed asks a member whether it is sealed and, if so, delivers the held shares to it. count is the value of
+// n.submissionCount just before this call.
 func (r *Relay) deliverIfSealed(n *delivery, member string, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	sealed, err := r.config.Sealed(ctx, member)
@@ -282,7 +284,7 @@ func (r *Relay) deliverIfSealed(n *delivery, member string, count uint64) {
 	}
 }
 
-// deliverAll makes one attempt to deliver each of n's shares to a member.
+// deliverAll makes one attempt to deliver each held share to a member.
 func (r *Relay) deliverAll(n *delivery, member string) {
 	ctx, cancel := context.WithTimeout(n.ctx, deliveryTimeout)
 	defer cancel()
@@ -304,7 +306,8 @@ func (r *Relay) deliverAll(n *delivery, member string) {
 	}
 }
 
-// noteRefusal records that a member refuses the shares submitted up to the given time, because it was sealed later.
+// noteRefusal records that a member refuses all shares up to the given submission time. The member was sealed after
+// that time.
 func (r *Relay) noteRefusal(n *delivery, member string, given time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -313,8 +316,8 @@ func (r *Relay) noteRefusal(n *delivery, member string, given time.Time) {
 	}
 }
 
-// shareText returns the text of n's i-th share and its submission time. It returns nil if there is no such share, if
-// the member has refused it, or if n has ended.
+// shareText returns the text and submission time of the i-th held share. It returns nil if there is no such share, if
+// the member has refused it, or if the delivery has ended.
 func (r *Relay) shareText(n *delivery, member string, i int) (secret.Bytes, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

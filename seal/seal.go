@@ -1,4 +1,4 @@
-// Package seal derives the keys that decrypt records from key shares, and wipes those keys again.
+// Package seal turns key shares into the keys that decrypt records, and later wipes those keys.
 //
 //	shares (t of n) -> unseal key -> root key -> keyring (one key a term) -> record bodies
 //	                                         \-> index key -> opaque record ids
@@ -9,7 +9,7 @@
 // record bodies until it is wiped. A Relay delivers submitted shares to the other members.
 //
 // Fewer than t shares reveal nothing about any key. An invalid share is refused with the reason, and does not undo any
-// progress. A Config with any changed bit does not unseal. The root key, the keyring, the index key and collected
+// progress. If any bit of a Config is changed, unsealing fails. The root key, the keyring, the index key and collected
 // shares live in locked memory and are wiped after use. The package cannot guarantee that a Config is the newest, or
 // that the Go runtime keeps no copy of a derived key schedule. It does not use the Raft log, the network or the disk.
 //

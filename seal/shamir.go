@@ -38,8 +38,8 @@ func evaluate(coefficients []byte, x byte) byte {
 	return y
 }
 
-// split splits key into n values, for x = 1..n, any t of which recover it. The coefficients are uniformly random and
-// may be zero, because excluding zero would leak information to t-1 holders.
+// split splits the key into n values, one for each x from 1 to n. Any t of the values recover the key. The coefficients
+// are uniformly random and may be zero, because excluding zero would leak information to t-1 holders.
 func split(key []byte, t, n int) [][]byte {
 	coefficients := make([]byte, t)
 	defer clear(coefficients)

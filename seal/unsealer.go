@@ -14,8 +14,8 @@ import (
 // DefaultExpiry is how long an unseal attempt and a relay hold shares.
 const DefaultExpiry = 15 * time.Minute
 
-// Progress reports the progress of unsealing. Sealed is not the state of the node. It is always true, except in the
-// result of the Submit call that reaches the threshold.
+// Progress reports the progress of unsealing. The field Sealed is not the state of the node. The field is always true,
+// except in the result of the Submit call that reaches the threshold.
 type Progress struct {
 	Sealed       bool
 	Threshold    int       // number of shares needed
@@ -53,13 +53,13 @@ func NewUnsealer(expiry time.Duration, allowUnlocked bool) *Unsealer {
 	return &Unsealer{expiry: expiry, allowUnlocked: allowUnlocked}
 }
 
-// Submit adds one share of c's set to the current attempt. If attemptID is not "", it must be the ID of the running
-// attempt; otherwise the share joins the running attempt or starts a new one. When the threshold is reached, the
+// Submit adds one share of c's set to the current attempt. If attemptID is "", the share joins the running attempt or
+// starts a new one. Any other attemptID must be the ID of the running attempt. When the threshold is reached, the
 // attempt ends and Submit returns the Barrier, which the caller then owns.
 //
 // Errors are of type *kms.Error. CodeInvalidShare, CodeShareOtherCluster, CodeShareSuperseded, CodeShareWrong,
-// CodeShareDuplicate and CodeConflict (wrong attempt ID) leave the attempt unchanged. CodeUnavailable means that the
-// configuration failed verification, which ends the attempt, or that memory cannot be locked.
+// CodeShareDuplicate and CodeConflict (wrong attempt ID) leave the attempt unchanged. CodeUnavailable means that memory
+// cannot be locked or that the configuration failed verification. A failed verification ends the attempt.
 func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier, error) {
 	s, err := c.checkShare(text)
 	if err != nil {

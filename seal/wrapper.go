@@ -12,9 +12,9 @@ const (
 	maxWrapperKey  = 1024
 )
 
-// Wrapper gives auto-unsealing nodes access to the root key without key shares. It holds the root key encrypted under a
-// wrapping key, and the wrapping key encrypted by an auto-unseal provider (a key file, a TPM or a KMS). Decrypting the
-// root key takes both the provider and a copy of the seal configuration.
+// Wrapper gives auto-unsealing nodes access to the root key without key shares. It holds two encrypted keys. A wrapping
+// key encrypts the root key, and an auto-unseal provider (a key file, a TPM or a KMS) encrypts the wrapping key.
+// Decrypting the root key takes both the provider and a copy of the seal configuration.
 type Wrapper struct {
 	Name string `cbor:"1,keyasint"` // name of the provider's key
 	Made int64  `cbor:"2,keyasint"` // creation time in Unix milliseconds

@@ -50,8 +50,8 @@ func (s *Server) openCollector() {
 	})
 }
 
-// collectsAlone reports whether this node must collect key shares without calling other nodes. That is so until the
-// cluster has taken the level that adds share collection, because nodes of release 2 do not understand such calls. A
+// collectsAlone reports whether this node must collect key shares without calling other nodes. Nodes of release 2 do
+// not understand such calls, so the node collects alone until the cluster takes the level that adds share collection. A
 // cluster without keys has no level yet, so the restriction does not apply to it.
 func (n *node) collectsAlone() bool {
 	return !n.clusterHasNoKeys() && !level.Taken(n.fsm.View(), level.CollectedShares)
@@ -139,10 +139,10 @@ func (n *node) CancelCollect(ctx context.Context, who sys.Caller, id string) (*c
 	return c, nil
 }
 
-// redeemTicket returns the key shares for a ceremony with the parameters t. If given holds a ticket (a token that
-// stands in for shares collected earlier), redeem returns the collected shares. Otherwise it returns given. Once the
-// ceremony has succeeded, the caller must call spend, which invalidates the ticket. Ceremonies that run as a gate
-// transaction use gate.Request.KeyShares instead.
+// redeemTicket returns the key shares for a ceremony with the parameters t. The input is either key shares, which are
+// returned unchanged, or a ticket. A ticket is a token that stands in for shares collected earlier, and redeemTicket
+// returns those shares. Once the ceremony has succeeded, the caller must call spend, which invalidates the ticket.
+// Ceremonies that run as a gate transaction use gate.Request.KeyShares instead.
 func (n *node) redeemTicket(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	ticket := gate.Ticket(given)

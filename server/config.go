@@ -26,8 +26,8 @@ import (
 )
 
 // Config is one node's configuration. It is read from a YAML file, in which an unknown name is an error. Every setting
-// can also be given as a LOCKSTEP_* variable, which overrides the file, or as a flag, which overrides both (see
-// Settings). The zero value of a setting means its default.
+// can also be given as a LOCKSTEP_* variable or as a flag (see Settings). A variable overrides the file, and a flag
+// overrides both. The zero value of a setting means its default.
 type Config struct {
 	Name    string `yaml:"name" help:"this node's name, unique in the cluster and equal to the name in its certificate"`
 	DataDir string `yaml:"data_dir" help:"directory for the log, snapshots and node identity (created with mode 0700)"`
@@ -379,7 +379,7 @@ func (c *Config) validateSinks(bad func(string, ...any)) {
 	}
 }
 
-// isRotatedName reports whether path is a name that the file original gets when it is rotated.
+// isRotatedName reports whether rotating the original file could give it the name in path.
 func isRotatedName(original, path string) bool {
 	_, _, ok := chain.Rotated(original, filepath.Base(path))
 	return ok && filepath.Dir(original) == filepath.Dir(path)

@@ -24,8 +24,7 @@ import (
 )
 
 // openAPI registers the routes of all doors and opens the API listener. The system door (init, unseal and health) is
-// registered first. It shares some routes with another door, and must be the one that handles them while the node is
-// sealed.
+// registered first. It shares some routes with another door, and must handle those routes while the node is sealed.
 func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
@@ -63,7 +62,7 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 }
 
 // apiListener returns the listener for the API's HTTP server. With lean_http, the listener serves simple requests
-// itself, so http.Server.Shutdown does not wait for them. The function drain does.
+// itself, so http.Server.Shutdown does not wait for them. The returned function drain waits for them.
 func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
 	if !s.node.cfg.LeanHTTP {
 		return s.api, func(context.Context) {}

@@ -39,7 +39,7 @@ type eventRecorder struct {
 	dropped int64 // guarded by mu
 }
 
-// newEventRecorder starts a goroutine that records events by calling write.
+// newEventRecorder starts a goroutine that records events with the given write function.
 func newEventRecorder(write func(*audit.Record) error) *eventRecorder {
 	ctx, end := context.WithCancel(context.Background())
 	e := &eventRecorder{write: write, queue: make(chan *audit.Record, eventQueueSize), cancel: end,

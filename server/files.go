@@ -78,9 +78,9 @@ func readFiles(cfg Config) (*configFiles, error) {
 	return f, nil
 }
 
-// Check returns the errors that would make New reject cfg or the files that cfg names, and the warnings that the node
-// would give. It opens no data directory, audit sink or port, and writes nothing, so it is safe to call while the node
-// is running.
+// Check validates cfg and the files that it names. It returns the errors that New would return and the warnings that
+// the node would give. It opens no data directory, audit sink or port, and writes nothing, so it is safe to call while
+// the node is running.
 func Check(cfg Config) (warnings []string, err error) {
 	f, err := readFiles(cfg)
 	if err != nil {

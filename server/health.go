@@ -40,8 +40,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 	case stopping:
 		h.Reason = "stopping"
 	case !h.Initialized && st.Quarantined == "" && st.DiskTrouble == "":
-		// Report "not initialized" only without quarantine or disk trouble. Either can keep a new node from receiving
-		// the state of a cluster that is in fact initialized.
+		// Quarantine or disk trouble can keep a new node from receiving the state of an initialized cluster. So report
+		// "not initialized" only if the node has neither problem.
 		h.Reason = string(kms.CodeNotInitialized)
 	case configErr != nil:
 		h.Reason = "seal_config"

@@ -67,8 +67,8 @@ func (m initSecrets) wipe() {
 }
 
 // initialize generates the cluster's keys and its first records, and commits them through Raft. It writes an audit
-// record beforehand, so that an init that cannot be audited never starts. The caller must wipe the returned secrets,
-// even after an error.
+// record beforehand, so that every init that starts is audited. The caller must wipe the returned secrets, even after
+// an error.
 func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitRequest, rec audit.Record) (
 	m initSecrets, err error) {
 	if err := n.checkInitToken(who, r); err != nil {
@@ -86,9 +86,9 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 			return m, kmsError(err)
 		}
 	}
-	// Check whether the data directory has a cluster ID before reading the seal configuration. The directory gets the
-	// ID only after the configuration exists. In the opposite order, a concurrent init could make it look as if the
-	// directory had an ID but the configuration were missing.
+	// First check whether the data directory has a cluster ID, then read the seal configuration. The directory gets the
+	// ID only after the configuration exists. If the reads were swapped, a concurrent init could run between them, and
+	// this code would see an ID but no configuration.
 	bound := n.initialized(0)
 	old, revision, err := n.sealConfig()
 	if err != nil {
@@ -129,8 +129,8 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 
 // proposeFirstRecords commits the cluster's first records, replacing the seal configuration that has the given
 // revision. If the transaction is rejected and the seal configuration has changed, a concurrent init has won. If the
-// configuration is unchanged, proposeFirstRecords retries. The likely cause is then that a new cluster rejects
-// proposals as stale until its nodes know the time of the Raft log.
+// configuration is unchanged, proposeFirstRecords retries. The likely cause of such a rejection is a new cluster, which
+// rejects proposals as stale until its nodes know the time of the Raft log.
 func (n *node) proposeFirstRecords(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (
 	*iam.Bootstrap, error) {
 	for range initAttempts {

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// issuerAddressRules returns the rules for the addresses from which the node may fetch the documents of OpenID Connect
-// issuers.
+// issuerAddressRules returns the rules that say which addresses the node may contact to fetch an OpenID Connect
+// issuer's documents.
 func (n *node) issuerAddressRules() (oidc.Reach, error) {
 	reach, err := oidc.ParseReach(n.cfg.IssuerHosts)
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
@@ -22,8 +22,8 @@ func (n *node) issuerAddressRules() (oidc.Reach, error) {
 		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
 		members, _ := n.cluster.Members(brief)
-		// memberListensOn's DNS lookups use the deadline of the whole fetch, not the short one above. A lookup that
-		// times out therefore cannot let the fetch through, because the fetch has timed out too.
+		// memberListensOn's DNS lookups use the deadline of the whole fetch, not the short one above. A slow lookup
+		// therefore cannot bypass this check: when the lookup times out, so does the fetch.
 		return n.cfg.listensOn(at) ||
 			slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.memberListensOn(ctx, m, at) })
 	}
@@ -42,10 +42,10 @@ func (c *Config) listensOn(at netip.AddrPort) bool {
 	})
 }
 
-// memberListensOn reports whether member m listens on the given address. It compares the address with m's peer address,
-// and with m's peer host on the port of this node's API. It also compares it with m's advertised API address, unless
-// that is likely a proxy, which may serve OpenID Connect issuers too. A proxy is assumed if this node's own api_addr
-// and api_listen have different ports.
+// memberListensOn reports whether member m listens on the given address. Three addresses count: m's peer address, m's
+// peer host with this node's API port, and m's advertised API address. The advertised address is skipped if this node's
+// own api_addr and api_listen have different ports. It then likely belongs to a proxy, which may serve OpenID Connect
+// issuers too.
 func (c *Config) memberListensOn(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
 	host, _, _ := net.SplitHostPort(m.PeerAddr)
 	api := portOf(c.APIListen)

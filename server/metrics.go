@@ -21,7 +21,8 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// maxDueKeysScanned limits how many keys with an overdue rotation, deletion or expiry one metrics scrape examines.
+// maxDueKeysScanned limits how many overdue keys one metrics scrape examines. A key is overdue if its rotation,
+// deletion or expiry is late.
 const maxDueKeysScanned = 10_000
 
 // newMetrics creates the node's metrics. It may be called before the node is fully assembled, because the node's state
@@ -188,8 +189,8 @@ func (s *Server) openMetricsListener(cfg Config, scrapes http.Handler) error {
 	return nil
 }
 
-// writtenPaths returns the directories that the node writes to, and the audit trail files in them. The directories are
-// the data directory and, once each, the directories of audit.file and of any further file sinks.
+// writtenPaths returns the directories that the node writes to, and the audit trail files in them. The data directory
+// comes first. The directories of audit.file and of any further file sinks follow, without duplicates.
 func writtenPaths(cfg Config) (directories []disk.Directory, trails []disk.Trail) {
 	directories, seen := []disk.Directory{{Name: "data", Path: cfg.DataDir}}, map[string]bool{}
 	add := func(name, file string) {

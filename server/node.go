@@ -80,9 +80,9 @@ type node struct {
 	sealHistory     sealHistory
 }
 
-// lockBarrier acquires the lock that serializes sealing and unsealing. The lock is a channel for the sake of tests. Its
-// holder waits for other nodes, which takes simulated time, and simulated time does not advance while a goroutine is
-// blocked on a mutex.
+// lockBarrier acquires the lock that serializes sealing and unsealing. The lock is a channel, because the simulated
+// time of tests does not advance while a goroutine is blocked on a mutex. Time must advance, because the lock's holder
+// waits for other nodes.
 func (n *node) lockBarrier() (unlock func()) {
 	n.barrierLock <- struct{}{}
 	return func() { <-n.barrierLock }
@@ -123,8 +123,8 @@ func (n *node) errNoSealConfig() error {
 }
 
 // bindDirectory writes the cluster ID to the data directory as soon as the Raft log provides it, so that the directory
-// is never used for another cluster. Before the ID, it writes the epoch in which the log began (see fsm.View.Began). It
-// returns when both are written or ctx ends.
+// is never used for another cluster. Before writing the ID, it writes the epoch in which the log began (see
+// fsm.View.Began). It returns when both are written or ctx ends.
 func (n *node) bindDirectory(ctx context.Context) {
 	feed := n.fsm.Subscribe(1)
 	defer feed.Close()
@@ -159,8 +159,8 @@ func (n *node) SealStatus() sys.SealStatus {
 }
 
 func (n *node) sealStatusFor(c seal.Config, p seal.Progress) sys.SealStatus {
-	// Read this flag before calling Sealed. It is cleared only after the node is unsealed, so the opposite order could
-	// report a node that has just been unsealed as sealed and idle.
+	// Read this flag before calling Sealed. The flag is cleared only after the node is unsealed. In the opposite order,
+	// a freshly unsealed node could appear sealed and idle.
 	decrypting := n.decrypting.Load()
 	s := sys.SealStatus{Initialized: true, Sealed: n.catalog.Sealed(), Threshold: int(c.Threshold), Shares: int(c.Shares),
 		Progress: p.Progress, AttemptLabel: p.AttemptLabel}
@@ -216,9 +216,9 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 }
 
 // configToUnseal returns the seal configuration against which a share is checked. A node that is still catching up
-// after a start waits first, because its configuration may be out of date. It might otherwise reject valid shares from
-// a rekey that it has not seen, or be sealed again at once by a restore that it has not seen. If there is no leader,
-// the node uses its local state.
+// after a start waits first, because its configuration may be out of date. A node that missed a rekey would reject
+// valid shares. A node that missed a restore would be sealed again at once. If there is no leader, the node uses its
+// local state.
 func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // less than the clients' timeout of 15 s
 	defer cancel()
@@ -235,8 +235,8 @@ func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 }
 
 // submitShare passes one share to this node's unsealer. The age is the time since the share was given to the cluster.
-// If the node needs no more shares, the share is only validated. When the share completes the threshold, submit returns
-// a function, open, which the caller must call to unseal the node.
+// If the node needs no more shares, the share is only validated. When the share completes the threshold, submitShare
+// returns the function open. The caller must call it to unseal the node.
 func (n *node) submitShare(ctx context.Context, c seal.Config, share, attempt string,
 	age time.Duration) (p seal.Progress, open func() error, err error) {
 	if n.decrypting.Load() || !n.catalog.Sealed() {
@@ -257,8 +257,8 @@ func (n *node) submitShare(ctx context.Context, c seal.Config, share, attempt st
 	return p, func() error { return n.completeUnseal(ctx, c, barrier, seals) }, nil
 }
 
-// sealHistory tracks when this node was last sealed on purpose, so that shares given before then cannot unseal it
-// again. This covers both shares that another node is still relaying and shares that this node is still processing.
+// sealHistory tracks when this node was last sealed on purpose, so that shares submitted earlier cannot unseal it
+// again. Another node may still be relaying such shares, or this node may still be processing them.
 type sealHistory struct {
 	mu           sync.Mutex
 	count        int       // guarded by mu
@@ -266,8 +266,9 @@ type sealHistory struct {
 	cancelUnseal func()    // guarded by mu; cancels the most recent unseal
 }
 
-// unlessSealedWithin runs f, unless the node was last sealed no longer than age ago, in which case it returns an error.
-// The node cannot be sealed while f runs. count is the number of times that the node has been sealed.
+// unlessSealedWithin returns an error if the node was sealed recently: the parameter age says how far to look back.
+// Otherwise it runs f. The node cannot be sealed while f runs. count is the number of times that the node has been
+// sealed.
 func (s *sealHistory) unlessSealedWithin(age time.Duration, f func() error) (count int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -297,7 +298,8 @@ func (s *sealHistory) untilNextSeal(ctx context.Context) context.Context {
 	return ctx
 }
 
-// notSealedSince reports whether the node has not been sealed again since unlessSealedWithin returned count.
+// notSealedSince reports whether the number of times that the node was sealed still equals count, an earlier result of
+// unlessSealedWithin.
 func (s *sealHistory) notSealedSince(count int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -308,10 +310,10 @@ func errSealedAfterShare() error {
 	return kms.Errorf(kms.CodeConflict, "The node was sealed after this key share was given; give the shares again to unseal it.")
 }
 
-// completeUnseal unseals the node with the keys in b, which were decrypted from configuration c. seals is the number of
-// times that the node had been sealed when b was obtained. If the node has been sealed again since, the unseal fails.
-// The cluster's first unseal is recorded in the Raft log before any record is decrypted, and from then on init cannot
-// replace the keys. For an auto-unseal, the argument by names the key for the audit trail. It is empty if b came from
+// completeUnseal unseals the node with the keys in b, which were decrypted from configuration c. The parameter seals is
+// the count from sealHistory at the time when b was obtained. If the node has been sealed again since, the unseal
+// fails. The cluster's first unseal is recorded in the Raft log before any record is decrypted. From then on, init
+// cannot replace the keys. The last parameter names the auto-unseal key for the audit trail. It is empty if b came from
 // key shares.
 func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrier, seals int, by ...audit.Pair) error {
 	defer n.lockBarrier()()
@@ -357,8 +359,8 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 	return nil
 }
 
-// activateSealConfig marks the seal configuration as activated, which means that its shares have unsealed a node and
-// that init cannot replace the keys any more. It returns an error if b does not hold the cluster's current keys.
+// activateSealConfig marks the seal configuration as activated. The mark means that its shares have unsealed a node,
+// and that init cannot replace the keys any more. It returns an error if b does not hold the cluster's current keys.
 func (n *node) activateSealConfig(ctx context.Context, was seal.Config, b *seal.Barrier) error {
 	for {
 		c, revision, err := n.sealConfig()
@@ -420,7 +422,7 @@ func (n *node) SealedMembers(ctx context.Context, who sys.Caller, chain []*x509.
 }
 
 // listMembersWhileSealed lists the members for a caller who presents an operator certificate from the configured client
-// CA. It stores the operator's identity in who.
+// CA. It stores the operator's identity in the parameter who.
 func (n *node) listMembersWhileSealed(ctx context.Context, chain []*x509.Certificate,
 	who *audit.Identity) (*kms.MembersAnswer, error) {
 	roots := x509.NewCertPool() // an empty pool trusts no CA
@@ -521,8 +523,8 @@ func (n *node) sealMember(ctx context.Context, name string) error {
 }
 
 // sealLocal seals this node. It discards all shares, stops accepting requests, gives running requests a grace period,
-// and then wipes all secrets. A node that is already sealed still discards its shares. The argument by names the node
-// that received the seal request.
+// and then wipes all secrets. A node that is already sealed still discards its shares. The last parameter names the
+// node that received the seal request.
 func (n *node) sealLocal(ctx context.Context, by string) {
 	n.relay.Drop()
 	n.sealHistory.record(n.unsealer.Close)

@@ -202,7 +202,7 @@ func (n *node) revocationBound() time.Duration {
 }
 
 // longestRevocationBound returns the longest value of revocation_bound that may still apply to a lease on any node.
-// After the setting is lowered, that is the old value until the old leases have expired. A sealed node cannot read the
+// If the setting was lowered, the old value applies until the old leases have expired. A sealed node cannot read the
 // setting and returns the maximum.
 func (n *node) longestRevocationBound() time.Duration {
 	if v := n.catalog.View(); v != nil {

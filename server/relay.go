@@ -96,8 +96,8 @@ func (n *node) registerPeerHandlers() {
 	})
 }
 
-// submitRelayed submits a share that another node relayed. Shares are relayed repeatedly, so duplicates and shares that
-// this node no longer needs are not audited.
+// submitRelayed submits a share that another node relayed. Shares are relayed repeatedly, so it skips the audit record
+// for duplicates and for shares that this node no longer needs.
 func (n *node) submitRelayed(ctx context.Context, p transport.Peer, c seal.Config, share []byte, age time.Duration) error {
 	rec := n.newPeerRecord(ctx, p, eventUnseal, audit.Bool("cluster", true))
 	sealed := !n.decrypting.Load() && n.catalog.Sealed()
@@ -155,8 +155,7 @@ func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, sile
 }
 
 // askAll calls all members concurrently, and returns their responses and the number of members that did not respond.
-// The timeout starts only after the members are known, because without a leader, listing the members could use up the
-// whole timeout.
+// The timeout starts only after the members are known. Without a leader, listing them could use up the whole timeout.
 func askAll(ctx context.Context, members func(context.Context) []string, call func(context.Context, string) ([]byte, error)) (answers [][]byte, silent int) {
 	names := members(ctx)
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

@@ -202,8 +202,8 @@ func (n *node) renewAPI(now time.Time) error {
 	return nil
 }
 
-// checkReplacement returns an error if clients that accept the current API certificate would reject the next
-// certificate.
+// checkReplacement returns an error if clients would reject the new API certificate although they accept the current
+// one.
 func checkReplacement(current, next *x509.Certificate, host string, now time.Time) error {
 	if err := checkValidity(next, now); err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 
 const eventUnsealPeer = "UnsealPeer"
 
-// startPeerUnsealer starts the task that unseals other members after they restart. It unseals only members for which
-// the share holders have allowed this.
+// startPeerUnsealer starts the task that unseals other members after they restart. It unseals a member only if the
+// share holders have allowed that.
 func (s *Server) startPeerUnsealer(cfg Config) {
 	configured := map[string]string{}
 	for _, p := range cfg.Peers {

@@ -29,11 +29,11 @@ const maxTermsBytes = 64 << 10
 // are meant for.
 type shareSubmission struct {
 	collect.Submission
-	unprovenShares []int // numbers of a rekey's new shares whose receipt no holder has proven yet
+	unprovenShares []int // numbers of a rekey's new shares that still lack proof of receipt
 }
 
-// prepareSubmission validates a holder's key shares and computes the ceremony's parameters (its terms), to which the
-// holder agrees by submitting them.
+// prepareSubmission validates a holder's key shares and computes the ceremony's parameters (its terms). By submitting
+// the shares, the holder agrees to these terms.
 func (n *node) prepareSubmission(ctx context.Context, who sys.Caller,
 	q *ceremony.CollectRequest) (p *shareSubmission, err error) {
 	if q.Ceremony == ceremony.KindRestore || q.Ceremony == ceremony.KindMerge {
@@ -51,8 +51,8 @@ func (n *node) prepareSubmission(ctx context.Context, who sys.Caller,
 	return p, err
 }
 
-// prepareClusterSubmission implements propose for the cluster's own shares. The shares are validated first, so that a
-// caller without a valid share learns nothing from the other errors.
+// prepareClusterSubmission implements prepareSubmission for the cluster's own shares. The shares are validated first,
+// so that a caller without a valid share learns nothing from the other errors.
 func (n *node) prepareClusterSubmission(ctx context.Context, q *ceremony.CollectRequest) (*shareSubmission, error) {
 	if n.clusterHasNoKeys() {
 		return nil, n.errNoSealConfig()
@@ -98,7 +98,7 @@ func (n *node) prepareClusterSubmission(ctx context.Context, q *ceremony.Collect
 	return p, err
 }
 
-// warning returns a message that lists the new shares of a rekey that may be lost. These are the shares that no holder
+// warning returns a message that lists which of a rekey's new shares may be lost. These are the shares that no holder
 // has shown yet, either to 'rekey prove' or for this ceremony. It returns "" if there are none.
 func (p *shareSubmission) warning(submitted []int) string {
 	var missing []string
@@ -113,7 +113,7 @@ func (p *shareSubmission) warning(submitted []int) string {
 	return "'rekey prove' has not seen share " + strings.Join(missing, ", ") + ". A lost one cannot be made again."
 }
 
-// prepareBackupSubmission implements propose for the shares of a backup. They are checked against the seal
+// prepareBackupSubmission implements prepareSubmission for the shares of a backup. They are checked against the seal
 // configuration that the holder read from the backup file. A forged configuration is harmless: its shares are collected
 // apart from the shares of any other configuration, and they cannot decrypt a real backup.
 func (n *node) prepareBackupSubmission(who sys.Caller, q *ceremony.CollectRequest) (*shareSubmission, error) {
@@ -177,8 +177,8 @@ func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	return t, nil
 }
 
-// redeemBackupTicket is like redeem, but for a restore or a merge. Shares collected for a real run also authorize a
-// drill (a trial run), which does not use them up. Shares collected for a drill authorize only a drill.
+// redeemBackupTicket is like redeemTicket, but for a restore or a merge. Shares collected for a real run also authorize
+// a drill (a trial run), which does not use them up. Shares collected for a drill authorize only a drill.
 func (n *node) redeemBackupTicket(ctx context.Context, given []kms.SensitiveString, q ceremony.CollectRequest) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	if gate.Ticket(given) == "" {
@@ -196,8 +196,8 @@ func (n *node) redeemBackupTicket(ctx context.Context, given []kms.SensitiveStri
 	return shares, spend, err
 }
 
-// validateShares checks that the given shares belong to the seal configuration set. One invalid share causes all of
-// them to be rejected.
+// validateShares checks that the given shares belong to the given seal configuration. If one share is invalid, it
+// rejects them all.
 func validateShares(set seal.Config, given []kms.SensitiveString) (*shareSubmission, error) {
 	p := &shareSubmission{Submission: collect.Submission{
 		Subject: shareSetDigest(set), Threshold: int(set.Threshold), Shares: map[int]kms.SensitiveString{}}}
@@ -211,7 +211,8 @@ func validateShares(set seal.Config, given []kms.SensitiveString) (*shareSubmiss
 	return p, nil
 }
 
-// shareSetDigest returns a hash that is equal for two seal configurations only if they accept the same shares.
+// shareSetDigest returns a hash of c's set of shares. If two seal configurations have the same hash, they accept the
+// same shares.
 func shareSetDigest(c seal.Config) string {
 	sum := sha256.Sum256(fmt.Append(nil, c.ClusterID, c.SetID, c.Threshold, c.ShareSalt, c.ShareMACs))
 	return hex.EncodeToString(sum[:])

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// maxAutoUnsealLag is how far a node's state may lag behind the leader's for the node to unseal itself.
+// maxAutoUnsealLag limits auto-unseal: a node unseals itself only if it lags behind the leader by less than this.
 const maxAutoUnsealLag = 10 * time.Second
 
 // methodOperatorSeal asks a member whether an operator has sealed the cluster; see autounseal.EncodeHeld.
@@ -57,9 +57,9 @@ func (u autoUnsealNode) SealConfig() (seal.Config, uint64, bool) {
 // Sealed implements autounseal.Node.
 func (u autoUnsealNode) Sealed() bool { return u.catalog.Sealed() }
 
-// SharesOnly implements autounseal.Node. It reports whether an operator has sealed this node or the cluster, so that
-// only key shares may unseal it. This node may have been down at the time, so it asks the other members. known is true
-// if a majority responded, because any majority includes a node that was up at the time.
+// SharesOnly implements autounseal.Node. It reports whether an operator has sealed this node or the cluster. In that
+// case, only key shares may unseal the node. This node may have been down when the operator acted, so it asks the other
+// members. The result known is true if a majority responded, because any majority includes a node that was up then.
 func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 	told, silent := askAll(ctx, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
 		return u.transport.Call(ctx, name, methodOperatorSeal, nil)
@@ -99,9 +99,9 @@ func (n *node) sealOnPurpose(ctx context.Context, by string, cluster bool) {
 	n.updateOperatorSeal(change)()
 }
 
-// updateOperatorSeal updates the record in the data directory that says whether an operator has sealed this node or the
-// cluster. The record is written to disk in the background. The returned function waits for the write, but only
-// briefly, because nothing may delay sealing.
+// updateOperatorSeal records in the data directory whether an operator has sealed this node or the cluster. The record
+// is written to disk in the background. The returned function waits for the write, but only briefly, because nothing
+// may delay sealing.
 func (n *node) updateOperatorSeal(change func(storage.Held) storage.Held) (wait func()) {
 	done, write := make(chan struct{}), n.dir.Hold(change)
 	go func() {

@@ -23,8 +23,8 @@ type problemWatcher struct {
 	warnings atomic.Pointer[[]warning] // warnings from the last check
 }
 
-// warning is one problem to report. A warning is logged whenever it differs from those of the previous check, so its
-// fields must stay the same while the problem does.
+// warning is one problem to report. A warning is logged if the previous check had no equal warning. Its fields must
+// therefore stay the same while the problem lasts.
 type warning struct {
 	text   string // text appears in the unauthenticated health response, so it names no file, address or region.
 	urgent bool
@@ -68,7 +68,7 @@ func (w *problemWatcher) start() (stop func(wait time.Duration)) {
 }
 
 // run checks periodically until ctx ends. It then checks once more for a renewed peer certificate, because the other
-// members must know the key that this node will restart with. The context last limits that final check.
+// members must know the key that this node will restart with. The second context limits that final check.
 func (w *problemWatcher) run(ctx, last context.Context) {
 	ticker := time.NewTicker(watchInterval)
 	defer ticker.Stop()

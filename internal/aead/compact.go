@@ -29,9 +29,9 @@ const (
 //	commitment         = derived[32:47]
 //	ciphertext and tag = AES-256-GCM(encryption key, iv, aad | commitment, plaintext)
 //
-// The guarantees are weaker than Seal's. The salt and iv have only 16 random bytes together. Among 2^48 messages under
-// one key, two share both salt and iv with a probability of 2^-33. Constructing a body that decrypts under two keys
-// takes 2^60 work instead of 2^128.
+// The guarantees are weaker than Seal's. The salt and iv have only 16 random bytes together. If one key encrypts 2^48
+// messages, the probability that any two share both salt and iv is 2^-33. Constructing a body that decrypts under two
+// keys takes 2^60 work instead of 2^128.
 func SealCompact(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize

@@ -146,8 +146,9 @@ func (env Env) webIdentity(ctx context.Context, file, role, session string) (c a
 	return c, nil
 }
 
-// The program gets no standard input, because that may carry key shares or a backup. It also gets no LOCKSTEP_*
-// environment variables, because they may hold secrets.
+// runProcess gets credentials from a profile's credential_process program. The program gets no standard input, because
+// that may carry key shares or a backup. It also gets no LOCKSTEP_* environment variables, because they may hold
+// secrets.
 func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
 	args, err := splitCommand(line)
 	if err != nil {

@@ -33,8 +33,7 @@ type KMS struct {
 	sharedClient     *http.Client // shared client; if nil, each request creates its own
 }
 
-// KMS returns a client for a region. Responses must be shorter than maxResponseBytes bytes. KMS does not open a
-// connection.
+// KMS returns a client for a region. Responses must be shorter than maxAnswer bytes. KMS does not open a connection.
 func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
 	k := &KMS{Endpoint: env.Endpoint("KMS"), region: region, maxResponseBytes: maxAnswer, env: env}
 	k.Credentials = env.Credentials()
@@ -80,7 +79,7 @@ func (k *KMS) Do(q *http.Request) (*http.Response, error) {
 }
 
 // Call makes one request and leaves retries to the caller. If the service responds with an error, the returned error
-// wraps a *Refusal.
+// wraps a *ServiceError.
 func (k *KMS) Call(ctx context.Context, operation string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {

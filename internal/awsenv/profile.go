@@ -23,8 +23,8 @@ func (env Env) profile(name string) (map[string]string, error) {
 			continue
 		}
 		raw, err := readFile(cmp.Or(path, filepath.Join(home, ".aws", f.file)))
-		// Ignore errors for the default paths, because a daemon often has no home directory or may not read it. A file
-		// that a variable names may be missing, but must otherwise be readable.
+		// Ignore errors for the default paths, because a daemon often has no home directory or may not read it. If an
+		// environment variable names the file, ignore only the error that the file is missing.
 		if err != nil && path != "" && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}

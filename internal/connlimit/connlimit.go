@@ -9,9 +9,9 @@ import (
 	"sync"
 )
 
-// Source returns the network against whose usage an address counts. addr may include a port. For IPv4 the network is
-// the address itself. For IPv6 it is the /64, because a client usually controls its whole /64. All addresses that are
-// not IP addresses count as one source.
+// Source returns the network that is charged for the connections of an address. addr may include a port. For IPv4 the
+// network is the address itself. For IPv6 it is the /64, because a client usually controls its whole /64. All non-IP
+// addresses count as one source.
 func Source(addr string) netip.Prefix {
 	at, err := netip.ParseAddrPort(addr)
 	ip := at.Addr()

@@ -40,8 +40,8 @@ type Writer struct {
 }
 
 // New returns a Writer for one of this process's streams. It makes the process ignore SIGPIPE, so that writing to
-// descriptor 1 or 2 without a reader returns an error instead of killing the process (see os/signal). If notice is not
-// nil, it formats a line with the number of lost lines, which is written in their place.
+// descriptor 1 or 2 without a reader returns an error instead of killing the process (see os/signal). The optional
+// function notice formats a line that reports how many lines were lost. The Writer writes that line in their place.
 func New(to io.Writer, notice func(lost uint64) []byte) *Writer {
 	signal.Ignore(syscall.SIGPIPE)
 	w := &Writer{to: to, formatLostNotice: notice, wake: make(chan struct{}, 1), done: make(chan struct{})}
@@ -152,7 +152,7 @@ func (w *Writer) write(text []byte) (lost uint64) {
 }
 
 // ExitWriter returns a writer for a process's final messages. A write normally blocks until the reader accepts it. But
-// a process that has called New must never hang on its reader, so there a write waits at most two seconds.
+// a process that has called New must never hang on its reader, so its writes wait at most two seconds.
 func ExitWriter(to io.Writer) io.Writer { return exitWriter{to} }
 
 type exitWriter struct{ to io.Writer }

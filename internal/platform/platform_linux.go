@@ -46,7 +46,8 @@ func CreationTime(path string) (int64, error) {
 	return stat.Btime.Sec*1e9 + int64(stat.Btime.Nsec), nil
 }
 
-// Space returns the bytes available to this process, and the total size, of the file system that holds path.
+// Space returns the free and total bytes of the file system that holds path. Only bytes that this process may use count
+// as free.
 func Space(path string) (free, size uint64, err error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {

@@ -113,7 +113,8 @@ func CreationTime(path string) (int64, error) {
 	return int64(f.Number), err
 }
 
-// Space returns the bytes available to this process, and the total size, of the volume that holds path.
+// Space returns the free and total bytes of the volume that holds path. Only bytes that this process may use count as
+// free.
 func Space(path string) (free, size uint64, err error) {
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {

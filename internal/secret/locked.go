@@ -18,8 +18,8 @@ type Locked struct {
 	size int    // the size that the caller requested
 }
 
-// NewLocked maps a zeroed region of n bytes, where n > 0. If the region cannot be locked, NewLocked returns it unlocked
-// when allowUnlocked is true, and otherwise returns an error that tells the operator what to do.
+// NewLocked maps a zeroed region of n bytes, where n > 0. If the region cannot be locked, the error tells the operator
+// what to do. With allowUnlocked, NewLocked returns the unlocked region instead of that error.
 func NewLocked(n int, allowUnlocked bool) (*Locked, error) {
 	if n <= 0 {
 		return nil, fmt.Errorf("secret: a region of %d bytes was asked for", n)

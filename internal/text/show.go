@@ -8,8 +8,8 @@ import (
 
 // IsInvisible reports whether r is invisible but affects the display. Control characters move the cursor or set a
 // terminal's title, and format characters end lines, change the writing direction or have no width. Zero-width joiners
-// and non-joiners are allowed, because Persian text and emoji need them. Runes above U+FFFF never count as hidden,
-// because Shown escapes a rune with four hex digits.
+// and non-joiners are allowed, because Persian text and emoji need them. Runes above U+FFFF never count as invisible,
+// because EscapeInvisible escapes a rune with four hex digits.
 func IsInvisible(r rune) bool {
 	switch {
 	case r < 0x7f:

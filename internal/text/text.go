@@ -3,8 +3,8 @@
 // that make other parsers silently skip a part. Data that is encrypted, signed or imported as raw bytes is not text and
 // does not pass through this package.
 //
-// The package also handles output: Shown makes text safe to print, because a terminal interprets some characters as
-// commands.
+// The package also handles output: EscapeInvisible makes text safe to print, because a terminal interprets some
+// characters as commands.
 package text
 
 import (
@@ -123,8 +123,8 @@ func errDamagedBlock(number int, how string) error {
 	return fmt.Errorf("is damaged: PEM block %d %s; copy it again, or take it out", number, how)
 }
 
-// ReadPEM reads a file and normalizes it with PEM. It does not reject damaged blocks, so that a node can warn about
-// them and still start.
+// ReadPEM reads a file and normalizes it with the function PEM. It does not reject damaged blocks, so that a node can
+// warn about them and still start.
 func ReadPEM(file string) ([]byte, error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {

@@ -57,7 +57,7 @@ func Parse(s string) (id ID, ok bool) {
 	return id, true
 }
 
-// decodeHex decodes lower-case hexadecimal digits into to, and reports whether they were valid.
+// decodeHex fills the given slice by decoding lower-case hexadecimal digits, and reports whether they were valid.
 func decodeHex(to []byte, s string) bool {
 	for i := range to {
 		high, low := hexValue(s[2*i]), hexValue(s[2*i+1])

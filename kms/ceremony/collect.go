@@ -34,7 +34,8 @@ type (
 	CollectRequest struct {
 		Ceremony  Kind                     `json:"ceremony"`
 		KeyShares []redact.SensitiveString `json:"key_shares"`
-		// only return the terms (the parameters that the holders agree to), without counting the submitted shares
+		// whether to return only the terms (the parameters that the holders agree to), and not count the submitted
+		// shares
 		Preview bool `json:"preview,omitempty"`
 
 		// AgreedTerms are the ceremony's parameters as a preview returned them. If they are given, the shares count
@@ -89,9 +90,9 @@ type (
 		Collection
 		Warning string `json:"warning,omitempty"` // a warning that share holders should read before they agree
 
-		// Ticket is a substitute for the collected shares, set once the threshold is reached. Send it as the only
-		// element of key_shares in the request that runs the ceremony, with the same parameters. It stays valid until
-		// that request succeeds.
+		// Ticket is a substitute for the collected shares. It is set once the threshold is reached. To run the
+		// ceremony, send a request with the same parameters and with the ticket as the only element of key_shares. The
+		// ticket stays valid until that request succeeds.
 		Ticket redact.SensitiveString `json:"ticket,omitempty"`
 	}
 
@@ -101,8 +102,8 @@ type (
 	}
 )
 
-// Terms describes a ceremony and all of its parameters. The same list is shown to the share holders and compared with
-// the final request, so the holders' agreement covers only the parameters listed here.
+// Terms describes a ceremony and all of its parameters. The list is shown to the share holders, and later compared with
+// the final request. The holders' agreement therefore covers only the parameters listed here.
 type Terms struct {
 	Kind Kind
 	List []Term

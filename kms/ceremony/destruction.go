@@ -15,7 +15,7 @@ type (
 	// reach.
 	DestructionStatusAnswer struct {
 		Keys   []DeletedKey `json:"keys"`
-		Others int          `json:"others,omitempty"` // the number of keys deleted earlier that are not listed
+		Others int          `json:"others,omitempty"` // the number of unlisted keys, which were deleted earlier
 		Nodes  []NodeCopies `json:"nodes"`
 	}
 

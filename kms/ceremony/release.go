@@ -35,7 +35,7 @@ type (
 		SetBack bool `json:"set_back,omitempty"`
 	}
 
-	// HeldKey is a key whose deletion, or the deletion of whose imported material, is on hold.
+	// HeldKey is a key with a deletion on hold. The deletion is of either the key itself or its imported material.
 	HeldKey struct {
 		ARN    string    `json:"arn"`
 		What   string    `json:"what"` // the object to be destroyed: "key" or "imported material"

@@ -84,7 +84,7 @@ type (
 		PreviousStateUntil *time.Time `json:"previous_state_until,omitempty"`
 	}
 
-	// Revived is an object that was deleted or revoked after the backup was made and that a restore brings back.
+	// Revived is an object that a restore brings back. The object was deleted or revoked after the backup was made.
 	Revived struct {
 		What string `json:"what"` // the kind of object, such as "key" or "access key"
 		Name string `json:"name"`

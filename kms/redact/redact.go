@@ -9,8 +9,8 @@ import (
 )
 
 // Sensitive is plaintext or a secret inside a request or response. It is encoded as base64 in JSON and redacted
-// everywhere else. The content is still exposed where fmt does not call the value's methods: in an unexported struct
-// field, and with a misused %w verb, which vet reports.
+// everywhere else. But fmt exposes the content in two cases, because it does not call the value's methods. One is an
+// unexported struct field. The other is a misused %w verb, which vet reports.
 type Sensitive []byte
 
 const redacted = "[redacted]"

@@ -82,8 +82,8 @@ func (k *awsKMS) Decrypt(ctx context.Context, cluster, name string, ciphertext [
 }
 
 // localARN converts a stored key name to the ARN that is valid in the configured region. The replica keys of a
-// multi-Region key decrypt each other's ciphertexts and their ARNs differ only in the region, but each region accepts
-// only its own ARN.
+// multi-Region key decrypt each other's ciphertexts. Their ARNs differ only in the region, but each region accepts only
+// its own ARN.
 func (k *awsKMS) localARN(name string) string {
 	parts := strings.Split(strings.TrimPrefix(name, SchemeKMS), ":")
 	if len(parts) == 6 && parts[0] == "arn" && strings.HasPrefix(parts[5], "key/mrk-") {

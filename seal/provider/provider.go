@@ -24,9 +24,9 @@ type Provider interface {
 	Encrypt(ctx context.Context, cluster string, key []byte) (name string, ciphertext []byte, err error)
 	// Decrypt returns the key that was passed to Encrypt. The caller must wipe it.
 	Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error)
-	// Clusters returns the IDs of the Lockstep clusters that must be up for Decrypt to work. These are the cluster that
-	// holds the provider's key, and any clusters that it needs to unseal itself. Clusters returns nil if the provider's
-	// key is not in a Lockstep cluster.
+	// Clusters returns the IDs of the Lockstep clusters that must be up for Decrypt to work. One of them holds the
+	// provider's key. That cluster needs the others to unseal itself. Clusters returns nil if the provider's key is not
+	// in a Lockstep cluster.
 	Clusters(ctx context.Context) []string
 }
 

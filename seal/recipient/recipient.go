@@ -33,8 +33,8 @@ type Recipient struct {
 
 // key is one public key.
 type key struct {
-	// name is the display name: the key itself, the SHA-256 of a long post-quantum key, or the type, fingerprint and
-	// comment of an SSH key.
+	// name is the display name. A classic age key is shown whole, and a long post-quantum key as its SHA-256. An SSH
+	// key is shown as its type, fingerprint and comment.
 	name string
 	id   string // type and public key only, for detecting duplicates
 	to   age.Recipient
@@ -74,8 +74,8 @@ func Parse(texts []string) ([]Recipient, error) {
 
 const expectedKeyTypes = "public key of age (age1...) or SSH (ssh-ed25519, ssh-rsa of 2048 bits or more)"
 
-// keyStart matches the start of a key, even in the middle of a line. Concatenated files that lack a final newline run
-// together, and the second key would otherwise be read as part of the first key's comment.
+// keyStart matches the start of a key, even in the middle of a line. If files without a final newline are concatenated,
+// two keys share a line. The second key must not be read as part of the first key's comment.
 var keyStart = regexp.MustCompile(
 	`(?:sk-)?(?:ssh|ecdsa)-(?:ed25519|rsa|dss|sha2)[-@.a-z0-9]*[ \t]+AAAA|age1[a-z0-9]{58,}`)
 

@@ -46,7 +46,8 @@ type Device struct {
 	busy chan struct{} // semaphore of capacity 1, so that a hung TPM blocks at most one goroutine
 }
 
-// At returns the TPM at a path: a device such as /dev/tpmrm0, or the Unix socket of an emulator. The path is opened at each use.
+// At returns the TPM at a path: a device such as /dev/tpmrm0, or the Unix socket of an emulator. The path is opened at
+// each use.
 func At(path string) *Device { return &Device{path: path, busy: make(chan struct{}, 1)} }
 
 // Public implements Key.
@@ -99,7 +100,7 @@ type loadedKey struct {
 }
 
 // runWithKey loads the key into the TPM and runs f, in a separate goroutine. A TPM command cannot be interrupted, so if
-// ctx ends, use returns and leaves the goroutine running.
+// ctx ends, runWithKey returns and leaves the goroutine running.
 func (d *Device) runWithKey(ctx context.Context, f func(loadedKey) ([]byte, error)) ([]byte, error) {
 	type result struct {
 		out []byte

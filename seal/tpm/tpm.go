@@ -31,7 +31,8 @@ const (
 // Key is a private P-256 key that cannot be exported. Device is the production implementation.
 type Key interface {
 	Public(ctx context.Context) (*ecdh.PublicKey, error)
-	// ECDH returns the secret shared with remote. The error is ErrOtherKey when own is not this key's public key.
+	// ECDH returns the secret that this key shares with the remote key. The parameter own must be this key's public
+	// key, or the error is ErrOtherKey.
 	ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error)
 }
 

@@ -23,8 +23,8 @@ var ports struct {
 	held []net.PacketConn // one reservation per port, held until the process exits
 }
 
-// Addr returns a loopback address on which nothing listens for TCP. It keeps the UDP port with the same number bound as
-// a reservation, so that no other test process gets the address.
+// Addr returns a loopback address on which nothing listens for TCP. As a reservation, it binds the UDP port with the
+// same number, so that no other test process gets the address.
 func Addr(tb testing.TB) string {
 	tb.Helper()
 	ports.Lock()
@@ -65,8 +65,8 @@ func Check(addr string) error {
 	return fmt.Errorf("something listens on %s", addr)
 }
 
-// WaitUntilFree waits until the address of a listener that this process has closed is free. That can take a moment,
-// because a child process that another test is starting holds a copy of every socket until it calls exec. An empty
+// WaitUntilFree waits until addr is free after this process has closed its listener there. That can take a moment if
+// another test is starting a child process. The child holds a copy of every socket until it calls exec. An empty
 // address counts as free.
 func WaitUntilFree(addr string) error {
 	tick := time.NewTicker(time.Millisecond)

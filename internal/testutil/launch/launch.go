@@ -131,7 +131,8 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// Await polls ready until it is true. It fails if the process or ctx ends first, or once limit has passed.
+// Await calls the function ready until it returns true. It fails if the process or ctx ends first, or once limit has
+// passed.
 func (p *Process) Await(ctx context.Context, limit time.Duration, ready func() bool) error {
 	name, deadline, poll := filepath.Base(p.cmd.Path), time.After(limit), time.NewTicker(25*time.Millisecond)
 	defer poll.Stop()

@@ -32,8 +32,8 @@ import (
 const Last = 2
 
 // CheckPromises checks that the current code keeps the compatibility promises of every release, and fails the test
-// otherwise. name selects the file of promises in each release's directory. now describes the current code, in the same
-// line format as those files.
+// otherwise. name selects the file of promises in each release's directory. The parameter now describes the current
+// code, in the same line format as those files.
 func CheckPromises(t *testing.T, name string, now []string) {
 	t.Helper()
 	for release := 1; release <= Last; release++ {
@@ -41,7 +41,7 @@ func CheckPromises(t *testing.T, name string, now []string) {
 	}
 }
 
-// CheckPromisesOf is like Hold, but checks only one release.
+// CheckPromisesOf is like CheckPromises, but checks only one release.
 func CheckPromisesOf(t *testing.T, release int, name string, now []string) {
 	t.Helper()
 	dir := filepath.Join(SourceDir(t), "internal", "testutil", "released")
@@ -78,15 +78,15 @@ func readLines(t *testing.T, path string) []string {
 	return strings.Split(strings.TrimSpace(string(raw)), "\n")
 }
 
-// Has returns a promise line which says that "of" offers the given members. Later releases may only add members. The
-// members must not contain spaces.
+// Has returns a promise line that lists the members of an interface. Later releases may only add members. The members
+// must not contain spaces.
 func Has(of string, members []string) string { return of + " has: " + formatList(members) }
 
-// Needs returns a promise line which lists the inputs that "of" requires. Later releases may not require more.
+// Needs returns a promise line that lists the required inputs of an interface. Later releases may not require more.
 func Needs(of string, members []string) string { return of + " needs: " + formatList(members) }
 
 // Range returns a promise line which gives the bounds of a number or length. Later releases may only widen the bounds.
-// If most is 0 or less, there is no upper bound.
+// If the parameter most is 0 or less, there is no upper bound.
 func Range(of string, least, most int) string {
 	if most <= 0 || most == math.MaxInt {
 		return fmt.Sprintf("%s is from: %d to any", of, least)
@@ -130,7 +130,7 @@ func BrokenPromises(then, now []string) (all []string) {
 	return all
 }
 
-// without returns the words of members that are not in other. Both are space-separated lists.
+// without returns the words that are in the first list but not in the second. Both lists are space-separated.
 func without(members, other string) []string {
 	have := strings.Fields(other)
 	return slices.DeleteFunc(strings.Fields(members), func(m string) bool { return m == "-" || slices.Contains(have, m) })

@@ -21,7 +21,7 @@ func Until(tb testing.TB, what string, holds func() bool) {
 	})
 }
 
-// For calls try until it succeeds, and fails the test with the last error once limit has passed.
+// For calls the function try until it succeeds. Once the time limit has passed, it fails the test with the last error.
 func For(tb testing.TB, limit time.Duration, what string, try func() error) {
 	tb.Helper()
 	poll(tb, limit, 20*time.Millisecond, what, try)
