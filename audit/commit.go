@@ -12,8 +12,8 @@ const (
 	maxFreeBatches      = 4
 )
 
-// group collects the records of concurrent callers, which are then written together as one batch. Callers wait until
-// the channel settled is closed, and then read err and signed.
+// group collects the records of concurrent callers, which are then written together as one batch. Callers wait for the
+// channel group.settled to close, and then read err and signedHead.
 type group struct {
 	// lines holds the rendered records, which are not yet linked into the hash chain. It is guarded by Log.mu while the
 	// group is Log.pending, and then owned by the goroutine that runs Log.commit.
@@ -77,7 +77,7 @@ func (l *Log) renewPending() {
 }
 
 // enqueue adds a rendered record to the group that will be written next, and returns that group. The caller must not
-// modify line until the group's channel settled is closed.
+// modify the line until the channel group.settled is closed.
 func (l *Log) enqueue(line *[]byte) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,8 +95,8 @@ func (l *Log) enqueue(line *[]byte) (*group, error) {
 	return l.pending, nil
 }
 
-// updatePending applies change to the group that will be written next, and wakes the commit goroutine. It adds no
-// record.
+// updatePending calls the given function on the group that will be written next, and wakes the commit goroutine. It
+// adds no record.
 func (l *Log) updatePending(change func(*group)) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +128,7 @@ func (l *Log) postNotices(n ...notice) (*group, error) {
 	return l.postNoticesWith(func(*group) {}, n...)
 }
 
-// postNoticesWith is like postNotices, and also applies change to the group that will carry the notices.
+// postNoticesWith is like postNotices, and also calls the given function on the group that will carry the notices.
 func (l *Log) postNoticesWith(change func(*group), n ...notice) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -284,7 +284,7 @@ func (l *Log) appendChained(b *batch, record []byte) {
 }
 
 // finishIfDecided wakes the callers that wait for b, if b has succeeded or failed. A batch succeeds when the required
-// number of sinks have it, and fails when too many sinks have failed to reach that number. The caller must hold mu.
+// number of sinks have it. It fails when too few sinks are left that could accept it. The caller must hold mu.
 func (l *Log) finishIfDecided(b *batch) {
 	g := b.group
 	switch {

@@ -36,8 +36,8 @@ var (
 )
 
 // compress compresses the rotated files, oldest first. The newest rotated file stays uncompressed for two reasons. A
-// program that tails the files may still be reading it. And a release that cannot read compressed files needs it to
-// find the last record of the hash chain.
+// program that tails the files may still be reading it. And a release without support for compression looks in that
+// file for the last record of the hash chain.
 //
 // An uncompressed file is removed only after its compressed copy has its final name, is on disk, and has been read back
 // and compared. A crash therefore leaves one file or both. If both remain, the next call removes the uncompressed file.
@@ -87,8 +87,8 @@ func (s *FileSink) removeTempFiles() error {
 	return err
 }
 
-// compressFile writes a compressed copy of f to the path to, and then removes f. If exists is true, the copy is already
-// there and is only compared with f.
+// compressFile writes a compressed copy of f to the given path, and then removes f. If the parameter exists is true,
+// the copy is already there and is only compared with f.
 func (s *FileSink) compressFile(f rotatedFile, to string, exists bool) error {
 	plain, err := s.options.files.read(f.path)
 	if err != nil {
@@ -199,8 +199,8 @@ func dropPageCache(f file) {
 	}
 }
 
-// pause sleeps between two blocks of compression. It returns an error to abort the compression if the sink is closing.
-// It also does so if the disk is full and a retention limit is set, so that the removal of old files can run.
+// pause sleeps between two blocks of compression. It returns an error, which aborts the compression, if the sink is
+// closing. A full disk aborts it too if a retention limit is set, so that old files can be removed.
 func (s *FileSink) pause() error {
 	time.Sleep(compressPause)
 	switch {

@@ -1,11 +1,11 @@
 // Package audit writes a node's audit trail. It renders each call as one JSON line with CloudTrail's field names and
 // links the lines in a hash chain. A response may be sent only after enough sinks have accepted its line.
 //
-// Log.Append returns nil only if the required number of sinks have the record, or if the record is an unauthenticated
-// refusal that is merely counted (see refusalCounter). Every line is valid JSON and contains no newline, whatever bytes
-// a caller sent. All sinks get the same lines in the same order. If a sink misses records, the next record that it
-// accepts reports the gap. A sink that fails or hangs is reported within the timeout, delays only the callers that need
-// it, and is used again once it recovers.
+// Log.Append returns nil only if the required number of sinks have the record. The one exception is an unauthenticated
+// caller's refusal, which may merely be counted (see refusalCounter). Every line is valid JSON and contains no newline,
+// whatever bytes a caller sent. All sinks get the same lines in the same order. If a sink misses records, the next
+// record that it accepts reports the gap. A sink that fails or hangs is reported within the timeout, delays only the
+// callers that need it, and is used again once it recovers.
 //
 // The converse is not guaranteed: a record whose Append failed may still be in a sink, even though its response was
 // never sent. If the audited operation changed something although Append failed, Log.Later writes its record as soon as

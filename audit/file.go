@@ -82,9 +82,9 @@ type FileSink struct {
 }
 
 // OpenFile opens path for appending, and creates it with mode 0600 if it does not exist. If an existing regular file is
-// accessible to other users, OpenFile changes its mode to 0600, or fails if another user owns the file. A disk that
-// cannot be written to right now is not an error; the sink's writes fail until the disk recovers. OpenFile does fail if
-// it cannot read the last record, from which the hash chain must continue.
+// accessible to other users, OpenFile changes its mode to 0600. It fails instead if another user owns that file.
+// OpenFile tolerates a disk that is unwritable right now; the sink's writes then fail until the disk recovers. OpenFile
+// does fail if it cannot read the last record, from which the hash chain must continue.
 func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if o.files == nil {
 		o.files = osFiles{}
@@ -175,9 +175,8 @@ func (s *FileSink) fileWasMoved(busy bool) bool {
 	return false
 }
 
-// open opens the file and checks whether a failed write or a crash left an incomplete line at its end. The next write
-// adds the missing newline. open does not write it, because open must succeed on a full disk so that old files can be
-// removed.
+// open opens the file and checks whether a failed write or a crash left an incomplete line at its end. It leaves the
+// missing newline to the next write. Opening must succeed on a full disk, so that old files can be removed.
 func (s *FileSink) open() error {
 	f, err := s.options.files.open(s.path)
 	if err != nil {

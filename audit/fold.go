@@ -23,8 +23,8 @@ const (
 	overflowName    = "other"
 )
 
-// refusalCounter keeps unauthenticated callers from flooding the trail with refused requests. In each one-second
-// window, ten refusals per source address and a hundred in total get individual records by default. The rest are
+// refusalCounter keeps unauthenticated callers from flooding the trail with refused requests. By default, each
+// one-second window allows ten individual records per source address, and a hundred in total. Further refusals are
 // counted, and written as one summary record per source when the window ends. A window starts with the first refusal
 // after the previous window has ended. An IPv6 source is its /64 network.
 //
@@ -61,9 +61,9 @@ func (f *refusalCounter) init(l *Log) {
 	f.timer.Stop()
 }
 
-// tryCount counts the refusal r towards a summary record if the limits on individual records are reached. It reports
-// whether it did; if so, r must not be written. If it returns an error, the client must get that error instead of the
-// refusal.
+// tryCount counts the refusal r towards a summary record if the limits on individual records are reached. It returns
+// true if it counted r, which must then not be written. If it returns an error, the client must get that error instead
+// of the refusal.
 func (f *refusalCounter) tryCount(r *Record) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -155,7 +155,7 @@ func firstReadableSeq(path string) uint64 {
 	return 0
 }
 
-// lastRecord returns the last complete line that is linked into the hash chain, in a file of the given size. It skips
+// lastRecord searches a file of the given size for the last complete line that is linked into the hash chain. It skips
 // incomplete lines, and lines from older releases that have no link. The result is Clean if the line is AuditStopped
 // and ends the file.
 func lastRecord(f io.ReaderAt, size int64) (Found, error) {

@@ -10,10 +10,10 @@ import (
 // so the queue needs room only for the operations that were running when the writes began to fail.
 const maxLate = 1024
 
-// Later queues a record that Append could not write, for an action that was carried out anyway. The record is written
-// with its original event ID, directly after the first batch that enough sinks accept again. A sink that accepted the
-// first attempt may then have the record twice. Queued records are lost if the process exits. Records beyond maxLate
-// are only counted, and reported in AuditRecordsDropped.
+// Later queues a record that Append could not write, for an action that was carried out anyway. The record keeps its
+// event ID, and is written as soon as enough sinks have accepted a batch again. A sink that accepted the first attempt
+// may then have the record twice. Queued records are lost if the process exits. Records beyond maxLate are only
+// counted, and reported in AuditRecordsDropped.
 func (l *Log) Later(r Record) {
 	// Copy the slices, because the caller may keep using them.
 	r.Parameters, r.Response, r.Details, r.Resources = slices.Clone(r.Parameters), slices.Clone(r.Response), slices.Clone(r.Details), slices.Clone(r.Resources)
@@ -34,7 +34,7 @@ func (l *Log) queueLate(r *Record) bool {
 		return false
 	}
 	l.lateRecords = append(l.lateRecords, func(uint64, chain.Hash) Record { return *r })
-	if l.hungErr == nil { // While hung writes leave too few sinks, the record waits for the first batch after they end.
+	if l.hungErr == nil { // If too many sinks hang, the record waits for the first batch after they recover.
 		l.pending.wantNotices = true
 		l.wake()
 	}

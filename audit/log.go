@@ -60,7 +60,7 @@ type chainEndFinder interface{ Last() Found }
 
 // announcer is a Sink that writes audit records about its own actions, such as removing a file. The Log calls Announce
 // to give the sink a function for that (see Log.announce). The function blocks until the sink has written the record,
-// so the sink must call it from another goroutine than Write.
+// so the sink must not call it on the goroutine that runs Write.
 type announcer interface{ Announce(record announce) }
 
 // Found describes the last record that a sink held at startup, from which the hash chain continues. The zero value is
@@ -85,8 +85,8 @@ type Options struct {
 	Node    string           // this node's name, for the trail's own records
 	Now     func() time.Time // nil means time.Now
 
-	// FoldAfter is the number of refused unauthenticated requests, per source address and second, that get individual
-	// records. Further refusals are counted in a summary record. 0 means 10.
+	// FoldAfter limits the individual records for refused requests of unauthenticated callers, per source address and
+	// second. Further refusals are counted in a summary record. 0 means 10.
 	FoldAfter int
 	FoldOwn   int // like FoldAfter, but for all sources together; 0 means 100
 
@@ -128,7 +128,7 @@ type Log struct {
 	spareLines    []*[]byte    // guarded by mu: a slice to reuse for the next pending group
 	freeBatches   []*batch     // guarded by mu: free list
 	busy          bool         // guarded by mu: the commit goroutine is working on a batch
-	timerArmed    bool         // guarded by mu: the alarm is set
+	timerArmed    bool         // guarded by mu: timeoutTimer is set
 	hungErr       error        // guarded by mu: non-nil while hung writes leave too few sinks
 	signer        Signer       // guarded by mu
 	closed        bool         // guarded by mu
@@ -254,8 +254,8 @@ func (l *Log) AppendAll(records []Record) error {
 	return nil
 }
 
-// markBlocked marks the log as blocked because err prevented a record from being written, and returns the error for the
-// caller. It already queues the AuditResumed record, so that the first batch that succeeds again reports the outage.
+// markBlocked marks the log as blocked after a write failed with err, and returns the error for the caller. It queues
+// the AuditResumed record in advance, so that the next successful batch reports the outage.
 func (l *Log) markBlocked(err error) error {
 	l.mu.Lock()
 	first := l.blocked.Load() == nil
@@ -319,8 +319,8 @@ func (l *Log) SetSigner(s Signer) {
 }
 
 // SignHead appends an AuditHead record, which signs all records before it. It returns the signed position once enough
-// sinks have the record and one file sink has synced it to disk, even if FileOptions.Fsync is off. It returns false if
-// there is no signer.
+// sinks have the record and one file sink has synced it to disk. That sync happens even if FileOptions.Fsync is off. It
+// returns false if there is no signer.
 func (l *Log) SignHead() (chain.Head, bool, error) {
 	g, err := l.updatePending(func(g *group) { g.wantHead = true })
 	if err != nil {

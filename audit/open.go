@@ -20,8 +20,8 @@ type openResult struct {
 	err  error
 }
 
-// Open opens the named sink by calling open, which may hang, for example on a dead mount or on a named pipe without a
-// reader. After the timeout, Open returns an Opening that continues in the background.
+// Open opens the named sink with the given function. That function may hang, for example on a dead mount or on a named
+// pipe without a reader. After the timeout, Open returns an Opening that continues in the background.
 func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
 	o := &Opening{name, open, make(chan openResult, 1)}
 	go o.run()
@@ -162,9 +162,9 @@ func (l *Log) beginChain() {
 	}
 }
 
-// skipTo skips the sequence numbers up to and including to. Every sink treats the skipped numbers as missed, so each
-// sink gets a record that explains the gap. The next record links to a random hash, because no record has the preceding
-// number.
+// skipTo skips the sequence numbers up to and including the given number. Every sink treats the skipped numbers as
+// missed, so each sink gets a record that explains the gap. The next record links to a random hash, because no record
+// has the preceding number.
 func (l *Log) skipTo(to uint64) {
 	for _, m := range l.sinks {
 		m.markMissedFrom(l.seq+1, errSkipped)

@@ -213,7 +213,7 @@ func (l *Log) waitForBatch(m *sinkQueue) bool {
 // drainQueue writes all queued batches to the sink.
 func (l *Log) drainQueue(m *sinkQueue) {
 	for b := l.dequeue(m); b != nil; b = l.dequeue(m) {
-		began := m.writeStartedAt // Only this goroutine modifies began.
+		began := m.writeStartedAt // Only this goroutine modifies writeStartedAt.
 		err := m.sink.Write(&b.Batch)
 		if l.options.Observe != nil {
 			l.options.Observe(m.name, l.options.Now().Sub(began), err)
@@ -294,7 +294,7 @@ func (m *sinkQueue) markMissed(b *batch, why error) {
 	m.notifyWaiter()
 }
 
-// markMissedFrom records that the sink lacks the records from sequence number first onwards. The caller must hold
+// markMissedFrom records that the sink lacks the records from the given sequence number onwards. The caller must hold
 // Log.mu.
 func (m *sinkQueue) markMissedFrom(first uint64, why error) {
 	switch {
@@ -382,8 +382,8 @@ func (m *sinkQueue) writeDeadline(timeout time.Duration) time.Time {
 	return end
 }
 
-// hungError returns nil if at least Options.Require sinks are not hung. Otherwise it returns the errors of the hung
-// sinks. The caller must hold mu.
+// hungError returns the errors of the hung sinks if fewer than Options.Require other sinks remain. Otherwise it returns
+// nil. The caller must hold mu.
 func (l *Log) hungError() error {
 	var err error
 	n := 0
@@ -418,7 +418,7 @@ func (l *Log) closeSink(m *sinkQueue) {
 	l.mu.Lock()
 	s := m.sink
 	l.mu.Unlock()
-	if _, ok := s.(*Opening); ok { // The admit goroutine closes it.
+	if _, ok := s.(*Opening); ok { // The goroutine in attachWhenOpen closes the real sink.
 		return
 	}
 	err := s.Close()

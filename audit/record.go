@@ -143,8 +143,8 @@ func List[T ~string](key string, texts []T) Pair {
 // Entries returns a Pair with an array of the entries' values.
 func Entries(key string, entries []Pair) Pair { return Pair{Key: key, Members: entries, list: true} }
 
-// FirstEntries is like Entries, but takes only as many entries as fit in one record without truncation, and at least
-// one. n is the number taken. The caller must put the rest in further records.
+// FirstEntries is like Entries, but takes only as many entries as fit in one record without truncation. It takes at
+// least one, and returns how many it took. The caller must put the rest in further records.
 func FirstEntries(key string, entries []Pair) (p Pair, n int) {
 	var text []byte
 	for size := len("[]"); n < len(entries); n++ {
@@ -454,7 +454,7 @@ func appendUUID(b []byte, id [16]byte) []byte {
 // Texts returns Pairs from alternating names and values. It skips empty values, and returns nil if all are empty.
 func Texts(namesAndValues ...string) []Pair { return AppendTexts(nil, namesAndValues...) }
 
-// AppendTexts is like Texts, but appends to all.
+// AppendTexts is like Texts, but appends to an existing slice.
 func AppendTexts(all []Pair, namesAndValues ...string) []Pair {
 	for i := 0; i < len(namesAndValues); i += 2 {
 		if value := namesAndValues[i+1]; value != "" {

@@ -22,8 +22,8 @@ const (
 	nameAttempts = 1000
 )
 
-// beginFile records the size of the file and the time at which it is due for rotation by age. That time is the end of
-// the MaxAge period that contains last, the time of the file's last record. An empty file is never due.
+// beginFile records the size of the file and the time at which it is due for rotation by age. The file is due at the
+// end of the MaxAge period in which its last record was written (the parameter last). An empty file is never due.
 func (s *FileSink) beginFile(size int64, last time.Time) {
 	s.size.Store(size)
 	s.periodEnd.Store(0)
@@ -158,8 +158,8 @@ func (s *FileSink) rotatedFiles() ([]rotatedFile, error) {
 //
 // A missing file looks like tampering, so sweep first writes a signed audit record of the removal to this sink. An
 // unsigned record is weaker evidence, because after a restart anybody could have written it. A file therefore normally
-// stays until its removal record is signed. Only if the files exceed the size limit or the disk is full does sweep
-// remove it without a signature.
+// stays until its removal record is signed. A file is removed without a signature only if the files exceed the size
+// limit or the disk is full.
 func (s *FileSink) sweep(now time.Time) {
 	all, err := s.rotatedFiles()
 	if err != nil {
@@ -203,9 +203,9 @@ func (s *FileSink) sweep(now time.Time) {
 	s.removeErr.Store(nil)
 }
 
-// recordRemoval writes an audit record that says that the file at path is being removed, and which records the file
-// held. If the file is unreadable, its last sequence number and hash are taken from the first record of the following
-// file, next. If unsigned is true, the audit record need not be signed.
+// recordRemoval writes an audit record about the removal of the file at path, with the range of records that the file
+// held. The parameter next is the path of the following file. If the removed file is unreadable, the following file's
+// first record supplies the last sequence number and hash. If unsigned is true, the audit record need not be signed.
 func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	if s.recordEvent == nil {
 		return nil
@@ -221,13 +221,13 @@ func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 		Pair{Key: "file", Value: filepath.Base(path)},
 		Int("firstSeq", int64(first.Seq)), Int("lastSeq", int64(last.Seq)), Pair{Key: "lastHash", Value: last.Hash.String()})
 	if err == nil {
-		err = s.Sync() // A power failure must not lose the record but keep the removal.
+		err = s.Sync() // The record must reach the disk before the removal does.
 	}
 	return err
 }
 
-// reportFileError logs a failed file operation with the message what, and stores err in *where for Trouble to return.
-// The caller clears *where when the operation succeeds again.
+// reportFileError logs a failed file operation with the given message. It stores err in *where, so that Trouble returns
+// it. The caller clears *where when the operation succeeds again.
 func (s *FileSink) reportFileError(where *atomic.Pointer[error], what string, err error) {
 	where.Store(&err)
 	s.options.Logger.Error(what, "file", s.path, "error", err)

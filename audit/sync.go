@@ -20,10 +20,10 @@ var (
 	errNotRegularFile = errors.New("the sink is not a regular file")
 )
 
-// syncThrough returns nil as soon as one sink that supports syncing has all records up to seq on disk. The cluster
-// stores a signature over the chain only after that, so a stored signature never covers a record that a power failure
-// could lose. Sinks sync independently, so a hung sink does not block the others. syncThrough waits for at most the
-// log's timeout.
+// syncThrough syncs the sinks that support it, and returns nil as soon as one has all records up to seq on disk. The
+// cluster waits for this before it stores a signature over the chain. A stored signature therefore never covers a
+// record that a power failure could lose. Sinks sync independently, so a hung sink does not block the others.
+// syncThrough waits for at most the log's timeout.
 func (l *Log) syncThrough(seq uint64) error {
 	late, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
 	defer cancel()

@@ -51,7 +51,8 @@ func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
 
 func (l *Log) stoppedRecord(uint64, chain.Hash) Record { return l.serviceRecord(eventStopped) }
 
-// missedNotice returns the notice that a sink has missed the records up to sequence number to. mu must be held.
+// missedNotice returns the notice that a sink has missed the records up to the given sequence number. The caller must
+// hold mu.
 func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
 	taken, gap, why := m.lastAccepted, m.gapStart, m.gapErr
 	return func(uint64, chain.Hash) Record {
@@ -83,9 +84,8 @@ type announce func(unsigned bool, name string, details ...Pair) error
 var errUnsigned = errors.New("the node is sealed: nobody signs the audit trail")
 
 // announce writes an audit record about an action of the sink m, followed by a signature over the chain. It returns nil
-// only once m itself has accepted both, because the record must be in the sink that it describes. If there is no signer
-// and unsigned is true, the record is written without a signature. If there is no signer and unsigned is false, nothing
-// is written.
+// only once m itself has accepted both, because the record must be in the sink that it describes. If the log has no
+// signer, the parameter unsigned decides: true writes the record without a signature, and false writes nothing.
 func (l *Log) announce(m *sinkQueue, unsigned bool, name string, details ...Pair) error {
 	r := l.serviceRecord(name, details...)
 	l.mu.Lock()

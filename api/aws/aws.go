@@ -62,9 +62,9 @@ type Request struct {
 	Region    string // "" means the region in the signature
 }
 
-// Do passes r to the service. r was decoded from the HTTP request q and its body. Errors are *kms.Error, and are
-// logged. Do may return a Result together with an error; the Result then tells which version of the replicated state
-// the service used for the call.
+// Do passes the decoded request r to the service, with the credentials of the HTTP request q. It logs a failure and
+// returns it as a *kms.Error. A Result may accompany the error, to tell which version of the replicated state the
+// service used.
 func (e *Edge) Do(w http.ResponseWriter, q *http.Request, in *door.Admission, s *Scope,
 	r Request) (*gate.Result, error) {
 	source, body := e.Source(q), in.Body
@@ -121,8 +121,8 @@ func Failure(err error) (f *auth.Failure, ok bool) {
 	return &auth.Failure{Kind: auth.FailureMissing, Message: "Missing Authentication Token"}, true
 }
 
-// Write sends a response. It sets the request id header that AWS clients read, and the header with the version of the
-// replicated state that the response is based on. If err is temporary, it also sets Retry-After.
+// Write sends a response. Its headers carry the request id, under the name that AWS clients read, and the version of
+// the replicated state that was used. If err is temporary, it also sets Retry-After.
 func (e *Edge) Write(w http.ResponseWriter, q *http.Request, status int, contentType string, r *gate.Result, err error, body []byte) {
 	h := w.Header()
 	h["X-Amzn-Requestid"] = h[wire.HeaderRequestID]

@@ -19,7 +19,8 @@ func fieldsOf(t reflect.Type) []validate.Field {
 	}, nil)
 }
 
-// validateInput checks the request struct v, which was decoded from body, against the rules in members.
+// validateInput checks the request struct v against the validation rules of its fields (members). The parameter body is
+// the JSON from which v was decoded.
 func validateInput(v reflect.Value, members []validate.Field, body []byte) error {
 	var found validate.Findings
 	found.CheckFields("", v, members, func(m *validate.Field) bool { return hasField(body, m.WireName) })
@@ -39,8 +40,8 @@ func validateInput(v reflect.Value, members []validate.Field, body []byte) error
 // keyIDWithoutAlias is the validation rule for fields that accept a key id or key ARN, but not an alias.
 var keyIDWithoutAlias = validate.Named("KeyID")
 
-// hasField reports whether the JSON object in body has a non-null field named member. It compares names without
-// unescaping them, so it does not find a name that is written with escape sequences.
+// hasField reports whether the JSON object in body has a non-null field with the given name. It compares the raw bytes,
+// so it misses a name that is written with escape sequences.
 func hasField(body []byte, member string) bool {
 	if !bytes.Contains(body, []byte(member)) {
 		return false

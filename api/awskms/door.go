@@ -42,8 +42,8 @@ type action struct {
 	render    func(request, answer any) any // converts the service's response to AWS's response
 }
 
-// bind returns the action for op. request converts AWS's request to the service's request, and is called only with
-// input that has passed validation. answer converts the service's response to AWS's response.
+// bind returns the action for op. The function request converts AWS's request to the service's request, and gets only
+// validated input. The function answer converts the service's response to AWS's response.
 func bind[In, Q, A, Out any](op *kms.Operation, request func(*In) (*Q, error), answer func(*Q, *A) *Out) *action {
 	return &action{
 		api:       &kmsAPI,

@@ -21,9 +21,9 @@ type Door struct {
 	operations map[*api]map[string]*operation
 }
 
-// iamSigningRegion is the region for which clients sign IAM requests, whichever regions the cluster serves, because IAM
-// is a global service. A client with a custom endpoint, such as the SDK for Go v2, may sign for its own region instead.
-// See https://docs.aws.amazon.com/general/latest/gr/iam-service.html.
+// iamSigningRegion is the region for which clients sign IAM requests. IAM is a global service, so this holds whichever
+// regions the cluster serves. A client with a custom endpoint, such as the SDK for Go v2, may sign for its own region
+// instead. See https://docs.aws.amazon.com/general/latest/gr/iam-service.html.
 const iamSigningRegion = "us-east-1"
 
 // New returns a door that serves the given regions. IAM has no regions, so its calls run in the first region.

@@ -72,7 +72,7 @@ var stsErrorCodes = map[kms.Code]errorCode{
 	kms.CodeLevelNotTaken: {"ValidationError", http.StatusBadRequest},
 }
 
-// toAPIError converts err to the error that clients of the API a expect. If AWS has no equivalent of err's code, the
+// toAPIError converts err to the form that clients of the given API expect. If AWS has no equivalent of err's code, the
 // result depends on the code's class, such as kms.ClassUnavailable.
 func toAPIError(a *api, err error) *apiError {
 	if r, ok := errors.AsType[*apiError](err); ok {

@@ -66,9 +66,10 @@ func fieldsOf(t reflect.Type) []validate.Field {
 	return validate.FieldsOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
 }
 
-// decode copies the parameters of f into the request struct that into points to, and reports invalid values in AWS's
-// wording. Lists use AWS's encoding NAME.member.N, with N counting from 1 without gaps. A parameter that matches no
-// field is refused. AWS ignores such parameters, but that could silently drop a restriction that the caller relies on.
+// decode fills a request struct from the form f, and reports invalid values in AWS's wording. The argument into points
+// to the struct. Lists use AWS's encoding NAME.member.N, with N counting from 1 without gaps. A parameter that matches
+// no field is refused. AWS ignores such parameters, but that could silently drop a restriction that the caller relies
+// on.
 func decode(f form, into any, members []validate.Field) error {
 	d := decoder{form: f, findings: validate.Findings{OmitValues: true}}
 	d.decodeFields("", "", reflect.ValueOf(into).Elem(), members)

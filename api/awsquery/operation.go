@@ -36,8 +36,8 @@ type operation struct {
 	result func(shape any, answers []any) any
 }
 
-// newOperation returns the AWS operation that is implemented by op. request converts AWS's parameters to the service's
-// request, and result converts the service's response to AWS's result. result may be nil.
+// newOperation returns the AWS operation that is implemented by op. The function request converts AWS's parameters to
+// the service's request. The function result, which may be nil, converts the service's response to AWS's result.
 func newOperation[Shape, Request, Answer, Result any](a *api, op *kms.Operation, request func(*Shape) *Request,
 	result func(*Shape, *Answer) *Result) *operation {
 	members := fieldsOf(reflect.TypeFor[Shape]())
@@ -50,7 +50,7 @@ func newOperation[Shape, Request, Answer, Result any](a *api, op *kms.Operation,
 	return o
 }
 
-// newOperationNoResult is like serve, for an operation whose response has no Result element.
+// newOperationNoResult is like newOperation, for an operation whose response has no Result element.
 func newOperationNoResult[Shape, Request any](a *api, op *kms.Operation, request func(*Shape) *Request) *operation {
 	return newOperation[Shape, Request, kms.Empty, struct{}](a, op, request, nil)
 }

@@ -117,8 +117,8 @@ type (
 	}
 )
 
-// filter returns a function that reports whether an entity passes the request's filters. kind is the kind of the
-// entities: "User", "Group" or "Role". If EntityFilter is set to any other value than kind, no entity passes.
+// filter returns a function that reports whether an entity passes the request's filters. The function is for one kind
+// of entity: "User", "Group" or "Role". It rejects every entity if EntityFilter asks for another kind.
 func (s *listEntities) filter(kind string) func(*kms.PolicyEntity) bool {
 	return func(e *kms.PolicyEntity) bool {
 		return (s.EntityFilter == "" || s.EntityFilter == kind) && strings.HasPrefix(e.Path, s.PathPrefix) &&

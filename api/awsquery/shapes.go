@@ -95,8 +95,8 @@ func (l *listing) request() *kms.ListRequest {
 	return &kms.ListRequest{Limit: l.limit(), Marker: l.Marker}
 }
 
-// filterAndConvert converts with shape each entry for which shown returns true. As at AWS, a filtered page may have
-// fewer entries than were requested.
+// filterAndConvert selects entries with the function shown, and converts them with the function shape. As at AWS, a
+// filtered page may have fewer entries than were requested.
 func filterAndConvert[E, R any](entries []E, shown func(*E) bool, shape func(*E) R) []R {
 	all := make([]R, 0, len(entries))
 	for i := range entries {

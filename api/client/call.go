@@ -192,9 +192,9 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 	return nil
 }
 
-// tryNodes calls ask for one node after another, starting with the node that last responded. It stops when ask
-// succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it pauses
-// for the time that the last error's Retry-After asks for.
+// tryNodes calls the function ask for one node after another, starting with the node that last responded. It stops when
+// a call succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it
+// pauses for the time that the last error's Retry-After asks for.
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
 	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
 	if t.firstAddrOnly {
@@ -318,7 +318,7 @@ func (c *Client) attempt(ctx context.Context, n *node, p *preparedRequest, o *op
 	})
 }
 
-// exchange sends p to one node and passes the response and its body to take.
+// exchange sends p to one node and passes the response and its body to the callback.
 func (c *Client) exchange(ctx context.Context, n *node, p *preparedRequest, o *options,
 	take func(*http.Response, []byte) error) error {
 	return c.send(ctx, n, p, o, func(r *http.Response) error {

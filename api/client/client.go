@@ -8,8 +8,8 @@
 // # Failover and retries
 //
 // The client tries the next address when a node cannot serve. It repeats a request only when that is safe: the request
-// was never sent, it only reads or computes, or it is a write with an idempotency key, which the client adds itself.
-// It never sends init, unseal or cancel twice.
+// was never sent, only reads or computes, or has an idempotency key. The client adds such a key to writes itself. It
+// never sends init, unseal or cancel twice.
 //
 // Calls about one node (health, seal status, init, unseal and seal) go to the first address, unless they ask for the
 // whole cluster.
@@ -207,12 +207,12 @@ type Option func(*options)
 // key for each call that changes something.
 func IdempotencyKey(key string) Option { return func(o *options) { o.idempotencyKey = key } }
 
-// MinIndex makes the node serve the call from a state that is at least as new as index, which is the Meta.Index of an
-// earlier response.
+// MinIndex makes the node serve the call from a state that is at least as new as an earlier response. Pass that
+// response's Meta.Index.
 func MinIndex(index string) Option { return func(o *options) { o.minIndex = index } }
 
-// WaitAll makes the call wait until no member can still serve requests from the state before the change, or until limit
-// has passed. A limit of 0 means no limit.
+// WaitAll makes a write wait until every member has stopped serving requests from the old state. The wait ends early
+// when the time limit expires. A limit of 0 means no limit.
 func WaitAll(limit time.Duration) Option {
 	return func(o *options) { o.wait, o.timeout = "all", limit }
 }

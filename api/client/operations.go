@@ -42,9 +42,9 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, opts ...Option) 
 	return c.saveSnapshot(ctx, nil, w, opts)
 }
 
-// SavePreviousState writes to w the backup that a node saved of its own state before a restore. file is the path that
-// the restore's response gave for this backup, or the base name of that path. The node that has the file must be among
-// the client's addresses.
+// SavePreviousState downloads a node's previous state to w. A node saves that state as a backup before a restore, and
+// the restore's response gives its path. Pass that path, or its base name, as file. The node that has the file must be
+// among the client's addresses.
 func (c *Client) SavePreviousState(ctx context.Context, file string, w io.Writer, opts ...Option) error {
 	name := file[strings.LastIndexAny(file, `/\`)+1:] // The node may use a different path separator than the client.
 	if name == "" {
@@ -60,8 +60,8 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 		return err
 	}
 	begun := false
-	// Setting wait turns off the timeout in withTimeout. The node does not see it, because the request is already
-	// encoded.
+	// Setting o.wait turns off the timeout in withTimeout. The node does not see this option, because the request is
+	// already encoded.
 	o.wait = "all"
 	return c.tryNodes(ctx, target{retry: retryAlways}, o, func(ctx context.Context, n *node) error {
 		if begun {
@@ -75,7 +75,8 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	})
 }
 
-// getSystem sends an unauthenticated GET for a system route to the first address, and passes the response to take.
+// getSystem sends an unauthenticated GET for a system route to the first address, and passes the response to the
+// callback.
 func (c *Client) getSystem(ctx context.Context, route string, header http.Header,
 	take func(*http.Response, []byte) error) error {
 	header.Set("User-Agent", c.cfg.UserAgent)

@@ -18,8 +18,8 @@ type page struct {
 	template string // template name in pages/
 	section  string // navigation section; "" for pages that need no session
 	show     func(*visit) error
-	// handlePost handles a POST of one of the page's forms. Unless act redirects, the page is shown afterwards,
-	// together with any error that act returned.
+	// handlePost handles a POST of one of the page's forms. Unless it redirects, the page is shown afterwards, together
+	// with any error that handlePost returned.
 	handlePost func(*visit) error
 }
 
@@ -163,7 +163,8 @@ func (v *visit) run(p page) error {
 	return p.show(v)
 }
 
-// parseRequest rejects cross-site requests other than following a link, and then parses the query and the form.
+// parseRequest parses the query and the form. It first rejects a cross-site request, unless the visitor merely followed
+// a link.
 func (v *visit) parseRequest(p page) error {
 	if v.door.origins.Check(v.q) != nil || v.isCrossOrigin() && v.q.Header.Get("Sec-Fetch-Dest") != "document" {
 		return kms.Errorf(kms.CodeAccessDenied, "This request comes from another site, so nothing was done. Open the console and do it there.")

@@ -79,8 +79,8 @@ func (v *visit) redirect(next string, n flashMessage) {
 	v.redirectURL = next
 }
 
-// redirectWithError redirects to next and shows err there. It is for forms that contain a secret: after a direct
-// response, the browser would keep the submitted form in its history.
+// redirectWithError redirects to the given URL and shows err there. It is for forms that contain a secret: after a
+// direct response, the browser would keep the submitted form in its history.
 func (v *visit) redirectWithError(next string, err error) error {
 	v.door.Door.Failed(v.w, v.q, err)
 	v.redirect(next, flashMessage{Text: kms.AsError(err).Message, Bad: true})

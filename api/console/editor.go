@@ -32,8 +32,8 @@ const (
 // maxWarningsShown limits the findings in the editor. A finding is far longer than the mistake that causes it.
 const maxWarningsShown = 50
 
-// editedPolicyOf determines from the URL which policy is being edited, and prepares the request that saves text as that
-// policy.
+// editedPolicyOf determines from the URL which policy is being edited, and prepares the request that saves the given
+// text as its document.
 func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
 	name, called, document := v.Field("name"), cmp.Or(v.Field("called"), "NAME"), kms.PolicyDocument(text)
 	switch of := v.Field("of"); of {

@@ -11,8 +11,8 @@ import (
 
 var actions = sync.OnceValue(vocabulary.Actions)
 
-// action returns the policy action that the visitor typed into the form. If the field is empty, it returns the action
-// of the operation usual. It expands shorthand such as "decrypt" to kms:Decrypt.
+// action returns the policy action that the visitor typed into the form. It expands shorthand such as "decrypt" to
+// kms:Decrypt. If the field is empty, it returns the given operation's action.
 func (v *visit) action(usual *kms.Operation) string {
 	typed := cmp.Or(v.Field("may"), usual.Action)
 	for _, action := range actions() {
@@ -56,7 +56,7 @@ func simulatePolicy(v *visit) {
 }
 
 // loadWhoCan loads the page part that lists the principals that may perform an action on key. The action comes from the
-// form, and defaults to the action of the operation usual.
+// form, and defaults to the given operation's action.
 func loadWhoCan(v *visit, key string, usual *kms.Operation) {
 	v.Data["Action"] = v.action(usual)
 	v.loadPart("WhoCan", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: v.action(usual),

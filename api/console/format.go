@@ -32,8 +32,8 @@ var templateFuncs = template.FuncMap{
 	"megabytes": func(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) },
 }
 
-// link returns address with a query string. parameters alternates names and values, and pairs with an empty value are
-// left out.
+// link adds a query string to an address. The parameters are alternating names and values. A name with an empty value
+// is left out.
 func link(address string, parameters ...string) string {
 	query := url.Values{}
 	for pair := range slices.Chunk(parameters, 2) {

@@ -126,7 +126,8 @@ func (v *visit) showEquivalent(op *kms.Operation, request any) {
 const maxCommandText = 16 << 10
 
 // isTooLongForCommands reports whether the visitor has sent more text than the page repeats in its commands. Every
-// command repeats the text twice, quoted for the shell and then escaped for HTML. That makes 16 bytes of an apostrophe.
+// command repeats the text twice, quoted for the shell and then escaped for HTML. An apostrophe grows to 16 bytes that
+// way.
 func (v *visit) isTooLongForCommands() bool {
 	weight := func(text string) int { return len(text) + 15*strings.Count(text, "'") }
 	total := weight(v.q.URL.Path) + weight(v.origin())

@@ -133,7 +133,7 @@ func signInWithAccessKey(v *visit) error {
 	return v.setSessionCookie(token)
 }
 
-// createSession returns a session token for the caller, or for the given role if role is not empty.
+// createSession returns a session token for the given role. If the role is empty, the token is for the caller.
 func createSession(v *visit, role string) (kms.SensitiveString, error) {
 	if role == "" {
 		s, err := call[kms.SessionTokenAnswer](v, kms.OpGetSessionToken, sessionTokenRequest())
@@ -191,9 +191,8 @@ func beginProviderSignIn(v *visit) error {
 	if err != nil {
 		return err
 	}
-	// Each account has its own redirect URI, which shows whose identity provider the browser returns from. This keeps
-	// an authorization code of one account's provider from being sent to another account's provider (the mix-up attack
-	// of RFC 9700, 4.4.2.2).
+	// Each account has its own redirect URI, which shows whose identity provider the browser returns from. An
+	// authorization code therefore never goes to another account's provider (the mix-up attack of RFC 9700, 4.4.2.2).
 	l := providerLogin{Role: role, State: rand.Text(), Nonce: rand.Text(),
 		Verifier:    kms.SensitiveString(rand.Text() + rand.Text()),
 		RedirectURI: v.origin() + signInPath + "/" + splitARN(role).account, Next: safeRedirectTarget(v.Field("next"))}

@@ -142,10 +142,10 @@ func showVerifyShares(v *visit) error {
 	return nil
 }
 
-// verifySavedShare checks a key share that its holder enters again to show that it was saved correctly. The first
-// shares are only compared with their digests. Only the last shares, as many as the threshold, are also submitted to
-// unseal the cluster. The cluster therefore stays sealed until every share has been checked. Until then, it can be
-// initialized again if a share was lost.
+// verifySavedShare checks a key share that its holder enters again to show that it was saved correctly. Every share is
+// compared with its digest. The last shares, as many as the threshold, are also submitted to unseal the cluster. The
+// cluster therefore stays sealed until every share has been checked. Until then, it can be initialized again if a share
+// was lost.
 func verifySavedShare(v *visit) error {
 	var c initProgress
 	unpack(startCookie.get(v), &c) // Without the cookie, no share matches.

@@ -35,8 +35,8 @@ func (r *record) Alias() string {
 	return ""
 }
 
-// isPageView reports whether the record is of a successful read that the console made to render a page. Sign-ins, uses
-// of keys and refusals are not page views.
+// isPageView reports whether the record describes a successful read that the console made to render a page. Sign-ins,
+// uses of keys and refusals are not page views.
 func (r *record) isPageView() bool {
 	if r.AdditionalEventData.Door != kms.ConsoleDoor || !r.ReadOnly || r.ErrorCode != "" || r.EventName == kms.OpGetSessionToken.Name {
 		return false

@@ -22,10 +22,10 @@ func callSystem[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)
 	return f(door.Context(v.w, v.q), v.caller())
 }
 
-// caller describes the visitor to the node. The system door never treats a browser's request as local. The console
-// knows that a form comes from its own page, so it treats a request over loopback as local if the page's host is
-// "localhost" or a loopback IP address. Other names that resolve to a loopback address do not count, because anybody
-// could own such a name.
+// caller describes the visitor to the node. The system door never treats a browser's request as local. The console can,
+// because it knows that a form comes from its own page. A request is local if it arrives over loopback and the page's
+// host is "localhost" or a loopback IP address. Other names that resolve to a loopback address do not count, because
+// anybody could own such a name.
 func (v *visit) caller() sys.Caller {
 	q := v.q.Clone(v.q.Context())
 	q.Header.Del("Origin")
@@ -57,8 +57,8 @@ func (v *visit) submitShare() (*sys.UnsealAnswer, error) {
 	})
 }
 
-// isVerifyingShares reports whether this browser has initialized the cluster and the holders have not all entered their
-// key shares again. A normal unseal at this point would skip that check for the remaining shares.
+// isVerifyingShares reports whether this browser has initialized the cluster and still waits for holders to confirm
+// their key shares. A normal unseal at this point would skip that check for the remaining shares.
 func (v *visit) isVerifyingShares() bool {
 	return v.Health.Initialized && v.Health.Sealed && startCookie.get(v) != ""
 }

@@ -132,8 +132,8 @@ func partResponse[A any](v *visit, name string) *A {
 	return answer
 }
 
-// change runs an operation that changes something. On success, it redirects to the URL next, where the text in done is
-// shown as a confirmation.
+// change runs an operation that changes something. On success, it redirects to the given URL (next) and shows a
+// confirmation (done) there.
 func (v *visit) change(op *kms.Operation, request any, next, done string) error {
 	if _, err := v.do(op, request); err != nil {
 		return err

@@ -211,14 +211,14 @@ func newRequestID() string {
 // a write that waits for every member may have to wait until a member's lease expires.
 const MaxResponseTime = time.Hour
 
-// Extend sets the write deadline of w to the duration by plus one minute from now. This lets a slow handler respond
-// after the server's write timeout would have expired.
+// Extend gives w the given duration plus one minute, counted from now, to write its response. This lets a slow handler
+// respond after the server's write timeout would have expired.
 func Extend(w http.ResponseWriter, by time.Duration) {
 	// The error is ignored, because it only means that w has no deadlines, like httptest.ResponseRecorder.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(by + time.Minute))
 }
 
-// Stream sends the bytes that the function content writes as the response body. If content fails after its first write,
+// Stream sends a response whose body is written by the function content. If that function fails after its first write,
 // Stream aborts the connection, so that the client notices that the body is incomplete.
 func (d *Door) Stream(w http.ResponseWriter, q *http.Request, epoch, index uint64, content func(io.Writer) error) {
 	h := w.Header()

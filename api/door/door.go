@@ -157,11 +157,11 @@ func (d *Door) Methods(byMethod map[string]http.HandlerFunc) http.Handler {
 	})
 }
 
-// Handler wraps next with the steps that precede routing. It assigns a request id, joins the request's trace and
-// validates the path. It also responds with an error if next panics.
+// Handler wraps a handler with the steps that precede routing. It assigns a request id, joins the request's trace and
+// validates the path. It also responds with an error if the wrapped handler panics.
 func (d *Door) Handler(next http.Handler) http.Handler { return d.HandlerWith(next, d.Error) }
 
-// HandlerWith is like Handler, for a listener with its own error format. fail writes the error responses.
+// HandlerWith is like Handler, for a listener with its own error format. The function fail writes the error responses.
 func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *http.Request, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		w.Header()[wire.HeaderRequestID] = []string{newRequestID()}
@@ -269,9 +269,10 @@ func newServer(h http.Handler, logger *slog.Logger, conns, each int) *http.Serve
 	return s
 }
 
-// Lean wraps l in a lean.Listener, which serves simple HTTP/1.1 requests faster than net/http does. It may serve every
-// REST and AWS operation that does not stream its response, even the rare operations. The reason is that clients use
-// one connection for all operations, and a connection stays with net/http once it has been handed over.
+// Lean wraps l in a lean.Listener, which serves simple HTTP/1.1 requests faster than net/http does. The listener may
+// serve every REST and AWS operation, except those that stream their response. Rare operations are included because
+// clients use one connection for all operations. A single request that is left to net/http would move that connection
+// there for good.
 func Lean(l net.Listener, s *http.Server) *lean.Listener {
 	var streams []string
 	for _, rt := range wire.Routes() {

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxHintSegments is the most segments that an unknown path may have for joinNameSegments to look for a correction.
+// maxHintSegments limits joinNameSegments, which looks for no correction if a path has more segments.
 const maxHintSegments = 16
 
 // notFoundError returns the error for an unknown path, with a hint at the path that was probably meant. It first tries

@@ -39,9 +39,9 @@ func (g *Limiter) Acquire() bool {
 // Slot is the capacity that a request holds in a Limiter.
 type Slot interface{ Release() }
 
-// acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, acquire takes one of
-// g's reserve slots, so that one client address that fills g cannot lock out all other clients. The reserve has half as
-// many slots as g's limit, and each address may use an eighth of the reserve.
+// acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, acquire falls back on
+// g's reserve, so that a single client address cannot lock out all others. The reserve has half as many slots as g's
+// limit, and each address may use an eighth of the reserve.
 func (d *Door) acquire(g *Limiter, q *http.Request) Slot {
 	if g.Acquire() {
 		return g

@@ -71,7 +71,7 @@ func (c *conn) serve() net.Conn {
 	return nil
 }
 
-// awaitIdle runs step with the connection marked idle, and reports whether to continue serving.
+// awaitIdle marks the connection as idle while it runs the function step. It reports whether to continue serving.
 func (c *conn) awaitIdle(limit time.Duration, step func() error) bool {
 	c.SetDeadline(deadlineAfter(time.Now(), limit)) // Set both deadlines, because a TLS read may also write.
 	c.idle.Store(true)
@@ -155,7 +155,8 @@ func (w *requestContext) end() []byte {
 	return <-w.readAhead
 }
 
-// rewind returns a connection for net/http, whose Read first returns the bytes already read of the current request.
+// rewind returns a connection to hand to net/http. The connection first replays the bytes that this package has already
+// read.
 func (c *conn) rewind() net.Conn {
 	r := &rewound{Conn: c.Conn, unread: bytes.Clone(c.in.bytes)}
 	if c.tls != nil {

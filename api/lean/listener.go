@@ -37,11 +37,11 @@ type Listener struct {
 }
 
 // Listen wraps inner in a Listener, which the caller passes to s.Serve. The Listener uses the Handler,
-// ReadHeaderTimeout, IdleTimeout, WriteTimeout and ErrorLog of s. It wraps s.ConnState, so that the hook sees StateNew
-// and StateClosed once for each connection, whether this package or s serves the connection.
+// ReadHeaderTimeout, IdleTimeout, WriteTimeout and ErrorLog of s. It wraps the hook s.ConnState. The hook then sees
+// StateNew and StateClosed once for each connection, whoever serves it.
 //
-// takes reports whether this package may serve a path. It must return false for paths that stream their response,
-// because this package buffers a response of unknown length until the handler returns.
+// The function takes reports whether this package may serve a path. It must return false for paths that stream their
+// response, because this package buffers a response of unknown length until the handler returns.
 func Listen(inner net.Listener, s *http.Server, takes func(path string) bool) *Listener {
 	l := &Listener{Listener: inner, server: s, servesPath: takes, connStateHook: s.ConnState,
 		handedOver: make(chan net.Conn), acceptErrs: make(chan error), closed: make(chan struct{}),
@@ -124,8 +124,8 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// Drain waits, after Close, for the requests that this listener is still serving. If ctx ends first, it closes their
-// connections.
+// Drain waits for the requests that this listener is still serving. Call it after Close. If ctx ends first, Drain
+// closes the remaining connections.
 func (l *Listener) Drain(ctx context.Context) {
 	for _, c := range l.openConns() {
 		select {

@@ -40,10 +40,9 @@ type input struct {
 	body    body
 }
 
-// begin waits for the start of a request. It copies two things that net/http does between requests. First, every
-// request after the first counts as started only once four bytes have arrived. Second, after a POST, leading line
-// breaks among those bytes are skipped. This cannot be left to net/http, because net/http treats a request that is
-// handed over as the first on its connection.
+// begin waits for the start of a request. Between two requests, it imitates net/http: it waits for four bytes, and
+// after a POST it skips leading line breaks among them. This cannot be left to net/http, which treats a handed-over
+// request as the first on its connection.
 func (in *input) begin() error {
 	in.pos, in.deadlineSet = 0, false
 	start := 4

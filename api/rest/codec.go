@@ -17,8 +17,8 @@ type responseBuf [64 << 10]byte
 
 var responseBufPool = sync.Pool{New: func() any { return new(responseBuf) }}
 
-// encode renders a response as JSON. awaiting lists the members that have not seen a change yet; if it is not nil, it
-// is added as the field "awaiting". encode may append to buf, which must be empty.
+// encode renders a response as JSON. The parameter awaiting lists the members that have not seen a change yet. A
+// non-nil list is added as the field "awaiting". encode may append to buf, which must be empty.
 func encode(buf []byte, answer any, awaiting []string) ([]byte, error) {
 	if awaiting == nil {
 		if body := encodeCrypto(buf, answer); body != nil {
@@ -113,7 +113,7 @@ type jsonWriter struct {
 	needsEscaping bool // set if a string needs escaping
 }
 
-// begin makes room for a response that contains blobs bytes of binary data.
+// begin makes room for a response with the given number of bytes of binary data.
 func (o *jsonWriter) begin(blobs int) { o.b = slices.Grow(o.b, 384+blobs*4/3) }
 
 func (o *jsonWriter) end(with string) []byte {

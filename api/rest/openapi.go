@@ -100,7 +100,7 @@ type generator struct {
 	descriptions map[string]string // descriptions, keyed by TYPE, TYPE.Field or "code CODE"
 }
 
-// describe sets the example of a schema, and puts the sentences in said in front of the schema's description.
+// describe sets the example of a schema, and prepends the given sentences to the schema's description.
 func describe(schema object, example any, said ...string) object {
 	existing, _ := schema["description"].(string)
 	said = slices.DeleteFunc(append(said, existing), func(s string) bool { return s == "" })

@@ -58,7 +58,7 @@ func bind(rt wire.Route) *binding {
 	return b
 }
 
-// newCall returns a call for the route with only the fields that are known before the request is decoded.
+// newCall returns a call for the route. It sets only the fields that are known before the request is decoded.
 func (b *binding) newCall(d *door.Door, w http.ResponseWriter, q *http.Request) *gate.Call {
 	source := d.Source(q)
 	return &gate.Call{

@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// judgeNodeBackup warns if the backups of the node with health h are failing or overdue. It also keeps the newest
-// backup of all nodes so far in r.Backup.
+// judgeNodeBackup warns if a node's backups are failing or overdue. It also updates r.Backup, the newest backup among
+// the nodes judged so far.
 func (r *Report) judgeNodeBackup(h *wire.HealthAnswer) {
 	b := h.Backup
 	if b == nil {

@@ -48,8 +48,8 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// takeSample samples the metrics and returns the sample. It adds the requests since the previous sample to the counts
-// for the minute of the time at. The caller must hold mu.
+// takeSample samples the metrics and returns the sample. Requests that arrived since the previous sample are counted in
+// the minute that contains the given time. The caller must hold mu.
 func (w *Watch) takeSample(at time.Time) *Sample {
 	s := &Sample{At: at, families: map[string]*dto.MetricFamily{}}
 	for _, f := range w.gather() {

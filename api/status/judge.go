@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Warn adds a warning for the operator. check is the key of the warning's advice in Advice. Any {} in the advice is
-// replaced by args[0], so at least one argument is required.
+// Warn adds a warning for the operator. The parameter check selects the warning's entry in the map Advice. Any {} in
+// the advice is replaced by args[0], so at least one argument is required.
 func (r *Report) Warn(check, format string, args ...any) {
 	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: strings.ReplaceAll(Advice[check], "{}", fmt.Sprint(args[0]))}
 	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
@@ -156,8 +156,8 @@ const (
 	maxLagEntries = 1000 // lag in Raft log entries; the same threshold is used for promoting a node to voter
 )
 
-// JudgeMembers warns about members that should have a vote but do not, replicas that still vote, and a lack of fault
-// tolerance.
+// JudgeMembers warns if a member lacks the vote that it should have, if a replica still votes, or if the cluster cannot
+// tolerate a failure.
 func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	for _, m := range members {
 		switch {

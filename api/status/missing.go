@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// replaceLastAdvice replaces the advice of the most recent finding with the advice for check. The finding keeps its own
-// check name, because scripts select findings by that name.
+// replaceLastAdvice replaces the advice of the most recent finding with the advice for the given check. The finding
+// keeps its own check name, because scripts select findings by that name.
 func (r *Report) replaceLastAdvice(check string) {
 	r.Findings[len(r.Findings)-1].Advice = Advice[check]
 }
@@ -35,7 +35,7 @@ func (r *Report) mostNodesUnreachable() bool {
 }
 
 // judgeUnreachable warns about an address that does not respond. It advises removing the node only if there is a leader
-// and most addresses respond. Otherwise removal may be impossible, and the node may hold the newest state.
+// and most addresses respond. In any other case, removal may be impossible, and the node may hold the newest state.
 func (r *Report) judgeUnreachable(n *Reported) {
 	r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
 	switch {
@@ -54,7 +54,7 @@ func (r *Report) judgeLeaderless() {
 	}
 }
 
-// JudgeUnasked warns about members that are down or sealed and whose addresses were not queried.
+// JudgeUnasked looks at the members whose addresses were not queried. It warns about those that are down or sealed.
 func (r *Report) JudgeUnasked(members []kms.Member) {
 	for _, m := range members {
 		asked := slices.ContainsFunc(r.Nodes, func(n *Reported) bool {

@@ -34,7 +34,8 @@ func Parse(text []byte, at time.Time) (_ *Sample, err error) {
 	return &Sample{at, families}, nil
 }
 
-// Each calls f for every series of a metric that has all the given labels. labels alternates names and values.
+// Each calls f for every series of the named metric that matches all the given labels. The labels are alternating names
+// and values.
 func (s *Sample) Each(name string, f func(*dto.Metric), labels ...string) {
 	if s == nil {
 		return

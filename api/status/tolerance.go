@@ -15,7 +15,7 @@ type Tolerance struct {
 	MayFail int `json:"may_fail"`
 }
 
-// FaultTolerance computes how many nodes may fail. If without is not empty, the member of that name is treated as
+// FaultTolerance computes how many nodes may fail. The parameter without may name one member, which is then treated as
 // having no vote.
 func FaultTolerance(members []kms.Member, without string) Tolerance {
 	var b Tolerance

@@ -1,9 +1,9 @@
-// Package sys is the only door that works while a node is sealed. It serves health, seal status, init, unseal, metrics
-// and, to a caller with an operator's client certificate, the list of members.
+// Package sys is the only door that works while a node is sealed. It serves health, seal status, init, unseal and
+// metrics. A caller with an operator's client certificate can also list the members.
 //
 // None of its routes needs the decrypted records. The door makes no decisions: the node decides who may initialize the
-// cluster from where, and who may read the metrics. The most important invariant is that a key share, an init token or
-// a secret access key goes only from the request body to the Node, and never into a log line or an error.
+// cluster from where, and who may read the metrics. The most important invariant is that key shares, init tokens and
+// secret access keys never reach a log line or an error. A secret in a request body goes only to the Node.
 package sys
 
 import (
@@ -63,8 +63,8 @@ type Node interface {
 	SealStatus() SealStatus
 	// Init creates the cluster's keys. A caller that is not on loopback must present the init token.
 	Init(ctx context.Context, who Caller, r *InitRequest) (*InitAnswer, error)
-	// Unseal submits one key share. If cluster is true, the share is relayed to every sealed member. attempt is the id
-	// of the unseal attempt that the share belongs to, or "".
+	// Unseal submits one key share. If cluster is true, the share is relayed to every sealed member. The parameter
+	// attempt is the id of the share's unseal attempt, or "".
 	Unseal(ctx context.Context, who Caller, share string, cluster bool, attempt string) (*UnsealAnswer, error)
 	// CancelUnseal discards the shares of the given unseal attempt.
 	CancelUnseal(ctx context.Context, who Caller, attempt string) error
@@ -79,7 +79,7 @@ type Node interface {
 	// to send to the caller.
 	Refuse(ctx context.Context, who Caller, name string, err error) error
 	// SealedMembers lists the members while the node is sealed. The caller must have an operator's client certificate.
-	// chain[0] is the certificate whose key the client has proved to hold, and the Node must verify who issued it.
+	// The client has proved that it holds the key of chain[0]. The Node must verify who issued that certificate.
 	SealedMembers(ctx context.Context, who Caller, chain []*x509.Certificate) (*kms.MembersAnswer, error)
 }
 
@@ -160,9 +160,8 @@ func (d *Door) Mount(r *mux.Router) {
 	}
 }
 
-// servesMembers reports whether this door, rather than the REST door, serves a request for the list of members. A
-// sealed node cannot verify access keys, so this door serves the request if the node is sealed and the caller presents
-// only a client certificate.
+// servesMembers reports whether this door, rather than the REST door, serves a request for the list of members. That is
+// so if the node is sealed and the caller presents only a client certificate. A sealed node cannot verify access keys.
 func (d *Door) servesMembers(q *http.Request, _ *mux.RouteMatch) bool {
 	return q.Method == http.MethodGet && certificates(q) != nil && q.Header["Authorization"] == nil && d.node.SealStatus().Sealed
 }
@@ -262,8 +261,8 @@ func (d *Door) restore(w http.ResponseWriter, q *http.Request) {
 	})
 }
 
-// Caller describes the sender of a request. A request that a proxy forwarded or a web page triggered does not count as
-// Loopback, even if its connection does, because the real sender may be on another machine.
+// Caller describes the sender of a request. Loopback is false if a proxy forwarded the request or a web page triggered
+// it. The real sender may then be on another machine, even if the connection is local.
 func (d *Door) Caller(w http.ResponseWriter, q *http.Request) Caller {
 	who := Caller{Addr: d.door.Source(q), RequestID: door.RequestID(w), UserAgent: q.UserAgent(), Host: q.Host, TLS: q.TLS}
 	ip, err := netip.ParseAddr(door.Host(q))
@@ -313,15 +312,15 @@ func (d *Door) cancelUnseal(w http.ResponseWriter, q *http.Request) {
 	d.respond(w, q, http.StatusOK, d.node.SealStatus())
 }
 
-// refuse responds with err to a request that could not be decoded, or for which the node is too busy. It first has the
-// node record the refusal. name is the name of the route.
+// refuse rejects a request to the named route with err, after the node has recorded the refusal. It is used when the
+// request is malformed or the node is too busy.
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, name string, err error) {
 	d.door.Refuse(w, q, "sys", d.node.Refuse(door.Context(w, q), d.Caller(w, q), name, err))
 }
 
-// withBody decodes the request's body into the struct that in points to, calls f, and responds with f's result. name is
-// the name of the route. Only a few such requests run at a time, because anyone may send them and they cost more than a
-// health check.
+// withBody serves a request to the named route. It decodes the body into the given struct, calls f, and responds with
+// f's result. Only a few such requests run at a time, because anyone may send them and they cost more than a health
+// check.
 func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in any, f func() (any, error)) {
 	admitted := d.door.AdmitTo(d.limiter, w, q)
 	defer admitted.Release()

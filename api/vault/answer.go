@@ -63,8 +63,8 @@ func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body obj
 	d.shared.Write(w, q, status, epoch, index, out)
 }
 
-// errAbsent makes fail send status 404 with an empty list of errors. That is Vault's response to reading or listing
-// something that does not exist.
+// errAbsent makes Door.fail send status 404 with an empty list of errors. That is Vault's response to reading or
+// listing something that does not exist.
 var errAbsent = errors.New("nothing is there")
 
 // fail sends an error response. The body always has an "errors" field, because some clients look for that field and
@@ -99,7 +99,7 @@ func renderError(e *kms.Error) (status int, message string) {
 	case kms.CodeConflict, kms.CodeIssuerUnreachable: // Nothing was changed, and a retry may succeed.
 		return http.StatusServiceUnavailable, message
 	case kms.CodeOutcomeUnknown:
-		// Use status 501, the only 5xx status after which Vault's Go client does not retry a write. A retry has no
+		// Use status 501, because Vault's Go client retries a write after any other 5xx status. A retry has no
 		// idempotency key, so it could apply the change twice, for example rotate a key twice.
 		return http.StatusNotImplemented, "the change may or may not have been made: read the current state before you send it again"
 	case kms.CodeAuditBlocked:

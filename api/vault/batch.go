@@ -15,8 +15,8 @@ import (
 // maxBatch is the maximum number of items in batch_input.
 const maxBatch = crypto.MaxTransitItems
 
-// maxSharedField is the size limit, in bytes, of a field that is sent alongside batch_input and that all items inherit.
-// It equals the size limit of an encryption context.
+// maxSharedField is the size limit, in bytes, of a field alongside batch_input. All items inherit such a field. It
+// equals the size limit of an encryption context.
 const maxSharedField = 8192
 
 // payloadFields lists the fields that a batch item never inherits from the enclosing request. The Python client hvac

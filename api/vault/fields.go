@@ -175,7 +175,7 @@ func (f *fields) flag(name string) bool {
 	return b
 }
 
-// number returns a field as a non-negative integer. If the field is absent, it returns the argument otherwise.
+// number returns a field as a non-negative integer. If the field is absent, it returns the given default.
 func (f *fields) number(name string, otherwise int) int {
 	return f.parseNumber(name, f.text(name), otherwise)
 }

@@ -14,8 +14,7 @@ import (
 )
 
 // newCreateKeyRequest returns a request that creates a key and its alias in one change. A Vault RSA key can both sign
-// and encrypt, but a Lockstep key has only one usage, so newCreateKeyRequest chooses signing wherever the spec allows
-// it.
+// and encrypt, but a Lockstep key has only one usage. The request chooses signing wherever the spec allows it.
 func newCreateKeyRequest(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest {
 	q := &kms.CreateKeyRequest{AliasName: alias, KeySpec: spec, KeyUsage: kms.SignVerify}
 	if s, _ := spec.Spec(); !s.Serves(kms.SignVerify) {
@@ -66,8 +65,8 @@ func raises(wanted *int, now int) bool { return wanted != nil && *wanted > now }
 const msgRotationUnsupported = "auto_rotate_period is supported only for keys of type " + kms.VaultAES256
 
 // applySettings changes the settings of k to s. It calls one operation for each setting that differs, so the caller
-// needs permission only for those settings. done describes the changes that the request has already made, for use in an
-// error message.
+// needs permission only for those settings. The parameter done lists the changes that the request has already made, for
+// use in an error message.
 func (r *request) applySettings(k *keys.TransitKey, s settings, done ...string) (err error) {
 	alias := r.alias()
 	if differs(s.rotationDays, 0) && k.KeySpec != kms.SymmetricDefault {
@@ -169,7 +168,7 @@ func createKey(r *request) (*response, error) {
 }
 
 // existingKeyResponse responds to a request to create a key that already exists. Many programs send such a request at
-// every start, so it succeeds unless it asks for a property that the key does not have.
+// every start, so the request succeeds as long as the key has the requested properties.
 func (r *request) existingKeyResponse(k *keys.TransitKey, spec kms.KeySpec, derived bool, s settings) (
 	*response, error) {
 	if r.has("type") && k.KeySpec != spec || derived && !k.Derived || differs(s.rotationDays, 0) && k.RotationDays == 0 {

@@ -55,8 +55,8 @@ func entryMetadata(v kms.SecretVersionEntry, custom map[string]string) object {
 	return m
 }
 
-// replaceNotFound returns err, unless err says that a secret or version does not exist. It then returns the error
-// instead.
+// replaceNotFound returns its second argument if err says that a secret or version does not exist. Any other error is
+// returned unchanged.
 func replaceNotFound(err, instead error) error {
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return instead

@@ -54,8 +54,8 @@ func signatureEncoding(q *crypto.TransitSignRequest) *base64.Encoding {
 	return base64.StdEncoding
 }
 
-// isAlternative parses a field whose value must be either usual, which is the default, or other. It reports whether the
-// value is other.
+// isAlternative parses a field with two allowed values: the default (usual) and its alternative (other). It reports
+// whether the field holds the alternative.
 func (f *fields) isAlternative(name, usual, other string) bool {
 	s := cmp.Or(f.text(name), usual)
 	if s != usual && s != other {

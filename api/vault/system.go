@@ -91,9 +91,9 @@ func describeMount(name string) object {
 		"config": tuning(), "local": false, "seal_wrap": false, "external_entropy_access": false}
 }
 
-// mountResponse returns data, which describes one or more mounts, to any authenticated caller. It requires no
-// permission, because the data is the same for everyone and some databases do not start unless they can read it. The
-// fields of data are repeated at the top level of the response, where older clients expect them.
+// mountResponse returns a description of one or more mounts to any authenticated caller. It requires no permission,
+// because the description is the same for everyone, and some databases need it to start. The fields of data are
+// repeated at the top level of the response, where older clients expect them.
 func mountResponse(r *request, data object) (*response, error) {
 	if name := r.vars["mount"]; name != "transit" && isReservedMount(name) {
 		r.refuse("no secrets engine is mounted at %s/", name)

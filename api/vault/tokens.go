@@ -32,9 +32,8 @@ func (r *request) identify() (*iam.Token, error) {
 	return call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, allowStale)
 }
 
-// authResponse returns the response to a login or renewal. It reports every token as renewable, even a session, which
-// cannot be renewed. Clients log in again when a renewal is denied. If the token were not renewable, some clients would
-// never log in again.
+// authResponse returns the response to a login or renewal. It reports every token as renewable, although a session
+// cannot be renewed. A denied renewal makes clients log in again, and without that prompt some clients never would.
 func authResponse(token kms.SensitiveString, accessor string, lease time.Duration, metadata object) *response {
 	return &response{auth: object{
 		"client_token": token, "accessor": accessor, "policies": []string{}, "token_policies": []string{}, "metadata": metadata,
@@ -121,8 +120,8 @@ func createToken(r *request) (*response, error) {
 		return nil, err
 	}
 	a := authResponse(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), nil)
-	// Unlike after a login, the client could not log in again when a renewal is denied, so the token is not reported as
-	// renewable.
+	// Report the token as not renewable. It did not come from a login, so the client has no login to repeat when a
+	// renewal is denied.
 	a.auth["orphan"], a.auth["renewable"] = false, false
 	return a, nil
 }

@@ -24,7 +24,8 @@ type Route struct {
 	Doc       string         // one sentence for the Go client's method; overrides Summary
 	Text      bool           // The response is text, not JSON.
 	Stream    bool           // The response is a byte stream, not JSON.
-	// Open is set if the route needs no authentication. The Go client sends no credentials if Operation is also set.
+	// Open is set if the route needs no authentication. If an open route is an operation, the Go client calls it
+	// without credentials.
 	Open bool
 
 	// NamePrefix is prepended to the path variable {name} to form the name in the request struct. It is "alias/" for

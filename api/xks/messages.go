@@ -99,7 +99,7 @@ func decodeBody(body []byte, into any, must func() []requiredField) error {
 }
 
 // checkOnlyValue checks a field for which version 1 of the XKS specification defines a single value. It returns an
-// error unless given equals that value, known.
+// error if the request's value (given) differs from the defined value (known).
 func checkOnlyValue(name, given, known string) error {
 	if given != known {
 		return kms.Errorf(kms.CodeValidation, "The only %s is %s.", name, known)

@@ -152,7 +152,7 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 const contentType = "application/json"
 
 // scopeOf returns the SigV4 scope that a request's signature may have. Any well-formed region is accepted, because AWS
-// KMS signs for the AWS region from which it calls, which need not be a region of this cluster. AWS KMS signs only the
+// KMS signs for the AWS region from which it calls. That need not be a region of this cluster. AWS KMS signs only the
 // host, the time and the body.
 func scopeOf(q *http.Request) *aws.Scope {
 	s := &aws.Scope{Name: "xks", Services: []string{"kms-xks-proxy"}, Regions: []string{}}

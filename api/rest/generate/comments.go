@@ -106,8 +106,8 @@ func (c *collector) visitType(n ast.Node) bool {
 
 func textOf(g *ast.CommentGroup) string { return strings.Join(strings.Fields(g.Text()), " ") }
 
-// addDescription stores text as the description under the key of, after making it start with a capital letter and end
-// with a full stop.
+// addDescription stores a description under the given key. It makes the text start with a capital letter and end with a
+// full stop.
 func (c *collector) addDescription(of, text string) {
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "is "), "are ")
 	if text == "" {
