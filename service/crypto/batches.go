@@ -90,9 +90,8 @@ func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 type batch struct {
 	r          *gate.Request
 	groupsByID map[groupID]*itemGroup
-	// allowedForAnyContext holds, by key id, a group that was authorized without any policy or grant reading the
-	// encryption context. That authorization is valid for every other context too, so later groups with the same key
-	// reuse it.
+	// allowedForAnyContext maps a key id to a group whose authorization did not depend on the encryption context: no
+	// policy or grant read it. The authorization is valid for any context, so later groups with the same key reuse it.
 	allowedForAnyContext map[[16]byte]*itemGroup
 	groups               []*itemGroup // all groups, ordered by their first item
 	context              []byte       // canonical encryption context of the current item

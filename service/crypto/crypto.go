@@ -149,8 +149,8 @@ func materialOfVersion(r *gate.Request, k *catalog.Key, version uint32) (*materi
 	return r.View.Material(k, version)
 }
 
-// decryptVersion decrypts a ciphertext by calling open with the material of one version of k. If k has no such version,
-// it returns the error for an invalid ciphertext.
+// decryptVersion decrypts a ciphertext. It calls the function open with the material of one version of k. If k has no
+// such version, it returns the error for an invalid ciphertext.
 func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*material.Key) ([]byte, error)) (
 	[]byte, kms.Material, error) {
 	if int(version) < k.MinDecryption {
@@ -279,7 +279,7 @@ func parseContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return nil
 }
 
-// algorithmOrDefault returns a, or the symmetric default if a is empty.
+// algorithmOrDefault replaces an empty algorithm with the symmetric default.
 func algorithmOrDefault(a kms.EncryptionAlgorithm) kms.EncryptionAlgorithm {
 	return cmp.Or(a, kms.AlgorithmSymmetricDefault)
 }
@@ -359,8 +359,8 @@ func checkDecryptInput(r *gate.Request, s decryptInput) error {
 }
 
 // sourceKey returns the authorized key that decrypts a ciphertext. A symmetric ciphertext names its key, so the request
-// may omit the key; if the request names a key, the two must match. If the request omits the key, the error is the same
-// for a key that does not exist and for a key that the caller may not use.
+// may omit the key. If the request names a key, the two must match. If it omits the key, a missing key and a forbidden
+// key give the same error.
 func sourceKey(r *gate.Request, s decryptInput) (*catalog.Key, error) {
 	var header material.Header
 	if s.algorithm == kms.AlgorithmSymmetricDefault && !s.ignoreCiphertext {

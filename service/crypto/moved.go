@@ -61,8 +61,8 @@ func decryptVaultText(r *gate.Request, k *catalog.Key, s decryptInput) ([]byte, 
 		return decryptWithKey(r, k, s)
 	}
 	// Find the cipher and key derivation (the VaultForm) with which Vault used this version. k.Merged holds material
-	// from a diverged copy of the cluster, so two materials can have the same version number, of which only one may
-	// have come from Vault. Any material from Vault will do, because all of them have the same VaultForm.
+	// from a diverged copy of the cluster, so two materials can have the same version number. Perhaps only one of them
+	// came from Vault. Any material from Vault will do, because all of them have the same VaultForm.
 	made, _ := k.DecryptingMaterial(version)
 	for _, m := range k.Merged {
 		if m.Version == version && m.Vault != nil {
@@ -82,11 +82,12 @@ func decryptVaultText(r *gate.Request, k *catalog.Key, s decryptInput) ([]byte, 
 }
 
 // vaultContext extracts Vault's context and associated data from the encryption context. It rejects any other pair, and
-// base64 that is not canonical. The ciphertext does not authenticate such input, so a caller could otherwise choose it
-// freely to satisfy a policy.
+// base64 that is not canonical. The ciphertext does not authenticate such input. If it were accepted, a caller could
+// choose it freely to satisfy a policy.
 //
-// Vault uses its context only for key derivation, but clients also send one for keys without derivation. The ciphertext
-// does not authenticate the context then, so the policies must also allow the request without it.
+// Vault uses its context only for key derivation, but clients also send one for keys without derivation. With such a
+// key, the ciphertext does not authenticate the context. The policies must therefore allow the request both with and
+// without the context.
 func vaultContext(r *gate.Request, k *catalog.Key, s decryptInput, derived bool) (context, associated []byte,
 	err error) {
 	for name, text := range s.context {

@@ -60,8 +60,8 @@ func usableKey(r *gate.Request) (*catalog.Key, error) {
 	return k, checkUsable(r, k)
 }
 
-// withKeyMaterial calls do with the material of the request's key, which must support algorithm a. In a dry run, a
-// successful result is wiped and the dry run error is returned.
+// withKeyMaterial passes the material of the request's key to the function do. The key must support the given
+// algorithm. In a dry run, a successful result is wiped and the dry run error is returned.
 func withKeyMaterial[A ~string](r *gate.Request, a A, has func(*kms.Spec) []A,
 	do func(*catalog.Key, *material.Key) (any, error)) (any, error) {
 	k, err := usableKey(r)

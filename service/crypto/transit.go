@@ -183,7 +183,8 @@ func checkTransitContext(k *catalog.Key, q *TransitRequest) error {
 }
 
 // chosenVersion validates the key version that a request names and returns it. Version 0 selects the key's current
-// version. A higher version is rejected, even if its material has already been imported for the next rotation.
+// version. A version above the current one is rejected, even if its material has already been imported for the next
+// rotation.
 func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, error) {
 	latest := int(k.Current().Version)
 	version = cmp.Or(version, latest)

@@ -218,8 +218,8 @@ func xksEncrypt(r *gate.Request, q *XKSEncryptRequest) (any, error) {
 }
 
 // xksEncryptBlob encrypts the request's plaintext. If an integrity value is requested, it computes the value first and
-// then verifies that the ciphertext decrypts, as Appendix C of the XKS specification describes. In this order, a
-// ciphertext that was corrupted in memory is detected at once, not years later when somebody needs to decrypt it.
+// then verifies that the ciphertext decrypts. This order comes from Appendix C of the XKS specification. It detects at
+// once, not years later, that a ciphertext was corrupted in memory.
 func xksEncryptBlob(m *material.Key, id [16]byte, version uint32, q *XKSEncryptRequest) (*XKSEncryptAnswer, error) {
 	blob, err := m.EncryptXKS(id, version, q.Data, q.Plaintext)
 	if err != nil {

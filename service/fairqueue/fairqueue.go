@@ -12,8 +12,8 @@ type Queue struct {
 	Turns
 }
 
-// NewQueue returns a queue with three limits: running jobs, running plus waiting jobs (total), and running plus waiting
-// jobs of one account (perAccount).
+// NewQueue returns a queue with three limits. The parameter running limits the jobs that run at once. The parameters
+// total and perAccount limit the jobs that run or wait, in all accounts and in one account.
 func NewQueue(running, total, perAccount int) *Queue {
 	return &Queue{running: make(chan struct{}, running), Turns: NewTurns(total, perAccount)}
 }

@@ -17,8 +17,8 @@ const (
 	maxLaneChangesPerAccount = 64  // the same limit for one account
 )
 
-// Lanes keeps a first-in, first-out queue for each record, so that changes that conflicted on the record can run one at
-// a time. Changes to different records never wait for each other.
+// Lanes keeps a first-in, first-out queue for each record. Changes that conflicted on a record use its queue to run one
+// at a time. Changes to different records never wait for each other.
 type Lanes struct {
 	slots Turns
 	mu    sync.Mutex

@@ -24,7 +24,7 @@ func (s *Gate) Background(ctx context.Context) (*Request, error) {
 	return r, nil
 }
 
-// Background is Gate.Background for an operation that commits transactions of its own.
+// Background calls Gate.Background. It is for operations that commit transactions of their own.
 func (r *Request) Background(ctx context.Context) (*Request, error) { return r.gate.Background(ctx) }
 
 // BackgroundForCaller is like Background, but the audit events of the returned request name the caller of r as their
@@ -37,7 +37,7 @@ func (r *Request) BackgroundForCaller(ctx context.Context) (*Request, error) {
 	return b, err
 }
 
-// BackgroundIn is Background for work in one account and region.
+// BackgroundIn is like Background, for work in one account and region.
 func (s *Gate) BackgroundIn(ctx context.Context, scope kms.Scope) (*Request, error) {
 	r, err := s.Background(ctx)
 	if err == nil {

@@ -43,8 +43,9 @@ func (c *Change) write(w fsm.Write, err error) error {
 // operation read it.
 func (c *Change) Guard(guards ...fsm.Guard) { c.Guards = append(c.Guards, guards...) }
 
-// RequireAbsent makes the change conditional on the record ref not existing. err is the result of looking the record
-// up. If the record exists already, Absent returns CodeAlreadyExists with a message built from format and args.
+// RequireAbsent makes the change fail if the record ref exists. The parameter err is the error from the record's
+// lookup. If the record exists already, RequireAbsent returns CodeAlreadyExists with a message built from format and
+// args.
 func (c *Change) RequireAbsent(err error, ref fsm.Ref, format string, args ...any) error {
 	if err == nil {
 		return kms.Errorf(kms.CodeAlreadyExists, format, args...)
@@ -56,7 +57,7 @@ func (c *Change) RequireAbsent(err error, ref fsm.Ref, format string, args ...an
 	return nil
 }
 
-// RequireBelow makes the change conditional on scope, a set of records, having fewer than limit members. If the scope
+// RequireBelow lets the change commit only if a scope (a set of records) has fewer members than the limit. If the scope
 // is already full, it returns CodeLimitExceeded with a message that names the owner and the kind of items.
 func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, limit uint64, owner, items string) error {
 	if r.View.Members(scope) >= limit {
@@ -151,11 +152,11 @@ func errContended() error {
 // replayResponse responds to a request whose idempotency key was used before. It rebuilds the response from refs, the
 // records that the first request wrote.
 //
-// No transaction is committed here that would fail if the caller had lost its permissions. So repeat first catches up
-// with the leader, and then authenticates and authorizes the caller again.
+// A replay commits no transaction, so no guard checks that the caller still has its permissions. Instead,
+// replayResponse first catches up with the leader, and then authenticates and authorizes the caller again.
 //
-// sent reports whether this call proposed the writes. If so, the "first request" may be this call itself, whose
-// proposal was delivered twice.
+// The parameter sent reports whether this call proposed the writes. If so, the "first request" may be this call itself,
+// whose proposal was delivered twice.
 func (r *Request) replayResponse(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
 	if err = r.confirm(ctx); err == nil {
 		answer, err = r.attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
@@ -206,8 +207,8 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 }
 
 // LogNow returns the current time, in Unix ms, for timestamps that the request writes. It is the median of the voters'
-// clocks. To keep timestamps in order, LogNow returns the time of the last change instead if that is later, but only if
-// it is later by at most fsm.TimeAhead. A larger difference means that wrong clocks dated the change.
+// clocks. If the last change is dated later by at most fsm.TimeAhead, LogNow returns that change's time instead, to
+// keep timestamps in order. A larger difference means that wrong clocks dated the change.
 func (r *Request) LogNow() int64 {
 	now := r.gate.Node.Clock()
 	if last := r.View.LogTime(); last-now <= fsm.TimeAhead {
@@ -247,8 +248,8 @@ func (r *Request) assignTxnID(txn *fsm.Txn) (known bool, err error) {
 	return known, nil
 }
 
-// canonicalFields returns the encoding of each field of a request, in order. Equal requests must give equal results
-// even on nodes of different releases, so fields added after the first release are included only if they are set.
+// canonicalFields returns the encoding of each field of a request, in order. Equal requests must give equal results,
+// even on nodes of different releases. So a field that was added after the first release is included only if it is set.
 func canonicalFields(request any) ([]string, error) {
 	v := reflect.ValueOf(request).Elem()
 	fields := make([]string, 0, v.NumField()+2)
@@ -270,8 +271,9 @@ func failingGuard() []fsm.Guard {
 	return []fsm.Guard{{Kind: fsm.KindMaterial, ID: "-", Revision: 1}}
 }
 
-// guards returns all preconditions of the request's transaction, without duplicates. Besides own, which come from the
-// operation, they require that the keyring and the records that authorized the caller are unchanged.
+// guards returns all preconditions of the request's transaction, without duplicates. The parameter own holds the
+// operation's guards. The others require that the keyring is unchanged, and so are the records that authorized the
+// caller.
 func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	all := make([]fsm.Guard, 0, len(own)+8)
 	add := func(g fsm.Guard) {

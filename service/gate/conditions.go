@@ -29,8 +29,8 @@ type Facts struct {
 	Tags              map[string]string // tags of the resource, if it is not a key
 	Extra             ConditionValues   // additional condition keys of this decision
 	Simulated         bool              // whether the decision is about a simulated request rather than the call
-	// Overrides holds the condition keys that the caller of a policy simulation supplied, by case-folded name. They
-	// override all other values, except for the condition keys that describe the principal.
+	// Overrides holds the condition keys that the caller of a policy simulation supplied. The map keys are case-folded
+	// names. These values override all other values, except for the condition keys that describe the principal.
 	Overrides map[string][]string
 	Err       error // set if a condition key could not be read, which prevents a decision
 
@@ -244,8 +244,8 @@ func lookupNamed(n *auth.Names, all map[string]string, name string) (policy.Valu
 // One returns v as the single value of a condition key. An empty v counts as absent.
 func One(v string) (policy.Values, bool) { return policy.One(v), v != "" }
 
-// When resolves a single condition key. It returns value if name, the key that a policy asks for, equals want.
-// Otherwise, or if value is empty, it reports the key as absent.
+// When resolves a single condition key. The parameter name is the key that a policy asks for, and the parameter want is
+// the key that has the value. When reports the key as absent if the two differ or the value is empty.
 func When(name, want, value string) (policy.Values, bool) {
 	if name != want {
 		return policy.Values{}, false

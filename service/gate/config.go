@@ -19,8 +19,8 @@ import (
 
 // Node is the gate's interface to this node's consensus layer. Errors are *kms.Error.
 type Node interface {
-	// Propose submits a transaction and returns once this node's catalog has reached the outcome's index. An error is
-	// CodeOutcomeUnknown unless it is certain that the transaction was not and will not be applied.
+	// Propose submits a transaction and returns once this node's catalog has reached the outcome's index. If the
+	// transaction may have been applied, or may yet be, the error is CodeOutcomeUnknown.
 	Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error)
 	// Confirm returns once the catalog includes every change that was committed before the call (a Raft read index). If
 	// that takes more than 1 s, it returns CodeCannotConfirm.
@@ -36,8 +36,8 @@ type Node interface {
 	// Due reports whether time t, in ms, has safely passed: a majority of the voters agree that it has, and there was
 	// no recent election or clock jump. Only the leader can tell. The scheduler checks Due before it acts.
 	Due(t int64) bool
-	// Seen returns the record, in v, of which intervals of time the cluster observed and which it missed, for example
-	// because it was down.
+	// Seen returns the clock record of v. The record says which intervals of time the cluster observed and which it
+	// missed, for example because it was down.
 	Seen(v *fsm.View) fsm.Clock
 }
 
@@ -65,8 +65,8 @@ type Cluster interface {
 	SaveSnapshot() *ceremony.SnapshotAnswer
 	// OpenPrevious returns the backup with the given file name, which this node saved before a restore.
 	OpenPrevious(file string) (*ceremony.SnapshotAnswer, error)
-	// ReadStaged decrypts the backup that StageSnapshot uploaded, using the backup's key shares, and calls read with
-	// its contents. Afterwards it discards the upload, unless read returns true for keep.
+	// ReadStaged uses a backup's key shares to decrypt the backup that StageSnapshot uploaded. It passes the contents
+	// to the function read. Afterwards it discards the upload, unless that function asks to keep it.
 	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
 	// StageSnapshot uploads one part of a backup to the cluster. RestoreSnapshot replaces the cluster's state with the

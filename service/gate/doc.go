@@ -8,7 +8,7 @@
 //
 // Do performs these steps in order. It waits until the node has caught up with the state that the caller has already
 // seen. It authenticates the caller, validates the request, and decides it. For a change, it then proposes a
-// transaction that guards every record the decision read. Finally it writes the audit record, waits for the other
+// transaction that guards every record that the decision read. Finally it writes the audit record, waits for the other
 // members if permissions were revoked, and responds.
 //
 // The gate guarantees the following:
@@ -17,14 +17,14 @@
 //     sent. A cryptographic operation writes no Raft entry.
 //   - Any other read, such as DescribeKey, sees every change that was committed before the request arrived, unless the
 //     caller accepts a stale read.
-//   - Before the node sends a refusal that outdated state could have caused, it catches up with the leader and runs the
-//     request again. Malformed input is refused at once.
+//   - A refusal may be due to outdated state. Before the node sends such a refusal, it catches up with the leader and
+//     runs the request again. Malformed input is refused at once.
 //   - Each item of a batch gets the outcome that a single call would get.
-//   - If a record that a change read is modified before the change commits, the change is retried, for at most 5 s. On
-//     one node, conflicting changes to the same record run one at a time. Across nodes, the cluster layer ensures that
-//     each change gets through.
+//   - A change is retried, for at most 5 s, if one of the records that it read is modified before the commit. On one
+//     node, conflicting changes to the same record run one at a time. Across nodes, the cluster layer ensures that each
+//     change gets through.
 //   - A retry with the same idempotency key gets a response built from the records that the first request wrote.
-//   - No response is sent without an audit record, not even a refusal.
+//   - Every response has an audit record before it is sent, even a refusal.
 //
 // This table shows the effect of each kind of failure:
 //

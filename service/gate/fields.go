@@ -22,7 +22,7 @@ type messageField struct {
 	parse FieldParser
 }
 
-// commonParsers holds the FieldParsers that all operations share. The map key is the name of a validate.Shape, as it
+// commonParsers holds the field parsers that all operations share. The map key is the name of a validate.Shape, as it
 // appears in a field's `is` struct tag.
 var commonParsers = map[string]FieldParser{
 	"Recipient":         refuseRecipient,

@@ -96,7 +96,7 @@ func Satisfies(c *kms.GrantConstraints, context map[string]string) bool {
 	return contains(context, c.EncryptionContextEquals) && contains(context, c.EncryptionContextSubset)
 }
 
-// contains reports whether every key-value pair of the map some is also in the map all.
+// contains reports whether the first map has every key-value pair of the second.
 func contains(all, some map[string]string) bool {
 	for k, v := range some {
 		if got, ok := all[k]; !ok || got != v {
@@ -124,9 +124,9 @@ func (r *Request) AllowRetire(k *catalog.Key, g *catalog.Grant) error {
 		Facts{Key: k, Owner: k.Scope.Account})
 }
 
-// retireGrants implements policy.Grants for retiring a grant. A grant may be retired by its retiring principal, by its
-// grantee if the grant allows RetireGrant, and by the root of the account that issued it. If the retiring principal or
-// the grantee is an account, that account's identities qualify if their policies allow kms:RetireGrant.
+// retireGrants implements policy.Grants for retiring a grant. The retiring principal and the root of the issuing
+// account may retire a grant. So may the grantee, if the grant allows RetireGrant. The retiring principal or the
+// grantee can be an account. That account's identities then qualify if their policies allow kms:RetireGrant.
 type retireGrants struct {
 	request *Request
 	grant   *catalog.Grant

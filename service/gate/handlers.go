@@ -15,8 +15,8 @@ import (
 type Table struct {
 	Handlers map[*kms.Operation]*Handler
 	Parsers  map[string]FieldParser // field parsers by shape name
-	// QuestionHandlers holds the handlers for the queries that other members send with AskMembers, by the number that
-	// identifies the kind of query. The numbers must be the same in all releases.
+	// QuestionHandlers holds the handlers for the questions that other members send with AskMembers. The map key is a
+	// number that identifies the kind of question. The numbers must be the same in all releases.
 	QuestionHandlers map[uint64]questionHandler
 }
 
@@ -48,7 +48,7 @@ type Handler struct {
 	fieldParsers map[string]FieldParser    // field parsers that override the table's for this operation
 	alternates   map[reflect.Type]*Handler // handlers for other message types of the same operation
 	// check validates the request message without reading the stored state. The audit record shows only the parameters
-	// that check and the field parsers add to it. They must never add plaintexts, ciphertexts or secrets.
+	// that this function and the field parsers add to it. They must never add plaintexts, ciphertexts or secrets.
 	check func(*Request) error
 	// Read authorizes the request and computes the response from the request's view.
 	Read func(*Request) (any, error)
@@ -67,7 +67,7 @@ type Handler struct {
 	grows    bool // see Grows
 	itemized bool // see Itemized
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
-	// alias and its key should be created now. Otherwise it returns its argument refusal.
+	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
 
 	// conditions resolves the condition keys that describe the request. Tag condition keys are not included, because
@@ -94,7 +94,7 @@ type Option func(*Handler)
 func Urgent(u *Handler) { u.urgent = true }
 
 // Lasting marks an operation whose response stays usable after the state changes, such as the credentials of a session.
-// The gate always catches up with the leader before it serves such an operation, even if Call.Stale is set.
+// The gate always catches up with the leader before it serves such an operation, even if Call.AllowStale is set.
 func Lasting(u *Handler) { u.lasting = true }
 
 // Fresh marks a change whose handler has side effects, such as fetching key shares. The gate catches up with the leader
@@ -141,8 +141,8 @@ func ConditionKey[Q any](key string, says func(*Q) string) Option {
 }
 
 // WithinGrant is an option for CreateGrant, which a grantee may call to pass its permissions on. An existing grant
-// authorizes such a request only if the function within reports that the new grant allows no more than the existing
-// one.
+// authorizes such a request only if the new grant allows no more than the existing one. The given function reports
+// whether that is so.
 func WithinGrant[Q any](within func(*Q, *kms.Grant) bool) Option {
 	return func(u *Handler) {
 		u.withinGrant = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
@@ -164,8 +164,8 @@ func (u *Handler) with(options []Option) *Handler {
 	return u
 }
 
-// Read returns the handler of an operation that changes nothing. check, which may be nil, validates the request
-// message. read authorizes the request and computes the response.
+// Read returns the handler of an operation that changes nothing. The function check, which may be nil, validates the
+// request message. The function read authorizes the request and computes the response.
 func Read[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, error), options ...Option) *Handler {
 	u := &Handler{
 		message: reflect.TypeFor[Q](),
@@ -175,9 +175,9 @@ func Read[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, e
 	return u.with(options)
 }
 
-// Write returns the handler of an operation that changes the state. check, which may be nil, validates the request
-// message. decide authorizes the request and returns what to write. replay responds to a retry with the same
-// idempotency key.
+// Write returns the handler of an operation that changes the state. The function check, which may be nil, validates the
+// request message. The function decide authorizes the request and returns what to write. The function replay responds
+// to a retry with the same idempotency key.
 func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error),
 	replay func(*Request, *Records) (any, error), options ...Option) *Handler {
 	u := &Handler{
@@ -189,8 +189,8 @@ func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Ch
 	return u.with(options)
 }
 
-// Replay returns a function that builds the response to a retried change. find authorizes the request again and returns
-// the record that the first request wrote. answer turns that record into the response.
+// Replay returns a function that builds the response to a retried change. The function find authorizes the request
+// again and returns the record that the first request wrote. The function answer turns that record into the response.
 func Replay[T, Answer any](find func(*Request, *Records) (*T, error), answer func(*Request, *T) Answer) func(*Request, *Records) (any, error) {
 	return func(r *Request, rs *Records) (any, error) {
 		written, err := find(r, rs)
@@ -244,7 +244,7 @@ func typedCheck[Q any](check func(*Request, *Q) error) func(*Request) error {
 	}
 }
 
-// OrElse returns *given, or the second argument as a default if given is nil.
+// OrElse dereferences its first argument, or returns the second if the first is nil.
 func OrElse(given *int, otherwise int) int {
 	if given == nil {
 		return otherwise

@@ -12,13 +12,13 @@ import (
 // Request.ItemOutcome and Part.
 func Itemized(u *Handler) { u.itemized = true }
 
-// ItemOutcome decides how to handle err, the error of one item of a batch. It returns either outcome, which is reported
-// for that item alone, or end, which aborts the batch.
+// ItemOutcome decides how to handle err, the error of one item of a batch. It sets one of its two results. The result
+// outcome is reported for that item alone. The result end aborts the batch.
 //
 // An error that is not a refusal (see kms.IsRefusal) aborts the batch. A refusal may be due to outdated state, so at
 // first it aborts the batch too. The gate then catches up with the leader and runs the batch again, and this time
-// refusals are reported per item. If the node could not catch up, the refused items get that error instead, and the
-// other items are still served.
+// refusals are reported per item. If the node could not catch up, the refused items get the error from that attempt
+// instead. The other items are still served.
 func (r *Request) ItemOutcome(err error) (outcome, end error) {
 	switch err = WithoutCreate(err); {
 	case !kms.IsRefusal(err):

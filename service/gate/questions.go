@@ -35,9 +35,9 @@ func NewQuestionHandler[Q any](answer func(context.Context, *Gate, *catalog.View
 	}
 }
 
-// AskMembers sends a question to the other members and passes each response to take. number identifies the kind of
-// question; see Table.QuestionHandlers. silent is the number of members without a usable response: they did not
-// respond, their response was unreadable, or take returned false. Such members do not fail the call.
+// AskMembers sends a question to the other members and passes each response to the function take. The parameter number
+// identifies the kind of question; see Table.QuestionHandlers. The result silent counts the members whose response was
+// missing, unreadable or rejected by that function. Such members do not fail the call.
 func AskMembers[A any](r *Request, number uint64, question any, take func(A) bool) (silent int, err error) {
 	sealed, err := sealMessage(r.View, questionPurpose, nil, map[uint64]any{schemaField: 1, number: question})
 	if err != nil {

@@ -29,8 +29,8 @@ type includedOperation struct {
 	parameters []audit.Pair
 }
 
-// audit writes the audit record of a call that ends with the given response or error. If the call made a change, or may
-// have, and the record cannot be written now, the record is queued for later.
+// audit writes the audit record of a call that ends with the given response or error. A record that cannot be written
+// now is queued for later if the call made a change or may have made one.
 func (r *Request) audit(answer any, err error) error {
 	rec := audit.Record{
 		Time:      r.started,
@@ -90,8 +90,8 @@ func (r *Request) appendRecord(rec *audit.Record, changed bool) error {
 	return blocked
 }
 
-// identityOf converts a principal to CloudTrail's form. The argument at is the time of the call. It serves as the
-// creation time of a client certificate's session, because such a session lasts for only one call.
+// identityOf converts a principal to CloudTrail's form. The time of the call, passed as the second argument, serves as
+// the creation time of a client certificate's session, because such a session lasts for only one call.
 func identityOf(p *auth.Principal, at time.Time) audit.Identity {
 	i := audit.Identity{Type: p.Type, PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account, AccessKeyID: p.AccessKeyID}
 	switch p.Type {
@@ -199,7 +199,7 @@ func (r *Request) NoteKeyUsed(k *catalog.Key) {
 	}
 }
 
-// NoteOnlyKeyUsed is NoteKeyUsed, but it replaces the keys that were noted before.
+// NoteOnlyKeyUsed is like NoteKeyUsed, but replaces the keys that were noted before.
 func (r *Request) NoteOnlyKeyUsed(k *catalog.Key) { r.used[0], r.usedKeyCount = k, 1 }
 
 // NotePendingDeletion records that the use of k was refused because k is pending deletion. The gate reports this to

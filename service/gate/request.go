@@ -84,7 +84,7 @@ type decision struct {
 
 	sawContext bool // A policy or a grant has read the encryption context.
 
-	// collectGuards makes the request collect the records that authorize it in the three fields below. The request's
+	// collectGuards makes the request fill the three fields below with the records that authorize it. The request's
 	// transaction then fails if one of these records changes before it commits.
 	collectGuards   bool
 	policyDecisions []auth.Decision  // policy decisions, with the records that they read

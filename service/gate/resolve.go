@@ -51,9 +51,9 @@ func (r *Request) ParseRequestKey(key string) (err error) {
 // FindKey returns the key that ref names in the call's region. It does not authorize the use of a key that exists;
 // UseKey does.
 //
-// If the key does not exist, FindKey returns CodeNotFound only to a caller of the same account who would be allowed to
-// perform action on such a key. Any other caller gets an access-denied error, and so cannot tell whether the key
-// exists.
+// If the key does not exist, the error depends on the caller. A caller of the same account gets CodeNotFound if it
+// could perform the action on such a key. Any other caller gets an access-denied error, and so cannot tell whether the
+// key exists.
 func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 	s := r.Scope
 	if ref.Scope.Account != "" && ref.Scope.Account != s.Account {
@@ -101,8 +101,8 @@ func (r *Request) RequireEnabledAccount(account string) error {
 	return err
 }
 
-// LookUp returns the key that ref names in the account and region s, and the key's ARN. It checks no permissions. If
-// the error is catalog.ErrNotFound, the ARN is that of the missing key, or "" if the alias is missing.
+// LookUp returns the key that ref names in the given account and region, and the key's ARN. It checks no permissions.
+// If the error is catalog.ErrNotFound, the ARN is that of the missing key, or "" if the alias is missing.
 func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, error) {
 	id := ref.ID
 	if ref.Alias != "" {
@@ -126,8 +126,8 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 	return nil, kms.ARN(r.Partition, s, "key/"+id), err
 }
 
-// KeyState returns the present state of k, in which a key with expired material is pending import. Only imported
-// material expires, so other keys are spared the system call that reads the clock.
+// KeyState returns the present state of k. A key with expired material counts as pending import. Only imported material
+// expires, so other keys are spared the system call that reads the clock.
 func (r *Request) KeyState(k *catalog.Key) kms.KeyState {
 	if k.Origin != kms.OriginExternal {
 		return k.State
@@ -135,9 +135,9 @@ func (r *Request) KeyState(k *catalog.Key) kms.KeyState {
 	return k.StateAt(r.LogNow())
 }
 
-// AllowMissingKey checks whether the caller may learn that a key does not exist. The caller may if it could use such a
-// key in its own account under the default key policy. Otherwise the error is the same as for a key that the caller may
-// not use. A missing alias could point to any key, so the check then uses key/*.
+// AllowMissingKey checks whether the caller may learn that a key does not exist. That is allowed if the caller could
+// use such a key in its own account under the default key policy. Any other caller gets the same error as for a
+// forbidden key. A missing alias could point to any key, so the check then uses key/*.
 func (r *Request) AllowMissingKey(action string, ref kms.KeyRef) error {
 	guarding := r.collectGuards
 	r.collectGuards = false

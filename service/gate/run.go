@@ -59,8 +59,8 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 		return nil
 	}
 	if r.authenticate() != nil || r.Principal.Account == "" {
-		// Do not wait on behalf of an unauthenticated caller. The caller's credentials may only be too new for this
-		// node. That case is still served, because decide catches up with the leader before it refuses a request.
+		// Do not wait on behalf of an unauthenticated caller. The credentials may be valid but too new for this node.
+		// Such a caller is still served, because decide catches up with the leader before it refuses a request.
 		return nil
 	}
 	if c.MinEpoch == r.epoch {

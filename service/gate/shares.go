@@ -24,8 +24,8 @@ type Collector interface {
 	Cancel(ctx context.Context, id string) (*ceremony.Collection, error)
 }
 
-// Ticket returns the ticket in given, or "" if given holds actual key shares. A ticket is a string that refers to the
-// shares that a Collector has gathered.
+// Ticket returns the ticket that a request carries in place of key shares, or "" if it carries actual shares. A ticket
+// is a string that refers to the shares that a Collector has gathered.
 func Ticket(given []kms.SensitiveString) string {
 	if len(given) == 1 && strings.HasPrefix(string(given[0]), ceremony.TicketPrefix) {
 		return string(given[0])
@@ -33,17 +33,17 @@ func Ticket(given []kms.SensitiveString) string {
 	return ""
 }
 
-// redeemedShares holds the key shares that a request fetched from the Collector, and the arguments it fetched them
-// with.
+// redeemedShares holds the key shares that a request fetched from the Collector, and the arguments of that fetch.
 type redeemedShares struct {
 	ticket string
 	terms  ceremony.Terms
 	shares []kms.SensitiveString
 }
 
-// KeyShares returns the key shares that authorize a change. If given holds the shares themselves, it returns given. If
-// given holds a ticket (see Ticket), it fetches the shares that were collected for the ceremony t. Those are wiped once
-// the change is applied. In both cases the caller must verify the shares with ProveShares.
+// KeyShares returns the key shares that authorize a change. If the request supplied the shares themselves, it returns
+// them. If the request supplied a ticket (see Ticket), it fetches the shares that were collected for the ceremony t.
+// Fetched shares are wiped once the change is applied. In both cases the caller must verify the shares with
+// ProveShares.
 func (r *Request) KeyShares(given []kms.SensitiveString, t ceremony.Terms) ([]kms.SensitiveString, error) {
 	ticket := Ticket(given)
 	if ticket == "" || r.gate.Collector == nil {

@@ -206,7 +206,7 @@ func deleteAccessKey(r *gate.Request, q *kms.DeleteAccessKeyRequest) (*gate.Chan
 	return c, dropAccessKey(r, c, old)
 }
 
-// getAccessKeyLastUsed reports the last use of an access key that the members know of.
+// getAccessKeyLastUsed reports when an access key was last used, as far as the members know.
 func getAccessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
 	c, err := r.View.AccessKey(q.AccessKeyID)
 	if err == nil && c.Account != r.Scope.Account {
@@ -243,13 +243,13 @@ func getAccessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error)
 // questionAccessKey identifies the query that asks another member when an access key was last used.
 const questionAccessKey = 2
 
-// handleAccessKeyQuestion tells another member when this node last saw an access key used.
+// handleAccessKeyQuestion tells another member when an access key was last used on this node.
 func handleAccessKeyQuestion(_ context.Context, _ *gate.Gate, v *catalog.View, id *string) (any, error) {
 	return v.AccessKeyUsed(*id), nil
 }
 
-// lastUseOf returns the latest use of an access key that the stored record or any responding member knows of. It also
-// returns the number of members that did not respond.
+// lastUseOf returns the latest use of an access key, according to the stored record and the members that respond. It
+// also returns the number of members that did not respond.
 func lastUseOf(r *gate.Request, c *catalog.Credential) (last catalog.AccessKeyUse, silent int, err error) {
 	last = r.View.AccessKeyUsed(c.AccessKeyID)
 	switch written, err := r.View.AccessKeyUsage(c); {

@@ -15,9 +15,9 @@ type Bootstrap struct {
 	Secret      secret.Bytes // The caller must wipe Secret.
 }
 
-// FirstRecords builds the operator account, its root and the root's access key when a cluster is initialized. id is the
-// 12-digit account id, stamp is the creation time in Unix ms, and index is the Raft index of the state that the
-// transaction is based on. It returns a CodeValidation error for a bad id, or an error from encrypting with b.
+// FirstRecords builds the operator account, its root and the root's access key when a cluster is initialized. The
+// account id has 12 digits, and stamp is the creation time in Unix ms. The transaction is based on the state at the
+// given Raft index. FirstRecords returns a CodeValidation error for a bad id, or an error from encrypting with b.
 func FirstRecords(b *seal.Barrier, id string, stamp int64, index uint64) (*Bootstrap, error) {
 	if err := validate.AccountID(id); err != nil {
 		return nil, err

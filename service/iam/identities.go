@@ -343,7 +343,7 @@ func tagIdentity(s *identityType) func(*gate.Request, *kms.TagIdentityRequest) (
 	}
 }
 
-// setTags merges the tags in some into *all. A new tag replaces an existing tag whose key differs only in case.
+// setTags merges new tags into *all. A new tag replaces an existing tag whose key differs only in case.
 func setTags(all *map[string]string, some map[string]string) error {
 	tags := maps.Clone(*all)
 	if tags == nil {
@@ -391,8 +391,8 @@ func documentSize(document string) (n int) {
 	return n
 }
 
-// parseDocument validates a policy document of the given kind and records it for the audit trail. It rejects a document
-// with more than limit characters, or more than four times as many bytes.
+// parseDocument validates a policy document of the given kind and records it for the audit trail. The limit is in
+// characters. A document is also rejected if its size in bytes exceeds four times the limit.
 func parseDocument(r *gate.Request, key string, kind policy.Kind, document kms.PolicyDocument, limit int) error {
 	if !utf8.ValidString(string(document)) || len(document) > 4*limit || documentSize(string(document)) > limit {
 		field := "policy"

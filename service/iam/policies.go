@@ -162,8 +162,8 @@ func policyEntry(r *gate.Request, p *kms.ManagedPolicy, attachments map[string]p
 
 func versionID(n uint32) string { return "v" + strconv.FormatUint(uint64(n), 10) }
 
-// replayManagedPolicy responds to a retried change that returns the policy, and replayManagedPolicyEmpty to a retried
-// change with an empty response.
+// replayManagedPolicy and replayManagedPolicyEmpty respond to a retried change. The first returns the policy, and the
+// second returns an empty response.
 var (
 	replayManagedPolicy      = gate.Replay(replayedPolicyRecord, policyAnswer)
 	replayManagedPolicyEmpty = gate.Replay(replayedPolicyRecord, gate.EmptyResponse)

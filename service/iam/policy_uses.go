@@ -10,8 +10,8 @@ import (
 // permissions boundary.
 type policyUsage struct{ attached, asBoundary int }
 
-// forEachPolicyUse calls found for each identity of the account and each managed policy that is attached to the
-// identity or is its permissions boundary.
+// forEachPolicyUse calls the given function once for each pair of an identity of the account and a managed policy that
+// it uses. The policy is attached to the identity, is its permissions boundary, or both.
 func forEachPolicyUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, arn string, attached,
 	bounds bool)) {
 	for _, s := range []*identityType{user, group, role} {

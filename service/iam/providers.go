@@ -87,8 +87,8 @@ func providerAnswer(r *gate.Request, p *kms.Provider) any {
 	return &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry(r, p), Warnings: missingRoleWarnings(r, p)}
 }
 
-// missingRoleWarnings returns a warning for each role in a trust anchor's mappings that does not exist. The role may be
-// created later, or its name may be misspelled.
+// missingRoleWarnings returns a warning for each nonexistent role in a trust anchor's mappings. The role may be created
+// later, or its name may be misspelled.
 func missingRoleWarnings(r *gate.Request, p *kms.Provider) (warnings []string) {
 	for _, m := range p.Mappings {
 		_, err := r.View.Identity(p.Account, kms.IdentityKey(kms.TypeRole, m.Role))
@@ -132,8 +132,8 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	return c, c.Put(r, ref, p, scope)
 }
 
-// replayProvider responds to a retried change that returns the provider, and replayProviderEmpty to a retried change
-// with an empty response.
+// replayProvider and replayProviderEmpty respond to a retried change. The first returns the provider, and the second
+// returns an empty response.
 var (
 	replayProvider      = gate.Replay(replayedProviderRecord, providerAnswer)
 	replayProviderEmpty = gate.Replay(replayedProviderRecord, gate.EmptyResponse)
@@ -242,7 +242,7 @@ func editProvider(r *gate.Request, kind, given string, edit func(*kms.Provider) 
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindProvider, ID: old.Record}, &p, r.View.IDs().ProvidersOf(p.Account))
 }
 
-// editOIDC is editProvider for OIDC operations that have an empty response.
+// editOIDC is like editProvider, for OIDC operations that have an empty response.
 func editOIDC(r *gate.Request, given string, edit func(*kms.Provider) error) (*gate.Change, error) {
 	c, err := editProvider(r, kms.ProviderOIDC, given, edit)
 	if err != nil {

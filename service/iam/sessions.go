@@ -282,8 +282,8 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 }
 
 // issueCredentials adds an access key and a lifetime to the session s, and encrypts s into a token. The session starts
-// at the later of the current time and earliest, in Unix ms. It lasts for the given number of seconds, but if s.Expires
-// is already set, it ends no later than that.
+// now, or at the parameter earliest (Unix ms) if that is later. It lasts for the given number of seconds. If s.Expires
+// is already set, the session ends no later than that.
 func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (
 	*kms.SessionTokenAnswer, error) {
 	id, sec, err := auth.NewSessionKey(rand.Reader)

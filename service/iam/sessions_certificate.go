@@ -32,8 +32,8 @@ func deniesCertificateSession(r *gate.Request, i *catalog.Identity, q kms.Assume
 // role's trust policy already accepted the certificate when the request was authenticated. The session is named after
 // the certificate's serial number, whatever name was requested, and ends no later than the certificate expires.
 //
-// This function is not used if the role's own policies and its trust policy allow the role to assume itself, and the
-// request names a session. That request is ordinary role chaining, which limits the session to an hour.
+// A role's own policies and its trust policy may allow the role to assume itself. A request that names a session is
+// then ordinary role chaining. It does not reach this function, and its session is limited to an hour.
 func issueCertificateSession(r *gate.Request, i *catalog.Identity, w sessionParams) (any, error) {
 	own := r.Principal.Session
 	w.name = own.Name

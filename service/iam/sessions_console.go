@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// withConsoleProvider finds the OIDC provider for console sign-ins in the role's account, and calls ask with it.
-// Unauthenticated callers reach this code. It therefore reveals only a provider that the account has tagged for the
+// withConsoleProvider finds the OIDC provider for console sign-ins in the role's account, and passes it to the function
+// ask. Unauthenticated callers reach this code, so it reveals only a provider that the account has tagged for the
 // console, and nothing about the role.
 func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 	ask func(p *oidc.Provider, clientID string) error) error {

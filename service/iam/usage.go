@@ -15,7 +15,7 @@ func WriteUsage(ctx context.Context, s *gate.Gate) error {
 		return err
 	}
 	defer r.Release()
-	// Keys used in the meantime are written by the next call.
+	// If a key is used during this loop, the next call writes that use.
 	for ids := range slices.Chunk(r.View.UsedAccessKeys(), accessKeyBatch) {
 		uses := map[string]int64{}
 		for _, id := range ids {

@@ -212,9 +212,9 @@ func updateTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) (*gate.C
 	return editRole(r, q.Name, "role.trust_changed", func(i *kms.Identity) { i.Trust = string(q.PolicyDocument) })
 }
 
-// revokeSessions revokes the role's sessions that were issued before q.Before. Without q.Before it revokes all existing
-// sessions by advancing the role's generation, which does not depend on any clock. A future time is rejected, because
-// it would revoke sessions that have not been issued yet.
+// revokeSessions revokes the role's sessions that are older than the time q.Before. If that time is not set, it revokes
+// all existing sessions by advancing the role's generation, which depends on no clock. A future time is rejected,
+// because it would revoke sessions that have not been issued yet.
 func revokeSessions(r *gate.Request, q *kms.RevokeSessionsRequest) (*gate.Change, error) {
 	if q.Before != nil && q.Before.UnixMilli() > r.LogNow() {
 		return nil, validate.Refusal("before", "not be in the future")

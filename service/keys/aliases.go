@@ -107,7 +107,7 @@ func aliasNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name str
 }
 
 // resolveAliasName returns the name of the alias that a request refers to, after checking that the caller may change
-// it. A REST path can be ambiguous between name and r.Call.FallbackAlias. In that case the alias that exists is chosen,
+// it. A REST path can mean either the given name or r.Call.FallbackAlias. In that case the alias that exists is chosen,
 // and the request is rejected if both exist. The returned guards fail the transaction if the other alias is created
 // concurrently.
 func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error) {
@@ -220,7 +220,8 @@ func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Ke
 	return c, c.Put(r, ids.Alias(alias.Scope, alias.Name), alias, scope)
 }
 
-// replayedAlias returns the alias that an earlier request wrote, in its current state or, if deleted, its last state.
+// replayedAlias returns the current state of the alias that an earlier request wrote. For a deleted alias, it returns
+// the last state.
 func replayedAlias(r *gate.Request, rs *gate.Records) (*kms.Alias, error) {
 	a, err := gate.Record[kms.Alias](rs, fsm.KindAlias)
 	if err != nil {

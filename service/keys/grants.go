@@ -379,8 +379,8 @@ func retireGrant(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, erro
 	return c, hideKeyInDenial(r, err)
 }
 
-// hideKeyInDenial removes the key's ARN from an access-denied error of RetireGrant, if the caller named the key only by
-// a grant token or an alias. The error must not reveal which key the token or alias refers to.
+// hideKeyInDenial removes the key's ARN from an access-denied error of RetireGrant. It does so if the caller named the
+// key only by a grant token or an alias. The error must not reveal which key the token or alias refers to.
 func hideKeyInDenial(r *gate.Request, err error) error {
 	if kms.CodeOf(err) != kms.CodeAccessDenied {
 		return err

@@ -14,7 +14,8 @@ import (
 // maxDeletionWaitMillis is the longest waiting period of a deletion, in ms.
 const maxDeletionWaitMillis = 30 * dayMillis
 
-// waitPeriod is a period, in ms, after which key material is destroyed. If until is 0, no destruction is scheduled.
+// waitPeriod is a period, in Unix ms, after which key material is destroyed. If the field until is 0, no destruction is
+// scheduled.
 type waitPeriod struct{ from, until int64 }
 
 func deletionWait(k *kms.Key) waitPeriod {
@@ -23,9 +24,9 @@ func deletionWait(k *kms.Key) waitPeriod {
 
 func expiryWait(m *kms.Material) waitPeriod { return waitPeriod{m.Created, m.Expires} }
 
-// end returns the time at which the material is to be destroyed, and whether c allows the destruction. c records the
-// intervals that the cluster did not observe, for example because it was down. Such intervals extend the waiting
-// period, or make it wait for an operator's approval.
+// end returns the time at which the material is to be destroyed, and whether c allows the destruction. The clock c
+// records the intervals that the cluster did not observe, for example because it was down. Such intervals extend the
+// waiting period, or make it wait for an operator's approval.
 func (w waitPeriod) end(c fsm.Clock) (at int64, allowed bool) {
 	switch {
 	case w.until == 0 || c.Holds(w.from, w.until):
@@ -36,24 +37,24 @@ func (w waitPeriod) end(c fsm.Clock) (at int64, allowed bool) {
 	return c.End(w.from, w.until), c.Elapsed(w.from, w.until)
 }
 
-// isOver reports whether the waiting period has fully elapsed, or its date has passed and an operator has approved the
-// destruction. It must be called on the leader.
+// isOver reports whether the waiting period has fully elapsed. A period also counts as over if its date has passed and
+// an operator has approved the destruction. isOver must be called on the leader.
 func (w waitPeriod) isOver(r *gate.Request) bool {
 	at, allowed := w.end(r.Node.Seen(r.View.State()))
 	return allowed && r.LogNow() >= at && r.Node.Due(at)
 }
 
-// waitPeriodEnd returns the end, in Unix ms, of a waiting period that starts now. If the clocks are behind the latest
-// time that the cluster has recorded, the period counts from that recorded time, so that slow clocks do not shorten it.
-// If the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
+// waitPeriodEnd returns the end, in Unix ms, of a waiting period that starts now. The clocks may be behind the latest
+// time that the cluster has recorded. The period then counts from the recorded time, so that slow clocks do not shorten
+// it. If the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
 func waitPeriodEnd(r *gate.Request, days int32) int64 {
 	return max(r.LogNow(), cmp.Or(r.View.State().Clock().Seen, r.View.LogTime())) + int64(days)*dayMillis
 }
 
-// HeldDeletions returns the destructions of keys and of imported material that are waiting for an operator's approval
-// at time now, earliest date first. A deletion needs approval after a restore or a recovery, or if the cluster did not
-// observe its date. Held also lists deletions and expiries whose date has passed, but whose waiting period the cluster
-// has not fully observed. It examines at most limit keys, in order of due time.
+// HeldDeletions returns the destructions of keys and of imported material that need an operator's approval at the given
+// time, earliest date first. A deletion needs approval after a restore or a recovery, or if the cluster did not observe
+// its date. HeldDeletions also lists overdue deletions and expiries if the cluster has not observed their whole waiting
+// period. It examines keys in order of due time, up to the given limit.
 func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey {
 	restored := v.Held()
 	horizon := now
@@ -84,7 +85,7 @@ func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremon
 }
 
 // guardMaterial checks that k still has all its material, so that its deletion can be canceled. It returns an error if
-// the scheduler has already destroyed some of the material. Otherwise it makes c fail if material is destroyed
+// the scheduler has already destroyed some of the material. If not, it makes c fail if material is destroyed
 // concurrently.
 func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	if !k.Destroying {

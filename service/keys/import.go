@@ -265,9 +265,9 @@ func errIncorrectMaterial() error {
 	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not the one that was imported into this key before; to rotate a symmetric key, announce it with the import type NEW_KEY_MATERIAL.")
 }
 
-// addImportedMaterial adds imported material m to changed, a copy of k, and sets m's version. added is true if the
-// material is new to the key, and false if it is imported again. For a multi-Region key, the caller must also add new
-// material to the key's counterparts in the other regions.
+// addImportedMaterial adds imported material m to a copy of k (the parameter changed), and sets m's version. The result
+// added is true if the material is new to the key, and false if it is imported again. For a multi-Region key, the
+// caller must also add new material to the key's counterparts in the other regions.
 func addImportedMaterial(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool,
 	err error) {
 	if how == "" {
@@ -304,7 +304,7 @@ func addImportedMaterial(k *catalog.Key, changed *kms.Key, m *kms.Material, how 
 	return true, nil
 }
 
-// reimported handles material m that is imported a second time. The argument was is the key's existing entry for the
+// reimported handles material m that is imported a second time. The first argument is the key's existing entry for the
 // material. reimported returns that entry, updated from m, and copies the entry's version to m.
 func reimported(was kms.Material, m *kms.Material) kms.Material {
 	m.Version = was.Version
@@ -393,9 +393,9 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	return c, nil
 }
 
-// dropMaterial removes imported material from changed, a copy of k, and adds the writes to c. It deletes the material's
-// record, unless the same multi-Region key still uses the material in another region. Material that is waiting for the
-// next rotation (k.Announced) is removed in all regions if k is the primary key.
+// dropMaterial removes imported material from a copy of k (the parameter changed), and adds the writes to c. It deletes
+// the material's record, unless the same multi-Region key still uses the material in another region. Material that is
+// waiting for the next rotation (k.Announced) is removed in all regions if k is the primary key.
 func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, id string) error {
 	at := slices.IndexFunc(k.Materials, func(m kms.Material) bool { return m.ID == id })
 	announced := k.Announced != nil && k.Announced.ID == id

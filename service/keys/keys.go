@@ -98,8 +98,8 @@ func deletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
 }
 
 // unusedDaysCondition supplies the condition key kms:TrailingDaysWithoutKeyUsage, the number of whole days since the
-// key was last used on any member. If a member does not respond, the value is 0, so a policy that requires a minimum
-// number of days denies the request. Asking all members is slow, so the condition key is available only for operations
+// key was last used on any member. The value is 0 if a member does not respond. A policy that requires a minimum number
+// of days then denies the request. Asking all members is slow, so the condition key is available only for operations
 // such as DisableKey and ScheduleKeyDeletion.
 func unusedDaysCondition(f *gate.Facts, name string) (policy.Values, bool) {
 	if name != "kms:trailingdayswithoutkeyusage" || f.Key == nil {
@@ -271,7 +271,7 @@ func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
 	return c, nil
 }
 
-// newKey builds the metadata of a new key. The key gets its first material version unless its material is to be
+// newKey builds the metadata of a new key. The key gets its first material version, unless the material will be
 // imported.
 func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 	spec, usage, origin, err := specUsageAndOrigin(q)
@@ -373,8 +373,8 @@ func noteKeyResource(r *gate.Request, k *kms.Key) {
 	}
 }
 
-// replayedKey returns the key that an earlier request created or changed, in its current state or, if deleted, its last
-// state.
+// replayedKey returns the current state of the key that an earlier request created or changed. For a deleted key, it
+// returns the last state.
 func replayedKey(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
 	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
 	if err != nil {
@@ -412,8 +412,8 @@ func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
 }
 
 // beginKeyChange finds the request's key, authorizes the operation, and checks that the key's state allows it. It
-// returns the key and an empty change that fails if the key, or the alias that named it, is modified concurrently. It
-// rejects managed keys (alias/aws/NAME), which no caller may change.
+// returns the key and an empty change. The change fails if the key, or the alias that named it, is modified
+// concurrently. beginKeyChange rejects managed keys (alias/aws/NAME), which no caller may change.
 func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
@@ -508,7 +508,7 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 }
 
 // checkNoSecrets rejects the deletion of a key under which secrets are encrypted. Normally, failing requests during the
-// waiting period reveal that a key is still needed. A secret may not be read in that period at all: a database, for
+// waiting period reveal that a key is still needed. But a secret might go unread for that whole period. A database, for
 // example, reads its secret only at startup.
 func checkNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)

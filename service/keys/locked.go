@@ -31,8 +31,8 @@ var controllableConditions = []string{"aws:sourceip", "aws:securetransport", "aw
 	"aws:userid",
 	"aws:tokenissuetime", "aws:federatedprovider", "kms:bypasspolicylockoutsafetycheck"}
 
-// endOfTime holds values for the time condition keys that lie far in the future. Evaluating a policy with them shows
-// whether its permissions expire. A policy that names an even later date is taken to mean "never".
+// endOfTime sets the condition keys for the current time to a date far in the future. Evaluating a policy with these
+// values shows whether its permissions expire. A policy that names an even later date is taken to mean "never".
 var endOfTime = auth.FoldKeys(map[string][]string{
 	"aws:CurrentTime": {"2999-01-01T00:00:00Z"}, "aws:EpochTime": {"32472144000"}})
 
@@ -99,8 +99,8 @@ func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
 	return s, after, kms.Errorf(kms.CodeInvalidMarker, "The marker is not one of this listing.")
 }
 
-// search examines the keys of one account and region, starting after the key id after. If the page fills up, it returns
-// the last key examined, and otherwise nil.
+// search examines the keys of one account and region, starting after the given key id. If the page fills up, it returns
+// the last key that it examined. Otherwise it returns nil.
 func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 	v := s.r.View
 	for page := v.Keys(at, after, lockedPageSize); len(page) > 0; page = v.Keys(at, page[len(page)-1].Raw,
@@ -165,7 +165,8 @@ func (s *lockSearch) compile(text string) *policy.Document {
 }
 
 // anybodyMay reports whether policy d lets any identity of the key's account perform op from the caller's address.
-// Other accounts are not tried, because they cannot manage a key. given overrides the values of condition keys.
+// Other accounts are not tried, because they cannot manage a key. The parameter given overrides the values of condition
+// keys.
 func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Document, given map[string][]string) bool {
 	may := func(p *auth.Principal) bool {
 		work := policy.Work(policy.MaxWork)
@@ -216,8 +217,8 @@ func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []
 	return all
 }
 
-// unrestrictedPrincipal returns a principal for the identity who, with identity policies that allow everything. Only
-// the key policy then limits what it may do. manager returns nil for an identity that cannot make requests.
+// unrestrictedPrincipal returns a principal for the given identity, with identity policies that allow everything. Only
+// the key policy then limits what the principal may do. The result is nil for an identity that cannot make requests.
 func (s *lockSearch) unrestrictedPrincipal(who *catalog.Identity) *auth.Principal {
 	p := s.r.View.PrincipalOf(who)
 	if p == nil {

@@ -65,9 +65,9 @@ func parseKeyPolicyName(r *gate.Request, member, name string) error {
 	return nil
 }
 
-// newPolicy validates a new policy for a key. Every principal of the caller's account that the policy names must exist.
-// Unless bypass is set, the policy must also let the caller or the account's root change it again. newPolicy returns
-// the document, or "" for the account's default policy. See
+// newPolicy validates a new policy for a key. If the policy names a principal of the caller's account, that principal
+// must exist. Unless bypass is set, the policy must also let the caller or the account's root change it again.
+// newPolicy returns the document, or "" for the account's default policy. See
 // https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
 func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass bool) (string, error) {
 	if document == "" {
@@ -135,7 +135,7 @@ func checkPrincipals(r *gate.Request, d *policy.Document) error {
 	return nil
 }
 
-// writePolicy adds to c the write that changes a key's policy from old to document. For both arguments, "" means the
+// writePolicy adds to c the write that replaces a key's old policy with a new document. For both policies, "" means the
 // default policy. A key with the default policy has no policy record.
 func writePolicy(r *gate.Request, c *gate.Change, k *kms.Key, old, document string) error {
 	k.DefaultPolicy = document == ""

@@ -29,8 +29,8 @@ func releaseAudit(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
 }
 
 // release lets all held deletions proceed, on an operator's request. If wrong clocks have put the cluster's timestamps
-// far in the future, the same transaction sets the cluster's time back to the voters' clocks. A release that would
-// destroy keys whose date has passed happens only if the request confirms that.
+// far in the future, the same transaction sets the cluster's time back to the voters' clocks. If the release would
+// destroy keys whose date has passed, the request must confirm their destruction.
 func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseRequest) (any, uint64, error) {
 	r, err := caller.Background(ctx)
 	if err != nil {
@@ -66,8 +66,8 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 	return &kms.Empty{}, index, nil
 }
 
-// describeHeldDeletions returns the response that lists the deletions and expiries that are waiting for an operator at
-// time now.
+// describeHeldDeletions returns a response that lists the deletions and expiries that need an operator's approval at
+// the given time.
 func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	held := HeldDeletions(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
 	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
@@ -88,7 +88,8 @@ func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	return a
 }
 
-// planRelease returns the change that lets the held deletions in a proceed, or nil if there is nothing to write.
+// planRelease returns the change that releases the held deletions that the response describes. It returns nil if there
+// is nothing to write.
 func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
 	restored, _ := v.Revision(fsm.KindRestore, fsm.SwitchID)
 	c := &gate.Change{Event: "hold.released"}

@@ -42,8 +42,8 @@ func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change
 	return finishKeyChange(r, c, &changed)
 }
 
-// ResetTerms returns the description of a reset of a key's policy, which the holders of key shares agree to when they
-// submit their shares. r must be a request in the operator account.
+// ResetTerms describes a reset of a key's policy. The holders of key shares agree to these terms when they submit their
+// shares. r must be a request in the operator account.
 func ResetTerms(r *gate.Request, key string) (ceremony.Terms, error) {
 	ref, err := r.ParseKey(key)
 	if err != nil {

@@ -124,7 +124,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 	return answer, nil
 }
 
-// encryptPageToken returns an encrypted page token. The next page starts after the key whose id is last.
+// encryptPageToken returns an encrypted page token. The next page starts after the key with the given id.
 func encryptPageToken(r *gate.Request, last [16]byte) (string, error) {
 	token, err := r.View.SealToken(pageTokenPurpose, []byte(r.Scope.Account+r.Scope.Region), last[:])
 	return base64.RawURLEncoding.EncodeToString(token), err

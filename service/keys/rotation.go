@@ -28,8 +28,8 @@ func rotationConditions(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name str
 		strconv.Itoa(gate.OrElse(q.RotationPeriodInDays, defaultRotationDays)))
 }
 
-// nextRotation returns the rotation time for a period that starts at from. It adds up to a day of jitter, so that keys
-// created together are not all rotated together.
+// nextRotation returns the rotation time for a period that starts at the given time. It adds up to a day of jitter, so
+// that keys created together are not all rotated together.
 func nextRotation(from int64, period int32) int64 {
 	return from + int64(period)*dayMillis + rand.Int64N(dayMillis)
 }
@@ -137,8 +137,8 @@ func isMaterialUsable(m *kms.Material, now int64) bool {
 	return !m.Missing && (m.Expires == 0 || now < m.Expires)
 }
 
-// rotate adds new current material to changed, which is a modified copy of k, and to the related keys in other regions.
-// It adds the writes for all of these keys to c.
+// rotate adds new current material to a modified copy of k (the parameter changed) and to the related keys in other
+// regions. It adds the writes for all of these keys to c.
 func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, related []*catalog.Key, how kms.RotationType) error {
 	now := r.LogNow()
 	m := kms.Material{Version: k.NextVersion(), ID: newMaterialID(), Created: now}

@@ -152,7 +152,7 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	return step{}, nil
 }
 
-// findExpiredMaterial returns an imported material of k that has expired, or nil if there is none. The function over
+// findExpiredMaterial returns an imported material of k that has expired, or nil if there is none. The given function
 // decides whether a material's lifetime has ended.
 func findExpiredMaterial(k *catalog.Key, over func(waitPeriod) bool) *kms.Material {
 	all := k.AllMaterials()
@@ -181,10 +181,10 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return rotate(r, c, k, &changed, related, kms.RotationAutomatic)
 }
 
-// destroyStep returns the next step in destroying a key. The key's grants, and most of its materials if it has many,
-// are deleted first in separate transactions. The last step deletes the key and everything that remains. A step commits
-// only if the key's record is unchanged, so canceling the deletion stops the remaining steps. A new leader can resume
-// at any point.
+// destroyStep returns the next step in destroying a key. The first steps delete the key's grants in separate
+// transactions. If the key has many materials, most of them are deleted in the same way. The last step deletes the key
+// and everything that remains. A step commits only if the key's record is unchanged, so canceling the deletion stops
+// the remaining steps. A new leader can resume at any point.
 func destroyStep(r *gate.Request, k *catalog.Key) step {
 	grants := len(r.View.Grants(k.Scope, k.Raw, "", 1)) > 0
 	materials := !sharesMaterial(r, k) && len(liveMaterials(r, k)) > maxMaterialsInLastStep
@@ -269,9 +269,9 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return detachFromOtherRegions(r, c, k)
 }
 
-// detachFromOtherRegions removes the region of the destroyed key k from its counterparts in other regions, if it has
-// any. It deletes the material of k that no counterpart uses. A primary key that is scheduled for deletion waits for
-// its replica keys. If k was the last of them, the primary key's waiting period starts now.
+// detachFromOtherRegions updates the counterparts of the destroyed key k, if there are any, so that they no longer list
+// k's region. It deletes the material of k that no counterpart uses. A primary key that is scheduled for deletion waits
+// for its replica keys. If k was the last of them, the primary key's waiting period starts now.
 func detachFromOtherRegions(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	related, err := keysInOtherRegions(r, k, c)
 	if err != nil {

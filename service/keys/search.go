@@ -33,7 +33,7 @@ func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
 
 // searchKeys finds keys by the words of a query. It returns and matches only data that DescribeKey, ListAliases and
 // ListResourceTags would show the caller. There is one side channel: words are matched before policies are evaluated. A
-// slow response or a short page can therefore hint that keys hidden from the caller match.
+// slow response or a short page can therefore hint at matches among keys that the caller may not see.
 func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err

@@ -44,8 +44,8 @@ type (
 	}
 
 	// MinVersionsRequest sets the oldest key versions that may decrypt and encrypt. A nil field leaves that minimum
-	// unchanged. Raising a minimum disables versions and lowering it enables them, so it needs the same permission as
-	// disabling or enabling the whole key.
+	// unchanged. Raising a minimum disables versions, and lowering it enables them. The request therefore needs the
+	// same permission as disabling or enabling the whole key.
 	MinVersionsRequest struct {
 		KeyID                string `is:"required,Key"`
 		MinDecryptionVersion *int

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Each node tracks in memory when and by whom keys were used on it, and writes this to the keys' usage records once an
-// hour. A request that needs current usage also asks the other members.
+// Each node tracks its own uses of keys in memory, with the time and the caller. It writes them to the keys' usage
+// records once an hour. A request that needs current usage also asks the other members.
 
 // knownUsage merges a key's stored usage record with the uses in this node's memory. A record that cannot be decrypted
 // is ignored, and the next write repairs it. The times of this node's uses are capped at the cluster's current time.
@@ -34,7 +34,7 @@ func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
 	return catalog.MergeUsage(*written, u), nil
 }
 
-// localUsage returns the uses of a key that this node holds in memory.
+// localUsage returns a key's uses from this node's memory.
 func localUsage(k *catalog.Key) kms.Usage {
 	u := k.Used()
 	u.Days = k.UseCounts()
@@ -59,7 +59,7 @@ func usesByDay(counts []kms.UseCount) (days []kms.DayUses) {
 	return days
 }
 
-// capUseTimes replaces every time in u that is later than the limit at, in Unix ms, with that limit.
+// capUseTimes lowers each timestamp in u to the given time (Unix ms) if the timestamp is later.
 func capUseTimes(u *kms.Usage, at int64) {
 	for _, uses := range [][]kms.KeyUse{u.Operations, u.Callers} {
 		for i := range uses {
@@ -99,8 +99,8 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 	return c.Put(r, ref, &u)
 }
 
-// useEntries converts the uses of a key of the caller's account to response entries, latest first. A principal of
-// another account is shown only as that account's root.
+// useEntries converts a key's uses to response entries, latest first. The key belongs to the caller's account. A
+// principal of another account is shown only as that account's root.
 func useEntries(r *gate.Request, uses []kms.KeyUse) []kms.UseEntry {
 	all := make([]kms.UseEntry, len(uses))
 	for i, u := range uses {
@@ -139,13 +139,13 @@ func getKeyLastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 // questionUsage identifies the query that asks another member for its recent uses of a key.
 const questionUsage = 1
 
-// usageQuestion asks a member for the uses of a key that it holds in memory.
+// usageQuestion asks a member which uses of a key it holds in memory.
 type usageQuestion struct {
 	Scope kms.Scope `cbor:"0,keyasint"`
 	KeyID string    `cbor:"1,keyasint"`
 }
 
-// answerUsage returns the uses of a key that this node holds in memory.
+// answerUsage responds to a usageQuestion with the key's uses from this node's memory.
 func answerUsage(_ context.Context, _ *gate.Gate, v *catalog.View, q *usageQuestion) (any, error) {
 	raw, err := kms.KeyIDBytes(q.KeyID)
 	if err != nil {

@@ -75,7 +75,7 @@ func Encode(k *kms.Key) ([]byte, bool) {
 	if k.DefaultPolicy {
 		b[1] = 1
 	}
-	b, _ = hex.AppendDecode(append(b, id[:]...), []byte(k.Materials[0].ID)) // Ordinary has validated the hex digits.
+	b, _ = hex.AppendDecode(append(b, id[:]...), []byte(k.Materials[0].ID)) // IsSimpleKey has validated the hex digits.
 	b = binary.BigEndian.AppendUint64(b, uint64(k.Created))
 	for i, text := range textFields(k) {
 		switch *text {

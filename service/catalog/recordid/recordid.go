@@ -31,7 +31,7 @@ func (i IDs) ref(kind fsm.Kind, label string, parts ...string) fsm.Ref {
 // Account returns the reference to an account's record.
 func (i IDs) Account(account string) fsm.Ref { return i.ref(fsm.KindAccount, "account", account) }
 
-// Identity returns the reference to an identity's record. The argument key is the identity's lookup name, as returned
+// Identity returns the reference to an identity's record. The parameter key is the identity's lookup name, as returned
 // by kms.IdentityKey.
 func (i IDs) Identity(account, key string) fsm.Ref {
 	if key == "" { // the account's root user
@@ -70,8 +70,8 @@ func (i IDs) Alias(s kms.Scope, name string) fsm.Ref {
 	return i.ref(fsm.KindAlias, "alias", s.Account, s.Region, name)
 }
 
-// Grant returns the reference to a grant's record. For an unnamed grant, unique is the grant ID. For a named grant,
-// unique is a digest of the name and the parameters, so that repeated requests create only one grant.
+// Grant returns the reference to a grant's record. The parameter unique is the grant ID if the grant has no name. For a
+// named grant, it is a digest of the name and the parameters, so that repeated requests create only one grant.
 func (i IDs) Grant(s kms.Scope, keyID, unique string) fsm.Ref {
 	return i.ref(fsm.KindGrant, "grant", s.Account, s.Region, keyID, unique)
 }
