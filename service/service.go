@@ -72,7 +72,8 @@ func (s *Service) AuditAnchor(ctx context.Context) (*kms.AuditAnchor, error) {
 	return operator.AuditAnchor(ctx, s.Gate)
 }
 
-// AnchorAudit stores head, the signed position of a later record in this node's audit trail, in the replicated state.
+// AnchorAudit stores a newer head of this node's audit trail in the replicated state. A head is the signed position of
+// an audit record.
 func (s *Service) AnchorAudit(ctx context.Context, head chain.Head) error {
 	return operator.AnchorAudit(ctx, s.Gate, head)
 }

@@ -49,8 +49,8 @@ type Keeper struct {
 	// startupAnchor is the head of this node's trail that the replicated state held when the node was first unsealed.
 	// It is nil until then. Only the anchor method uses it.
 	startupAnchor *chain.Head
-	// startupChecked is set once the audit files found at startup have been checked against start. Only the anchor
-	// method uses it.
+	// startupChecked is set once the audit files found at startup have been checked against startupAnchor. Only the
+	// anchor method uses it.
 	startupChecked bool
 	// unanchoredHead is the latest head that was signed and written to disk, but is not in the replicated state yet.
 	// Its Seq is 0 if there is no such head. Only the anchor method uses it.
@@ -87,9 +87,9 @@ func (a *Keeper) Start(n Node) (stop func() error) {
 	}
 }
 
-// watchAuditLog checks the audit log every probeEvery until ctx ends. If the log is blocked, probe tests whether it
-// works again, so that recovery does not depend on a request arriving. If the log has signed a new head on its own, for
-// example when it rotated a file, probe wakes the Keeper to store that head.
+// watchAuditLog checks the audit log every probeEvery until ctx ends. If the log is blocked, watchAuditLog tests
+// whether the log works again, so that recovery does not depend on a request arriving. The log may sign a new head on
+// its own, for example when it rotates a file. watchAuditLog then wakes the Keeper to store that head.
 func (a *Keeper) watchAuditLog(ctx context.Context) {
 	for {
 		select {
@@ -229,9 +229,9 @@ func hashOf(a *kms.AuditAnchor) (h chain.Hash) {
 // stored, and writes the result to the trail. A head is on disk before the cluster stores it, so the files must contain
 // the head's record.
 //
-// compare looks only at the last record of the files, and logs an error if that shows a mismatch. The full verification
-// is left to the offline check. If a file that may contain the record is still being opened, compare leaves the
-// comparison to a later call.
+// It looks only at the last record of the files, and logs an error if that shows a mismatch. The full verification is
+// left to the offline check. If a file that may contain the record is still being opened, the comparison is left to a
+// later call.
 func (a *Keeper) checkStartupTrail() error {
 	if a.startupChecked || a.startupAnchor.Seq == 0 {
 		return nil

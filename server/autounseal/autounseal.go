@@ -1,4 +1,4 @@
-// Package autounseal unseals a node after it starts, without an operator, using a key that a provider protects. While
+// Package autounseal unseals a freshly started node without an operator. It uses a key that a provider protects. While
 // the node is unsealed, the package periodically tests that auto-unsealing would work.
 //
 // Key shares can unseal the node at any time, even during a call to the provider. Nothing else waits for a provider. A
@@ -40,9 +40,9 @@ type Node interface {
 	// SharesOnly reports whether an operator has sealed the node or the cluster, in which case only key shares may
 	// unseal it. known is false until a majority has responded.
 	SharesOnly(ctx context.Context) (only, known bool)
-	// Open unseals the node with the keyring in b. name identifies the provider's key that decrypted the keyring, and c
-	// and epoch are the values that SealConfig returned for this attempt. Open fails if either value has changed since,
-	// or if only key shares may unseal the node now.
+	// Open unseals the node with the keyring in b. The parameter name identifies the provider's key that decrypted the
+	// keyring. The parameters c and epoch are the values that SealConfig returned for this attempt. Open fails if
+	// either value has changed since, or if only key shares may unseal the node now.
 	Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error
 }
 

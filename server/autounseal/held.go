@@ -29,8 +29,8 @@ func MergeHeld(h storage.Held, told [][]byte) storage.Held {
 	return h
 }
 
-// Seal returns a function that records in a storage.Held that an operator has sealed the node. If cluster is true, it
-// also records that the whole cluster was sealed at time now.
+// Seal returns a function that updates a storage.Held to say that an operator has sealed the node. If cluster is true,
+// the function also records that the whole cluster was sealed, and when.
 func Seal(cluster bool, now int64) func(storage.Held) storage.Held {
 	return func(h storage.Held) storage.Held {
 		h.Node = true
@@ -41,7 +41,7 @@ func Seal(cluster bool, now int64) func(storage.Held) storage.Held {
 	}
 }
 
-// Unseal returns a function that records in a storage.Held that key shares have unsealed the node at time now.
+// Unseal returns a function that updates a storage.Held to say that key shares unsealed the node at the given time.
 func Unseal(now int64) func(storage.Held) storage.Held {
 	return func(h storage.Held) storage.Held {
 		if h.Cluster {

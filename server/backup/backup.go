@@ -126,7 +126,8 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 	return index, nil
 }
 
-// parseStage parses name, the hexadecimal id of an uploaded backup. It also checks that parts is in range.
+// parseStage parses name, the hexadecimal id of an uploaded backup. It also checks that the number of parts is in
+// range.
 func parseStage(name string, parts int) (id fsm.StageID, err error) {
 	if raw, err := hex.DecodeString(name); err != nil || copy(id[:], raw) != len(id) || len(raw) != len(id) ||
 		parts < 0 || parts > maxStagedParts {
@@ -211,8 +212,8 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	return answer, index, nil
 }
 
-// differencesAccepted reports whether the restore may go ahead: either answer lists no differences between the backup
-// and the current state, or the caller has accepted them in q.
+// differencesAccepted reports whether the restore may go ahead: either the backup and the current state have no listed
+// differences, or the caller has accepted the differences in q.
 func differencesAccepted(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
 	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
@@ -290,8 +291,9 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 
 func (k *Keeper) isInitialized() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
-// replaceState replaces the cluster's state with the uploaded backup that s names. It fails if the cluster was
-// initialized or restored after the view now was taken, or if a rekey was begun or finished since then.
+// replaceState replaces the cluster's state with the uploaded backup that s names. The parameter now is a view of the
+// state to be replaced. replaceState fails if the cluster was initialized or restored since that view, or if a rekey
+// was begun or finished.
 func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
 	uint64, error) {
 	var random [4]byte
@@ -356,8 +358,8 @@ func (k *Keeper) dropStage(ctx context.Context, name string) {
 	}
 }
 
-// dropStagedParts deletes the parts of uploaded backups for which the function which returns true. It returns the log
-// index of the last deletion.
+// dropStagedParts deletes those parts of uploaded backups that the filter function selects. It returns the log index of
+// the last deletion.
 func (k *Keeper) dropStagedParts(ctx context.Context, which func(fsm.ID) bool) (index uint64) {
 	v := k.FSM.View()
 	if v.Count(fsm.KindStaged) == 0 {

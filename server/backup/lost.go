@@ -18,7 +18,8 @@ var lostKinds = []fsm.Kind{
 	fsm.KindProvider, fsm.KindAlias, fsm.KindGrant,
 }
 
-// findLost calls found for everything in the current state (now) that a restore of the earlier state (then) would lose.
+// findLost reports to the callback everything that a restore would lose. It compares the current state (now) with the
+// earlier state (then).
 func findLost(then, now *catalog.View, found func(ceremony.Difference)) {
 	for _, kind := range lostKinds {
 		eachChanged(now, then, kind, func(is, was any) {
@@ -30,8 +31,8 @@ func findLost(then, now *catalog.View, found func(ceremony.Difference)) {
 	}
 }
 
-// describeLoss describes the data that is lost when a restore reverts a record. is holds the current record, and was
-// holds the backup's record, or nil if the backup has none.
+// describeLoss describes the data that is lost when a restore reverts a record. It takes the current record (is) and
+// the backup's record (was), which is nil if the backup has none.
 func describeLoss(is, was any) ceremony.Difference {
 	var d ceremony.Difference
 	switch is := is.(type) {

@@ -19,7 +19,7 @@ import (
 )
 
 // Before a restore replaces the state of a running cluster, the node that serves the request saves that state as a
-// backup, called the previous state. The node does this instead of the command line tool, so that every caller is
+// backup, called the previous state. This is the node's job and not the command line tool's, so that every caller is
 // protected.
 
 const (
@@ -52,8 +52,8 @@ func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	return guards, err
 }
 
-// liftFence ends the block on writes that Keeper.fence set, even if ctx has been canceled. guards is the result of that
-// call. If liftFence fails, the leader ends the block later.
+// liftFence ends the block on writes that Keeper.fence set, even if ctx has been canceled. The guards are those that
+// Keeper.fence returned. If liftFence fails, the leader ends the block later.
 func (k *Keeper) liftFence(ctx context.Context, guards []fsm.Guard) {
 	if len(guards) == 0 {
 		return
@@ -67,8 +67,8 @@ func (k *Keeper) liftFence(ctx context.Context, guards []fsm.Guard) {
 	}
 }
 
-// liftAbandonedFence ends the block on writes (see Keeper.fence) that a node left behind when it died during a restore.
-// Should the node still be alive, its restore then fails.
+// liftAbandonedFence ends the block on writes (see Keeper.fence) if the restoring node seems to have died. If that node
+// is in fact alive, its restore fails.
 func (k *Keeper) liftAbandonedFence(ctx context.Context) {
 	v := k.FSM.View()
 	fence, stands := v.Get(fsm.KindRestore, fsm.FenceID)
@@ -157,8 +157,7 @@ func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
 
 // RemovePrevious removes the expired backups that this node saved before restores, and returns their paths. Such a
 // backup may hold the last copy of a key. It is therefore kept until an operator has accepted the restored state with
-// 'lockstep operator snapshot release'. Clock jumps and time during which the cluster was down do not count toward its
-// age.
+// 'lockstep operator snapshot release'. A backup's age excludes clock jumps and the cluster's downtime.
 func (k *Keeper) RemovePrevious() (removed []string, err error) {
 	all, err := k.previousStates()
 	v := k.FSM.View()

@@ -24,7 +24,7 @@ type inventory struct {
 	hiddenErr   error          // error that prevented listing the hidden backups
 }
 
-// takeInventory classifies the files of a store. own is the name that a backup made now would get.
+// takeInventory classifies the files of a store. The parameter own is the name that a backup made now would get.
 func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []store.File) *inventory {
 	st := &inventory{}
 	add := func(file string, hidden bool) {
@@ -57,7 +57,7 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 
 // recordOldest records how far back the backups go, for 'destruction status'.
 func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
-	oldest, kept := own.Made, time.Time{} // Start from now, because another node may make a backup right after this.
+	oldest, kept := own.Made, time.Time{} // Another node may be about to make a backup, so start from now.
 	for _, n := range st.current {
 		oldest = earlier(oldest, n.Made)
 	}

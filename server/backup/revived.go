@@ -21,8 +21,8 @@ var revivedKinds = []fsm.Kind{
 	fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret, fsm.KindSetting,
 }
 
-// findRevived calls found for everything that a restore would bring back: the keys, access keys and permissions that
-// the earlier state (then) has and the current state (now) no longer has.
+// findRevived reports to the callback everything that a restore would bring back. These are the keys, access keys and
+// permissions that are in the earlier state (then) but not in the current state (now).
 func findRevived(then, now *catalog.View, found func(ceremony.Difference)) {
 	for _, kind := range revivedKinds {
 		eachChanged(then, now, kind, func(was, is any) {
@@ -37,8 +37,9 @@ func findRevived(then, now *catalog.View, found func(ceremony.Difference)) {
 	}
 }
 
-// eachChanged visits the records of a kind that exist in view a and are different or missing in view b. If the record
-// is missing, inB is nil. A record that cannot be decrypted in a is skipped, because it is unusable there.
+// eachChanged visits each record of the given kind in the first view that is different or missing in the second view.
+// If the record is missing, inB is nil. A record is skipped if the first view cannot decrypt it, because it is unusable
+// there.
 func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 	a.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 		ref := fsm.Ref{Kind: kind, ID: id}
@@ -66,8 +67,8 @@ func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 	})
 }
 
-// describeRevival describes the access that comes back when a restore reverts a record. was holds the backup's record,
-// and is holds the current record, or nil if there is none. how is "" if no access comes back.
+// describeRevival describes the access that comes back when a restore reverts a record. It takes the backup's record
+// (was) and the current record (is), which is nil if there is none. The result how is "" if no access comes back.
 func describeRevival(was, is any) (what, name, how string) {
 	back := func(enabled string) string {
 		if is == nil {

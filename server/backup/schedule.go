@@ -63,7 +63,7 @@ type Schedule struct {
 	misdated map[archive.Name]time.Time
 
 	mu sync.Mutex
-	// began is the time at which Run started. It and the fields below are guarded by mu.
+	// startedAt is the time at which Run started. It and the fields below are guarded by mu.
 	startedAt           time.Time
 	newest              archive.Name // the newest backup; zero if none is known
 	newestSize          int64
@@ -108,7 +108,7 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 
 // awaitsRelease reports whether the state was restored from a backup and no operator has run 'lockstep operator
 // snapshot release' since. A recovery from a single node also waits for that command, but does not count here, because
-// it must not stop backups. A recovery is recognized by having no uploaded backup.
+// it must not stop backups. Unlike a restore, a recovery has no uploaded backup.
 func (s *Schedule) awaitsRelease() bool {
 	v := s.Keeper.FSM.View()
 	restore, _ := v.Restored()
@@ -201,8 +201,8 @@ func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 	s.removeExpired(ctx, own, files)
 }
 
-// hasCurrent reports whether a backup already exists for the current period. own is the name that a backup made now
-// would get.
+// hasCurrent reports whether a backup already exists for the current period. The parameter own is the name that a
+// backup made now would get.
 func (s *Schedule) hasCurrent(own archive.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,8 +227,8 @@ func (s *Schedule) countForeignBackups(ctx context.Context) {
 	}
 }
 
-// list lists the backups in the store and records the newest. It ignores backups that a wrong clock dated in the
-// future.
+// list lists the backups in the store and records the newest. It ignores backups whose date is in the future because a
+// clock was wrong.
 func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, error) {
 	files, err := s.Store.List(ctx)
 	if err != nil {
@@ -248,9 +248,9 @@ func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, erro
 	return st, nil
 }
 
-// verifyNewest verifies the newest backup if this node made it before its last restart, because the node may have been
-// killed before verifying it. If the backup cannot be read, reread forgets it, so that a new backup is made. If it is
-// damaged, reread also removes it.
+// verifyNewest verifies the newest backup if this node made it before its last restart. The node may have been killed
+// before it could verify the backup. An unreadable backup is forgotten, so that a new one is made. A damaged backup is
+// also removed.
 func (s *Schedule) verifyNewest(ctx context.Context, own archive.Name) {
 	s.mu.Lock()
 	newest := s.newest

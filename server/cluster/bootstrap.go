@@ -17,8 +17,8 @@ import (
 )
 
 // joinLoop is the goroutine that makes this node a member. It forms the cluster once all expected peers are up and have
-// no state, asks the leader to admit this node if a cluster already exists, and keeps this node's membership record up
-// to date.
+// no state. If a cluster already exists, it asks the leader to admit this node. It also keeps this node's membership
+// record up to date.
 func (n *Node) joinLoop() {
 	told := ""
 	for {
@@ -68,8 +68,8 @@ func (n *Node) joinStep() error {
 }
 
 // explainAwaitedVoters tells the operator which nodes must return before a leader can be elected. It returns "" unless
-// the election is blocked by voters whose data directories were emptied, moved or copied. self is this node's id, own
-// is its status, and peers holds the statuses of the other nodes from askStatus.
+// the election is blocked by voters whose data directories were emptied, moved or copied. It takes this node's id
+// (self), this node's status (own), and the other nodes' statuses from askStatus (peers).
 func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, peers map[string]statusAnswer) string {
 	var lost, moved, away []string
 	voters := 0
@@ -136,8 +136,8 @@ func (n *Node) formOrJoin(ctx context.Context) error {
 	return nil
 }
 
-// initialServers returns the servers with which this node, which has no state, should form the cluster. list holds the
-// expected peers, name and own are this node's name and status, and peers holds the other nodes' statuses.
+// initialServers returns the servers with which a node without state should form the cluster. It takes the expected
+// peers (list), this node's name and status (name, own), and the other nodes' statuses (peers).
 //
 // Only the voter whose name sorts first forms the cluster. It does so once every listed node is up and has the same
 // list. If a peer has state, the cluster exists already, and initialServers returns nil and no error.

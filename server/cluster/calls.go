@@ -74,8 +74,8 @@ type adminRequest struct {
 
 type empty struct{}
 
-// callLeader calls method on the leader, and gives up once another node is known to lead. Otherwise the call could wait
-// forever for a hung leader, which keeps its connections open but never responds.
+// callLeader calls method on the leader, and gives up once another node is known to lead. Without that, the call could
+// wait forever for a hung leader, which keeps its connections open but never responds.
 func callLeader[T any](ctx context.Context, n *Node, leader, method string, request any) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -125,8 +125,8 @@ func (n *Node) ownTerm() (termAnswer, error) {
 	return termAnswer{NodeID: n.nodeID, Term: term, Wall: n.clock.Wall().UnixMilli()}, err
 }
 
-// membersOnly wraps a handler so that it rejects peers that are not members. A certificate from the cluster's CA by
-// itself only lets a node ask for status and ask to join.
+// membersOnly wraps a handler so that it rejects peers that are not members. A node that merely has a certificate from
+// the cluster's CA may only ask for status and ask to join.
 func membersOnly[Q, A any](n *Node, h func(context.Context, Q) (A, error)) func(context.Context, transport.Peer, Q) (
 	A, error) {
 	return func(ctx context.Context, p transport.Peer, q Q) (A, error) {
@@ -158,8 +158,8 @@ func (n *Node) IsMember(p transport.Peer) bool {
 	return false
 }
 
-// atLeader runs local if this node leads, and otherwise calls method on the leader. It retries until a call succeeds or
-// returns a final error, or until ctx ends.
+// atLeader runs the local function if this node leads. On any other node, it calls the RPC method on the leader. It
+// retries until a call succeeds or returns a final error, or until ctx ends.
 func atLeader[Q, A any](ctx context.Context, n *Node, method string, q Q, local func(context.Context, Q) (A, error)) (
 	A, error) {
 	for {

@@ -57,7 +57,7 @@ func (n *Node) medianAt(g *leadership, boot time.Duration) int64 {
 }
 
 // LogNow estimates the log time, in Unix milliseconds, that a proposal made now would get. Log time is the time of the
-// log's entries. If the clocks were ahead and have been corrected, log time stays ahead, so use Clock for dates.
+// log's entries. It stays ahead after clocks that ran ahead are corrected, so use Clock for dates.
 func (n *Node) LogNow() int64 { return max(n.fsm.View().LogTime(), n.Clock()) }
 
 // Clock returns this node's estimate of the voters' median clock in Unix milliseconds. Until there is an estimate, it

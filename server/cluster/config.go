@@ -48,8 +48,9 @@ type Config struct {
 	// RevocationBound returns the current value of the setting revocation_bound, which is how long a lease lasts. It is
 	// called for every lease check. The default is 60 s.
 	RevocationBound func() time.Duration
-	// LongestRevocationBound returns how long a lease may last on any node. That exceeds Bound for a while after
-	// revocation_bound was lowered, because some nodes may not know the new value yet. The default is Bound.
+	// LongestRevocationBound returns how long a lease may last on any node. That exceeds RevocationBound for a while
+	// after revocation_bound was lowered, because some nodes may not know the new value yet. The default is
+	// RevocationBound.
 	LongestRevocationBound func() time.Duration
 	// UnfitReason returns a reason why this node should not lead even though its log is healthy, or "". The default
 	// always returns "".
@@ -88,8 +89,8 @@ type Timing struct {
 	Schedule       time.Duration // interval between checks for scheduled work: 1 min
 	SettleDelay    time.Duration // pause in scheduled work after an election or a clock jump: 5 min
 	LeaderTick     time.Duration // interval between the leader's checks of membership and its own health: 200 ms
-	// MaxLeaderPause is the longest pause of the leader, such as a suspend, that still counts toward the waiting period
-	// of a deletion. The default is 15 min.
+	// MaxLeaderPause is how long the leader may pause, for example in a suspend. A longer pause does not count toward
+	// the waiting period of a deletion. The default is 15 min.
 	MaxLeaderPause time.Duration
 	// LevelDelay is how long every member must have run a release before the cluster moves to that release's format
 	// level automatically. The default is 24 h.

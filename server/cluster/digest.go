@@ -48,7 +48,7 @@ func (d digests) note(id string, index uint64, digest []byte) {
 
 // judge compares the digests that the voters reported for the checkpoint at index. A digest needs a majority of all
 // voters, including those that have not reported, because agreement within a minority proves nothing. If the digests
-// differ and none has a majority, judge sets Split, but only once awaited is false for every silent voter.
+// differ and none has a majority, judge sets Split, but not while a voter's digest is still awaited.
 func (d digests) judge(index uint64, voters []string, awaited func(id string) bool) verdict {
 	count, open := map[[32]byte]int{}, false
 	for _, id := range voters {

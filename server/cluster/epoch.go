@@ -14,7 +14,7 @@ import (
 // A cluster keeps its id when it is restored into empty nodes or recovered from a single node. It then continues in a
 // new Raft log, while the old data directories still carry the same cluster id. To tell old and new directories apart,
 // each new log gets a higher number, its epoch. Nodes tell each other the latest epoch that they know of, and persist
-// it. A node that learns of an epoch later than that of its own log has been left behind, and stops taking part in the
+// it. If a node learns of a later epoch than its own log's, it has been left behind. It then stops taking part in the
 // cluster.
 
 // checkPeerEpoch returns an error if the peer has a later epoch, which means that the cluster was restored or recovered

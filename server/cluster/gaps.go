@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
 )
 
-// measurement is a period during which this node was the leader and unsealed without interruption. Its length is
-// measured with Clock.Boot, so that jumps of the wall clocks can be detected.
+// measurement is a period throughout which this node was the leader and was unsealed. Its length is measured with
+// Clock.Boot, so that jumps of the wall clocks can be detected.
 type measurement struct {
 	start logtime.Sample
 	last  time.Duration // Clock.Boot when watchTime last ran
@@ -118,8 +118,9 @@ func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 // cluster was down or sealed.
 func (n *Node) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(n.Clock()) }
 
-// Elapsed reports whether the waiting period between from and until (Unix milliseconds) is over. The period is extended
-// by clock jumps and by times when the cluster was down or sealed. As with Due, a majority of the voters must agree.
+// Elapsed reports whether a waiting period is over, given its start and end in Unix milliseconds. The period is
+// extended by clock jumps and by times when the cluster was down or sealed. As with Due, a majority of the voters must
+// agree.
 func (n *Node) Elapsed(from, until int64) bool {
 	c := n.fsm.View().Clock()
 	return c.Elapsed(from, until) && n.Due(c.End(from, until))

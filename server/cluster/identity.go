@@ -74,8 +74,8 @@ func (i *Identity) Hello() transport.Hello {
 	}
 }
 
-// Ready reports whether the node is ready to handle calls from its peers. Before that, it would answer that their
-// methods are unknown, and they would mistake it for a node of an earlier release.
+// Ready reports whether the node is ready to handle calls from its peers. A node that is not ready would answer that
+// the methods are unknown, and its peers would mistake it for an earlier release.
 func (i *Identity) Ready() bool { return i.stateIsRecent.Load() != nil }
 
 // Check decides whether to accept a peer. It always refuses a peer that belongs to another cluster, or whose release is

@@ -35,7 +35,7 @@ type leadership struct {
 	notingTime   atomic.Bool // watchTime is checking or recording the time
 
 	// clockStart is the time, in Unix ms, from which the cluster counts waiting periods if it has no fsm.Clock record
-	// yet. It is guarded by notingTime once Node.leadership points to this struct.
+	// yet. Once Node.leadership points to this struct, notingTime guards the field.
 	clockStart int64
 	measured   *measurement // guarded by notingTime; nil while the leader is sealed
 
@@ -66,7 +66,7 @@ type contact struct {
 }
 
 // leaderLoop tracks Raft's leadership. When this node is elected, it creates the leader's state with newLeadership, and
-// calls duties every Timing.LeaderTick.
+// calls runLeaderTasks every Timing.LeaderTick.
 func (n *Node) leaderLoop() {
 	changes := n.raft.LeaderCh()
 	var g *leadership // the current term's leadership, which may not be ready yet

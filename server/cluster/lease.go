@@ -14,14 +14,14 @@ import (
 // rare.
 type leaseKeeper struct {
 	current atomic.Pointer[lease] // the current lease; nil if there is none
-	// confirmedAt is the latest time (by Clock.Boot) as of which the leader has confirmed that this node's state
-	// machine is up to date. It is 0 before the first confirmation.
+	// confirmedAt is the last time (by Clock.Boot) at which this node's state machine was up to date, as confirmed by
+	// the leader. It is 0 before the first confirmation.
 	confirmedAt atomic.Int64
 	dropCount   atomic.Uint64 // number of times this node reported itself sealed or was quarantined
 
 	pollNow chan struct{} // requests an immediate poll; capacity 1
 
-	mu             sync.Mutex    // held to change current and seals together
+	mu             sync.Mutex    // held to change current and dropCount together
 	reportedBound  time.Duration // lease duration last reported to the leader; caps every lease; guarded by mu
 	boundDecreases uint64        // number of times that the reported duration has decreased; guarded by mu
 }
@@ -40,7 +40,7 @@ const (
 )
 
 // Lease returns nil while the freshness lease is valid, and otherwise a KindNoLease or KindQuarantined error. A lease
-// lasts for the revocation bound at the time it was taken or for the current bound, whichever is shorter.
+// lasts for the shorter of two revocation bounds: the current one, and the one in force when the lease was taken.
 func (n *Node) Lease() error {
 	if n.leaseLeft() > 0 {
 		return nil
@@ -75,8 +75,8 @@ func (n *Node) noLeaseError() error {
 
 // renewLease takes a lease from p, the leader's response to a poll. The catalog must already have reached p.Index.
 //
-// renew does nothing if the node has reported, since it sent the poll, that it is sealed or that its leases are
-// shorter. A leader that got such a report may complete a revocation without waiting for this lease to expire.
+// Since it sent the poll, the node may have reported that it is sealed or that its leases are shorter. renewLease then
+// does nothing. A leader that got such a report may complete a revocation without waiting for this lease to expire.
 func (n *Node) renewLease(p pollResult) {
 	k := &n.lease
 	k.mu.Lock()
@@ -106,7 +106,7 @@ func (n *Node) ownBound() time.Duration {
 
 // noteReportedBound records the lease duration that this node is about to report to the leader. It shortens the current
 // lease to that duration, because from now on a revocation waits only that long for this node. It returns
-// k.boundDecreases, with which renew detects a later decrease.
+// k.boundDecreases, with which renewLease detects a later decrease.
 func (k *leaseKeeper) noteReportedBound(bound time.Duration) (lowered uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -36,7 +36,7 @@ type Levels struct {
 	Next    uint32   `cbor:"2,keyasint"` // the next level; 0 if this release knows no higher level
 	Held    bool     `cbor:"3,keyasint"` // whether the cluster moves to the next level only on request
 	Waiting []string `cbor:"4,keyasint"` // members that do not support the next level or are out of contact
-	// Due is the log time, in ms, from which the cluster moves to the next level if nothing blocks it. It is 0 if
+	// Due is the earliest log time, in ms, at which the cluster moves to the next level automatically. It is 0 if
 	// unknown.
 	Due    int64  `cbor:"5,keyasint"`
 	Reason string `cbor:"6,keyasint"` // why the next level is blocked, for an operator; "" if it is not
@@ -169,9 +169,9 @@ func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 	}
 }
 
-// TakeLevel moves the cluster to the next format level now, even if it is on hold, and on to any later levels that
-// every member supports. It fails while a member runs an earlier release or does not respond. It returns an index at
-// which this node has the new level.
+// TakeLevel moves the cluster to the next format level now, even if that level is on hold. It continues through any
+// later levels that every member supports. It fails while a member runs an earlier release or does not respond. It
+// returns an index at which this node has the new level.
 func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
@@ -197,8 +197,8 @@ func errLevelBlocked(next uint32, why string) *rpc.Error {
 // SettleLevel waits until a new cluster has reached the newest format level that all its members support. It is called
 // before the cluster is initialized. Once there is a leader, the members have Timing.Contact to report their levels.
 //
-// SettleLevel fails if there is no leader. Otherwise a leader might be elected a moment later, and the cluster would be
-// initialized at the first level.
+// SettleLevel fails if there is no leader. If it succeeded instead, a leader might be elected a moment later, and the
+// cluster would be initialized at the first level.
 func (n *Node) SettleLevel(ctx context.Context) error {
 	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
 		if v := n.fsm.View(); v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
@@ -236,9 +236,9 @@ func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error)
 	return n.levelsSeen(g), nil
 }
 
-// maybeRaiseLevel moves the cluster to the next format level if no member blocks it, there is no hold, and all members
-// have run their release for Timing.LevelDelay. That delay leaves time for a downgrade. A cluster that is not
-// initialized yet has no data to keep, and does not wait.
+// maybeRaiseLevel moves the cluster to the next format level once all members have run their release for
+// Timing.LevelDelay. A member or a hold can block the move. The delay leaves time for a downgrade. A cluster that is
+// not initialized yet has no data to keep, and does not wait.
 func (n *Node) maybeRaiseLevel(g *leadership) {
 	v := n.fsm.View()
 	if v.Level() >= n.id.cfg.Level || n.checkCanPropose() != nil {
@@ -288,7 +288,7 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	return nil
 }
 
-// levelTxn returns a transaction that moves to format level next, provided that the members and the level hold are
+// levelTxn returns a transaction that moves to the given format level, provided that the members and the level hold are
 // unchanged since v.
 func (n *Node) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
 	t := &fsm.Txn{Event: "level.taken", Based: n.LogNow(),
@@ -322,7 +322,7 @@ func (i *Identity) checkPeerLevel(name, version string, knows uint32) error {
 }
 
 // checkMemberLevels asks every member which format level it supports. It returns a description of the members that do
-// not support next or do not respond, or "" if there are none.
+// not support the given level or do not respond, or "" if there are none.
 func (n *Node) checkMemberLevels(ctx context.Context, v *fsm.View, next uint32) string {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()

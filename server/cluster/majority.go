@@ -12,7 +12,7 @@ import (
 )
 
 // beginShrink takes the lock that allows one removal or demotion at a time, because two changes that are each safe may
-// together leave no majority. The function end releases the lock.
+// together leave no majority. The returned function releases the lock.
 //
 // beginShrink also waits until the whole log is applied. Otherwise an earlier attempt, whose response was lost, could
 // take effect after this attempt has been refused.
@@ -28,7 +28,8 @@ func (n *Node) beginShrink(ctx context.Context, g *leadership) (end func(), err 
 }
 
 // prepareVoteRemoval returns an error if the cluster needs the named voter for its majority. If the voter is this
-// leader, it transfers leadership instead, and keeps serving until its successor removes or demotes it.
+// leader, prepareVoteRemoval transfers leadership instead. The node keeps serving until the next leader removes or
+// demotes it.
 func (n *Node) prepareVoteRemoval(ctx context.Context, g *leadership, name, why string) error {
 	s, ok := n.raftServer(name)
 	if !ok || s.Suffrage != raft.Voter {
@@ -115,7 +116,8 @@ func (n *Node) checkRemovable(ctx context.Context, g *leadership, s raft.Server)
 	return n.askMajority(ctx, g, all, counted, "without node "+string(s.Address))
 }
 
-// askMajority calls the voters in counted, and returns nil as soon as a majority of the voters in all has responded.
+// askMajority calls the counted voters. It returns nil as soon as the responders are a majority of all the given
+// voters.
 func (n *Node) askMajority(ctx context.Context, g *leadership, all, counted []raft.Server, after string) error {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()

@@ -91,7 +91,7 @@ func (n *Node) membersSeen(g *leadership) []Member {
 }
 
 // join runs on the leader and admits the applicant to the cluster. For an existing member, it updates the record. A
-// join that stopped halfway can safely be repeated, because the record is written first, and reconcile brings Raft's
+// join that stopped halfway can safely be repeated: the record is written first, and reconcile brings Raft's
 // configuration in line with the records.
 func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 	g, err := n.currentLeadership()
@@ -143,9 +143,9 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 
 // admit returns the record to store for a node that asks to join, or the reason for refusing the node.
 //
-// If the node replaces an earlier node with the same name, now is stored as the time of the replacement. The timestamp
-// of the last log entry would not do. It can be arbitrarily old, which would make the replaced node's lease seem long
-// expired.
+// If the node replaces an earlier node with the same name, the parameter now is stored as the time of the replacement.
+// The timestamp of the last log entry would not do. It can be arbitrarily old, which would make the replaced node's
+// lease seem long expired.
 func (n *Node) admit(g *leadership, old membership.Node, known bool, next membership.Node, now int64) (
 	membership.Node, error) {
 	v := n.fsm.View()
@@ -191,8 +191,8 @@ const (
 	maxServers = fsm.MaxGuards - 2
 )
 
-// errFull returns the error for a join that would exceed MaxMembers. If a node record counts towards the limit without
-// being in Raft's configuration, as happens after a recovery, the message names that node.
+// errFull returns the error for a join that would exceed MaxMembers. After a recovery, a node record can count towards
+// the limit without being in Raft's configuration. The message then names that node.
 func (n *Node) errFull(name string, placed map[string]bool) error {
 	for _, s := range n.raft.Servers() {
 		delete(placed, string(s.Address))
@@ -520,9 +520,9 @@ func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (ui
 	return index, nil
 }
 
-// watchMembers has the transport call Identity.Check again for all connected peers whenever a node record changes. If
-// this node's state is stale at that moment, the peers are checked once it is up to date again. watchMembers also
-// detects that this node was removed.
+// watchMembers waits for changes to the node records. After each change, it makes the transport repeat Identity.Check
+// for all connected peers. If this node's state is stale at that moment, the peers are checked once it is up to date
+// again. watchMembers also detects that this node was removed.
 func (n *Node) watchMembers() {
 	var seen uint64
 	for tick.Wait(n.ctx, n.timing.Join) {

@@ -58,7 +58,7 @@ type Node struct {
 	longBound     longestBound                   // longest revocation bound that a lease may still have
 	lastHandover  atomic.Int64                   // boot time of the last attempt to transfer leadership
 	resigned      atomic.Bool                    // this node is stopping and will not lead again
-	// the last certificate key that OfferKey has recorded in the cluster; nil if there was none since startup
+	// the last certificate key that OfferKey recorded in the cluster; nil if no key was offered since startup
 	offeredKey atomic.Pointer[keyOffer]
 
 	mu   sync.Mutex

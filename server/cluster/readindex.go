@@ -12,8 +12,8 @@ import (
 )
 
 // readIndexRound returns a read index: a log index that covers every change acknowledged before the call. It runs on
-// the leader. It notes the committed index, and then has a majority of the voters confirm that they have seen no later
-// term.
+// the leader. It notes the committed index, and then asks a majority of the voters to confirm that they have seen no
+// later term.
 //
 // It does not use raft.VerifyLeader, which counts responses to heartbeats that were sent before the call, and responses
 // from non-voters.

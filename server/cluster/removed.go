@@ -12,9 +12,8 @@ import (
 )
 
 // removalNotice tells a node that it was removed or replaced. Such a node stops serving as soon as it finds out: it
-// drops its lease and asks to be sealed. It finds out in one of three ways: from its own log, while the members still
-// talk to it; from a member that refuses its connection; or from this notice, which the leader sends while AwaitAll
-// waits for the node's lease.
+// drops its lease and asks to be sealed. It finds out from its own log, from a member that refuses its connection, or
+// from this notice. The leader sends the notice while AwaitAll waits for the node's lease.
 
 type removalNotice struct {
 	NodeID string `cbor:"1,keyasint"` // the removed node; its name may belong to another node by now
@@ -65,8 +64,8 @@ func (n *Node) stopServing(why string) {
 	}
 }
 
-// handleRemovalError stops serving if err says that a member refuses this node as removed. It ignores a refusal from
-// any node that is not a current member. Otherwise a removed machine could make the remaining nodes seal themselves.
+// handleRemovalError stops serving if err is a refusal that says that this node was removed. Only a refusal from a
+// current member counts. Otherwise a removed machine could make the remaining nodes seal themselves.
 func (n *Node) handleRemovalError(err error) {
 	var refused *transport.RefusedError
 	if !rpc.WasRemoved(err) || !errors.As(err, &refused) {

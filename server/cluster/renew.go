@@ -20,7 +20,7 @@ type keyOffer struct {
 }
 
 // OfferKey makes the members accept the key of a new certificate for this node, in addition to the current key. It
-// returns how much longer a member might still refuse the new key. If wait is 0, the node may present the new
+// returns how much longer a member might still refuse the new key. If that time is 0, the node may present the new
 // certificate, and must then call Renewed.
 //
 // The wait is Timing.Contact, because a node refuses unknown keys only if its state was up to date within that time.

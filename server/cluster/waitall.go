@@ -26,7 +26,7 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 	case n.ctx.Err() != nil:
 		return nil, rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	case ctx.Err() != nil, rpc.KindOf(err) == rpc.KindNoMember:
-		return n.allAwaited(index), nil // No leader responded, so only this node can be known to be done.
+		return n.allAwaited(index), nil // No leader responded, so nothing is known about the other members.
 	}
 	return nil, err
 }

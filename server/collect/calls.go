@@ -100,7 +100,7 @@ func (c *Collector) Spend(ctx context.Context, ticket string) {
 	_, _ = c.askOwner(context.WithoutCancel(ctx), ticket, &request{Ticket: ticket}, errNoTicket())
 }
 
-// listAll returns the collections of all nodes, ordered by descending number of shares, and the names of the nodes that
+// listAll returns the collections of all nodes, with the most shares first. It also returns the names of the nodes that
 // responded and may hold shares. A ceremony can have two collections, but only if the node holding the first was
 // unreachable for a while.
 func (c *Collector) listAll(ctx context.Context) (all []listedCollection, open []string) {
@@ -179,7 +179,7 @@ func (c *Collector) Serve(payload []byte) ([]byte, error) {
 func (c *Collector) serve(q *request) (r reply, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.cfg.Open() { // Check while holding mu, so that no share is added after the Wipe that follows sealing.
+	if !c.cfg.Open() { // Check under mu, so that no share is added after sealing has called Wipe.
 		return r, kms.Errorf(kms.CodeSealed, "%s is sealed, and holds no collected shares.", c.cfg.Node)
 	}
 	switch {

@@ -83,7 +83,7 @@ type collection struct {
 	subject, source string
 	threshold       int
 	shareNumbers    []int
-	mem             *secret.Locked // one zero-padded slot of shareSlotSize bytes per entry of numbers
+	mem             *secret.Locked // one zero-padded slot of shareSlotSize bytes per entry of shareNumbers
 	expiresAt       time.Time
 	timer           *time.Timer
 }

@@ -2,7 +2,7 @@
 //
 // The growth rate is measured over the last six hours, and an estimate needs at least half an hour of samples. Audit
 // files count with their compressed size, and only up to their retention limits. Otherwise every disk would appear to
-// be filling up until the next rotation, and a disk whose oldest files are about to be removed would appear to be
+// be filling up until the next rotation. Likewise, a disk whose oldest files are about to be removed would appear to be
 // nearly full.
 //
 // A hung file system is left out of the report, and callers do not wait for it.

@@ -31,7 +31,7 @@ type Logs struct {
 	out     *nonblock.Writer // writer for standard error; nil if the logs go elsewhere
 }
 
-// New returns Logs that write to w. The configuration must be valid. If given is not nil, its handler replaces w and
+// New returns Logs that write to w. The configuration must be valid. If a logger is given, its handler replaces w and
 // its level replaces the configured default level.
 func New(c Config, node string, given *slog.Logger, w io.Writer) *Logs {
 	l := &Logs{level: levelOf(c.Level), levels: map[string]slog.Level{}}

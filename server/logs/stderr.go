@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/nonblock"
 )
 
-// Open returns the Logs of a node. They write to standard error, or to given if it is not nil. Logging never waits for
-// the reader of standard error, because Raft's main goroutine logs too, and blocking it would stop all changes in the
+// Open returns the Logs of a node. They write to standard error, or to the given logger if there is one. Logging never
+// waits for the reader of standard error. Raft's main goroutine logs too, and blocking it would stop all changes in the
 // cluster.
 func Open(c Config, node string, given *slog.Logger) *Logs {
 	if given != nil {

@@ -24,8 +24,8 @@ import (
 //
 // The set of shown keys changes rarely, because every change starts a new series in Prometheus. While there is room, a
 // key is shown at its first use. After that, one in sampleRate uses is recorded in a space-saving sketch (Metwally et
-// al., 2005). Once per rebalanceInterval, a key that was certainly used more than twice as often as a shown key
-// replaces that key. At most a tenth of the shown keys are replaced at a time.
+// al., 2005). Once per rebalanceInterval, a shown key is replaced if another key was certainly used more than twice as
+// often. At most a tenth of the shown keys are replaced at a time.
 //
 // Counting a use takes one lookup in an immutable map and one atomic addition. Samples take the sketch's lock only if
 // it is free, because a lost sample changes no count.
@@ -214,7 +214,7 @@ func (s *sketch) lowerBound(key string) uint64 {
 	return 0
 }
 
-// top returns up to n keys with the highest lower bounds, leaving out the keys in except.
+// top returns up to n keys with the highest lower bounds, leaving out the keys in the given map.
 func (s *sketch) top(n int, except map[string]*atomic.Uint64) []string {
 	keys := slices.SortedFunc(maps.Keys(s.byKey), func(a, b string) int {
 		return cmp.Or(cmp.Compare(s.lowerBound(b), s.lowerBound(a)), cmp.Compare(a, b))
@@ -234,8 +234,8 @@ func (s *sketch) decay() {
 	}
 }
 
-// pendingUses remembers when keys that are pending deletion were last requested. It keeps only the most recently
-// requested keys.
+// pendingUses remembers the time of the last request for each key that is pending deletion. It keeps only the most
+// recently requested keys.
 type pendingUses struct {
 	limit        int
 	stillPending func(arn string) bool

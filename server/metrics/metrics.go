@@ -60,8 +60,8 @@ var (
 )
 
 // histogram returns the options for a histogram that is served in both classic and native form. If the native form
-// would exceed 100 buckets, both forms are reset, provided that the last reset was at least an hour ago. Otherwise the
-// native buckets become twice as wide, and the reset happens when the hour is over.
+// would exceed 100 buckets, both forms are reset, but at most once an hour. Until a reset is allowed, the native
+// buckets are doubled in width instead.
 func histogram(name, help string, buckets []float64) prometheus.HistogramOpts {
 	return prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets,
 		NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour}

@@ -81,7 +81,8 @@ type Difference struct {
 	Contradicting int
 }
 
-// Compare lists the kinds of records in which two directories differ. The counts treat a as the first directory.
+// Compare lists the kinds of records in which two directories differ. In each Difference, "first" means the first
+// argument.
 func Compare(a, b State) []Difference {
 	var all []Difference
 	for _, kind := range fsm.Kinds() {
@@ -119,7 +120,8 @@ type Recovery = consensus.Recovery
 // EpochTime returns the time of the restore or recovery that produced the given epoch number.
 func EpochTime(epoch uint64) time.Time { return time.Unix(fsm.EpochTime(epoch), 0).UTC() }
 
-// Recover turns a stopped node's data directory into a single-node cluster. If do is false, it is a dry run.
+// Recover turns a stopped node's data directory into a single-node cluster. If the parameter do is false, this is a dry
+// run.
 func Recover(path string, do bool) (State, Recovery, error) {
 	kept, err := ReadState(path)
 	if err != nil {

@@ -28,12 +28,12 @@ type Applicant struct {
 	bootID id
 
 	mu sync.Mutex
-	// pending holds the requests to sponsors that are in progress, by the random id (ticket) sent with each. The map
-	// and its values are guarded by mu.
+	// pending holds the unfinished requests to sponsors. Its key is the ticket, a random id sent with each request. The
+	// map and its values are guarded by mu.
 	pending map[id]*application
 }
 
-// application is a request in progress that asks a sponsor, an unsealed peer, to unseal this node.
+// application is an unfinished request to unseal this node. It is sent to a sponsor, which is an unsealed peer.
 type application struct {
 	challenge secret.Bytes // set once the TPM has decrypted it
 	err       error        // set if the TPM failed to decrypt the challenge
@@ -50,8 +50,8 @@ func NewApplicant(node Node, net Network, key tpm.Key) *Applicant {
 // Clusters implements provider.Provider.
 func (*Applicant) Clusters(context.Context) []string { return nil }
 
-// Encrypt implements provider.Provider. The ciphertext holds key and this node's TPM public key, encrypted so that only
-// an unsealed node can read them (see purposeGrant).
+// Encrypt implements provider.Provider. The ciphertext holds the given key and this node's TPM public key, encrypted so
+// that only an unsealed node can read them (see purposeGrant).
 func (a *Applicant) Encrypt(ctx context.Context, _ string, key []byte) (string, []byte, error) {
 	public, err := a.key.Public(ctx)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package peerunseal lets an unsealed node, the sponsor, unseal a member that was restarted, the applicant. DESIGN.md
-// describes the protocol.
+// Package peerunseal lets an unsealed node (the sponsor) unseal a restarted member (the applicant). DESIGN.md describes
+// the protocol.
 //
-// A node's disk, TPM and certificate are not enough to unseal it this way, even together. It also takes a running,
-// unsealed node that saw the applicant unsealed at the same address within the last few minutes. The sponsor writes an
+// A node's disk, TPM and certificate are not enough to unseal it this way, even together. A running sponsor is needed
+// too. It must have seen the applicant unsealed at the same address within the last few minutes. The sponsor writes an
 // audit record before it releases a key.
 package peerunseal
 

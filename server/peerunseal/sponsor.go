@@ -24,7 +24,7 @@ import (
 
 const (
 	maxSightingAge = 15 * time.Minute // how recently an applicant must have been seen unsealed
-	maxBoots       = 3                // restarts of a node that a sponsor unseals without then seeing it unsealed
+	maxBoots       = 3                // how often a sponsor unseals a node without seeing it come up
 	probeEvery     = time.Second
 	probeTimeout   = 2 * time.Second
 	// An applicant keeps asking until it gets key shares, so its refusals are audited at most this often.
@@ -53,7 +53,7 @@ type Sponsor struct {
 	configuredAddrs map[string]string
 
 	mu      sync.Mutex
-	barrier *seal.Barrier // guarded by mu: the barrier that was in use when seen was filled
+	barrier *seal.Barrier // guarded by mu: the barrier that was in use when sightings was filled
 	// sightings holds the last sighting of each member, by name. The map and its values are guarded by mu.
 	sightings        map[string]*sighting
 	refusalAuditedAt map[string]time.Duration // guarded by mu: time of the last audited refusal, by name
@@ -68,8 +68,8 @@ type sighting struct {
 	unsealedBootIDs []id // ids of the member's processes that this node has unsealed since the probe
 }
 
-// NewSponsor returns a Sponsor and registers its handler for applicants. configured maps the members' names to their
-// addresses in this node's configuration.
+// NewSponsor returns a Sponsor and registers its handler for applicants. The parameter configured maps the members'
+// names to their addresses in this node's configuration.
 func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 	s := &Sponsor{node: node, net: net, configuredAddrs: configured, sightings: map[string]*sighting{},
 		refusalAuditedAt: map[string]time.Duration{}}

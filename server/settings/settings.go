@@ -46,8 +46,8 @@ func collectSettings(t reflect.Type, prefix string, path []int) (all []Setting) 
 	return all
 }
 
-// Load fills the struct that into points to. It reads the file at path (unless path is empty), then the environment
-// through lookupEnv, then flags, which is keyed by flag name. Later sources override earlier sources.
+// Load fills a struct, which is passed as a pointer. It reads the file at path (unless path is empty), then the
+// environment through lookupEnv, then the flags. The flags are keyed by name. Later sources override earlier sources.
 func Load(into any, path string, lookupEnv func(string) (string, bool), flags map[string]string) error {
 	v := reflect.ValueOf(into).Elem()
 	if path != "" {

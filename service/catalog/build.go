@@ -30,11 +30,11 @@ type builder struct {
 	partition    string
 	log          *slog.Logger
 	previousView *View                 // previous view, whose decrypted material is reused; nil on the first load
-	keptHandles  map[*handles]struct{} // the keys' caches of decrypted material that were reused from inherit
+	keptHandles  map[*handles]struct{} // the keys' caches of decrypted material reused from previousView
 
 	accounts       map[string]*account
 	credentials    *btree.Map[string, *Credential]
-	tenants        *btree.Map[string, *tenant] // each account as last published
+	tenants        *btree.Map[string, *tenant] // last published copy of each account, by account ID
 	settings       *btree.Map[string, *Setting]
 	secrets        *btree.Map[string, fsm.ID]
 	unreadable     *btree.Map[string, struct{}]
@@ -254,7 +254,7 @@ func (b *builder) setPolicy(r *region, k *Key, p Policy) {
 	b.setKey(r, k.Raw, &k.Key, &packedKey{record: k.Record, revision: k.Revision, policy: &p})
 }
 
-// count adds change to the number of keys of the given kind.
+// count adjusts the number of keys of the given kind.
 func (b *builder) count(kind KeyKind, change int) {
 	if b.kinds[kind] += change; change < 0 && b.kinds[kind] == 0 {
 		delete(b.kinds, kind)

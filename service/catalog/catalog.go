@@ -14,8 +14,8 @@ import (
 )
 
 // maxQueuedChanges is how many changes may queue up before the catalog reloads all records instead. A reload takes
-// seconds with a million keys, so the limit must exceed the number of changes that arrive during a reload, for example
-// while a newly started node applies its log.
+// seconds with a million keys. The limit must exceed the number of changes that arrive in that time, for example while
+// a newly started node applies its log.
 const maxQueuedChanges = 1 << 20
 
 // Catalog keeps a decrypted view of a state machine's records while the node is unsealed. It is safe for concurrent
@@ -26,14 +26,14 @@ type Catalog struct {
 	log        *slog.Logger
 	onKeysLost func(error) // set by OnKeysLost; may be nil
 
-	session atomic.Pointer[session] // nil while sealed; writes are guarded by life
+	session atomic.Pointer[session] // nil while sealed; writes are guarded by sealLock
 
 	// sealLock is a lock that Unseal and Seal hold. It is a channel rather than a mutex because Seal waits on a timer
 	// while holding it.
 	sealLock   chan struct{}
-	cancel     context.CancelFunc // stops the follow goroutine; guarded by life
-	followDone chan struct{}      // closed when the follow goroutine exits; guarded by life
-	feed       *fsm.Feed          // guarded by life
+	cancel     context.CancelFunc // stops the follow goroutine; guarded by sealLock
+	followDone chan struct{}      // closed when the follow goroutine exits; guarded by sealLock
+	feed       *fsm.Feed          // guarded by sealLock
 
 	mu      sync.Mutex
 	waiters map[*waiter]struct{} // guarded by mu

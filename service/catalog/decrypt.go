@@ -5,12 +5,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// Decrypt calls open with each material of a key version until a call succeeds, and returns the plaintext and that
-// material. It returns ErrNotFound if the key has no such version.
+// Decrypt calls the function open with each material of a key version until a call succeeds. It returns the plaintext
+// and that material. It returns ErrNotFound if the key has no such version.
 //
-// A version has several materials if two copies of the cluster, such as the original and a restored backup, each
-// rotated the key and were then merged. Trying each material is safe, because a ciphertext decrypts only with the
-// material that encrypted it.
+// A version can have several materials after two copies of the cluster are merged, such as the original and a restored
+// backup. This happens if each copy rotated the key. Trying each material is safe, because a ciphertext decrypts only
+// with the material that encrypted it.
 func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte, error)) ([]byte, kms.Material, error) {
 	var plaintext []byte
 	var opened *material.Key

@@ -17,9 +17,9 @@ type DeletedKey struct {
 	InUse bool   // whether a key in another region still uses the material
 }
 
-// DeletedKeys returns up to limit deleted keys that still have a tombstone, latest first, and the number of older
-// tombstones that it did not examine. If ref has an id, only keys with that id are returned. If ref also has a scope,
-// the scope must match too.
+// DeletedKeys returns up to limit deleted keys that still have a tombstone, latest first. It also returns the number of
+// older tombstones that it did not examine. If ref has an id, only keys with that id are returned. If ref also has a
+// scope, the scope must match too.
 func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, others int, err error) {
 	all := v.state.Deleted(fsm.KindKey)
 	for i, id := range slices.Backward(all) {
@@ -53,7 +53,8 @@ func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, other
 func (v *View) BroughtAt() int64 { return v.state.BroughtAt() }
 
 // Keyring reports whether this node still has the given term (generation) of the keyring. If a rekey has replaced the
-// term, until is the time at which its keys can be removed. Otherwise, or if that time is unknown, until is 0.
+// term, the second result is the time at which the term's keys can be removed. That result is 0 for any other term, or
+// if the time is unknown.
 func (v *View) Keyring(term uint32) (state ceremony.KeyringState, until int64) {
 	b := v.session.barrier
 	switch {

@@ -7,8 +7,8 @@ import (
 )
 
 // Key material that is deleted or replaced in the records must not stay in memory. The catalog's follow goroutine first
-// passes the state it is about to publish to session.follow, and then drops the material that this state no longer has.
-// This order ensures that a request on an older view cannot decrypt deleted material between the two steps.
+// calls session.follow with the state that it is about to publish. It then drops the material that this state no longer
+// has. This order ensures that a request on an older view cannot decrypt deleted material between the two steps.
 
 // follow sets the state from which key material is decrypted from now on.
 func (s *session) follow(state *fsm.View) {
@@ -63,8 +63,8 @@ func (s *session) dropHandles(h *handles) {
 	h.wipe()
 }
 
-// keepOnly runs after a full reload. It wipes the decrypted material of every key that is not in kept. It also wipes
-// material whose record was changed or deleted in state.
+// keepOnly runs after a full reload. It wipes the decrypted material of every key whose handles were not kept. It also
+// wipes material whose record was changed or deleted in state.
 func (s *session) keepOnly(state *fsm.View, kept map[*handles]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +82,7 @@ func (s *session) keepOnly(state *fsm.View, kept map[*handles]struct{}) {
 	}
 }
 
-// drop removes and wipes the handles for which gone returns true. It builds a new list in the same order, because
+// drop removes and wipes the handles that the filter function selects. It builds a new list in the same order, because
 // readers hold no lock.
 func (h *handles) drop(gone func(*handle) bool) {
 	old := h.first.Load()

@@ -26,7 +26,7 @@ func (v *View) Grant(s kms.Scope, key [16]byte, grantID string) (*Grant, error) 
 		func() fsm.Ref { return v.IDs().Grant(s, kms.MultiRegionIDFromBytes(key), grantID) })
 }
 
-// Grants returns up to limit of a key's grants, in ascending order of grant id, starting with the first id greater than
+// Grants returns up to limit of a key's grants, in ascending order of grant id, with ids greater than the parameter
 // after.
 func (v *View) Grants(s kms.Scope, key [16]byte, after string, limit int) []*Grant {
 	r := v.region(s)
@@ -49,7 +49,7 @@ func (v *View) GrantsTo(s kms.Scope, key [16]byte, grantee, after string, limit 
 	})
 }
 
-// EachGrantTo calls do for each grant of the key to the grantee, until do returns false.
+// EachGrantTo passes each of the grantee's grants on the key to the callback, until the callback returns false.
 func (v *View) EachGrantTo(s kms.Scope, key [16]byte, grantee string, do func(*Grant) bool) {
 	r := v.region(s)
 	if r == nil || r.grants == nil {
@@ -61,8 +61,8 @@ func (v *View) EachGrantTo(s kms.Scope, key [16]byte, grantee string, do func(*G
 	})
 }
 
-// RetirableGrants returns up to limit grants in the scope whose retiring principal is retiring. They are ordered by key
-// id and grant id, and start after the position (afterKey, after).
+// RetirableGrants returns up to limit grants in the scope that have the given retiring principal. They are ordered by
+// key id and grant id, and start after the position (afterKey, after).
 func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, after string, limit int) []*Grant {
 	r := v.region(s)
 	if r == nil || r.grants == nil || retiring == "" {
@@ -73,8 +73,8 @@ func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, 
 	})
 }
 
-// grantPage returns up to limit grants that follow pivot in the tree. It stops at the first grant for which belongs
-// returns false.
+// grantPage returns up to limit grants that follow pivot in the tree. It stops at the first grant that the function
+// belongs rejects.
 func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belongs func(item, pivot grantItem) bool) []*Grant {
 	var page []*Grant
 	tree.Ascend(pivot, func(item grantItem) bool {
@@ -89,8 +89,8 @@ func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belong
 	return page
 }
 
-// Due returns up to limit keys, from all accounts and regions, whose due time (see kms.Key.Due) is at or before the
-// given time, earliest first. Keys whose policy cannot be read are included.
+// Due returns up to limit keys that are due at or before the given time (see kms.Key.Due), earliest first. It covers
+// all accounts and regions. Keys whose policy cannot be read are included.
 func (v *View) Due(before int64, limit int) []*Key {
 	var page []*Key
 	v.due.Scan(func(item dueItem) bool {
@@ -166,7 +166,7 @@ func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 }
 
 // SealToken encrypts a token with seal.Barrier.SealToken and binds it to v.Epoch. A restore from a backup changes the
-// epoch, and so invalidates all earlier tokens, of which the restored state may know nothing.
+// epoch, and so invalidates all earlier tokens. The restored state may know nothing of those tokens.
 func (v *View) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
 	return v.session.barrier.SealToken(purpose, v.appendEpoch(aad), plaintext)
 }

@@ -68,7 +68,7 @@ func (p *packedKey) pack(k *kms.Key, raw [16]byte) {
 		return
 	}
 	p.created, p.tags, p.rotation = k.Created, k.Tags, k.Rotation
-	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // Ordinary has already validated the id.
+	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // IsSimpleKey has already validated the id.
 }
 
 func (p *packedKey) unpack(raw [16]byte) *Key {

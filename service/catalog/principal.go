@@ -257,9 +257,9 @@ func (v *View) SealSession(s *auth.Session) (string, error) {
 // limits tokens forged by someone who has the cluster's keys and so could write any expiry time.
 const longestSession = 37 * 3600 * 1000
 
-// issuedUntil returns the latest issue time, in Unix ms, that a valid session token can have if it is encrypted under
-// the given term (generation) of the keyring. After a rekey, the old key shares can still decrypt the old terms. The
-// limit keeps their holders from forging new sessions.
+// issuedUntil returns the latest valid issue time, in Unix ms, for session tokens under the given term (generation) of
+// the keyring. After a rekey, the old key shares can still decrypt the old terms. The limit keeps their holders from
+// forging new sessions.
 func (v *View) issuedUntil(term uint32) int64 {
 	for _, t := range v.termEnds() {
 		if t.Term == term {
@@ -341,8 +341,8 @@ func (t *tokenCache) wipe() {
 	}
 }
 
-// Identities returns up to limit identities of the given account and type, in ascending order of kms.IdentityKey,
-// starting with the first key greater than after.
+// Identities returns up to limit identities of the given account and type, in ascending order of kms.IdentityKey, with
+// keys greater than the parameter after.
 func (v *View) Identities(account, kind, after string, limit int) []*Identity {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
@@ -353,7 +353,7 @@ func (v *View) Identities(account, kind, after string, limit int) []*Identity {
 }
 
 // PrincipalIdentities returns up to limit of an account's identities other than groups, in ascending order of
-// kms.IdentityKey, starting at from (inclusive). The root comes first because its key is "".
+// kms.IdentityKey, starting at the given key (inclusive). The root comes first because its key is "".
 func (v *View) PrincipalIdentities(account, from string, limit int) (all []*Identity) {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
@@ -368,7 +368,7 @@ func (v *View) PrincipalIdentities(account, from string, limit int) (all []*Iden
 	return all
 }
 
-// pageOf returns up to limit values whose keys have the prefix and are greater than after.
+// pageOf returns up to limit values whose keys have the prefix and are greater than the parameter after.
 func pageOf[V any](all *btree.Map[string, V], prefix, after string, limit int) (page []V) {
 	all.Ascend(max(prefix, after), func(key string, value V) bool {
 		if !strings.HasPrefix(key, prefix) || len(page) >= limit {
@@ -411,8 +411,8 @@ func (v *View) AccessKey(accessKeyID string) (*Credential, error) {
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Credential(accessKeyID) })
 }
 
-// ManagedPolicies returns up to limit managed policies of an account, in ascending order of lower-case name, starting
-// with the first name greater than after.
+// ManagedPolicies returns up to limit managed policies of an account, in ascending order of lower-case name, with names
+// greater than the parameter after.
 func (v *View) ManagedPolicies(account, after string, limit int) []*ManagedPolicy {
 	t, _ := v.tenants.Get(account)
 	if t == nil {

@@ -96,9 +96,9 @@ func (v *View) ReplacingTerm() []kms.TermEnd {
 	return append(v.EndedTerms(0), kms.TermEnd{Term: v.session.barrier.Term(), Until: math.MaxInt64})
 }
 
-// EndedTerms returns the list of replaced keyring terms (generations) to store when a rekey ends, oldest first.
-// replaced is the time, in Unix ms, at which the rekey replaced the active term, or 0 if it did not. A term is omitted
-// if it ended more than fsm.TombstoneAge ago.
+// EndedTerms returns the list of replaced keyring terms (generations) to store when a rekey ends, oldest first. The
+// parameter replaced is the time, in Unix ms, at which the rekey replaced the active term, or 0 if it did not. A term
+// is omitted if it ended more than fsm.TombstoneAge ago.
 func (v *View) EndedTerms(replaced int64) (all []kms.TermEnd) {
 	for _, t := range v.termEnds() {
 		if t.Until == math.MaxInt64 && replaced > 0 {

@@ -16,9 +16,9 @@ type Resealed struct {
 	Next   fsm.Ref     // start of the next batch; the zero Ref after the last batch
 }
 
-// Reseal re-encrypts, under the current keyring, records that are still encrypted under keys that a rekey replaced. It
-// starts at from (the zero Ref means the beginning) and stops when it reaches maxRecords or maxBytes. The only error is
-// CodeSealed.
+// Reseal finds the records whose encryption keys a rekey has replaced, and re-encrypts them under the current keyring.
+// It starts at the given Ref (the zero Ref means the beginning) and stops when it reaches maxRecords or maxBytes. The
+// only error is CodeSealed.
 //
 // The records' contents stay the same, with one exception: an audit anchor from before a restore loses its position in
 // the audit trail. That position is outdated. Only the record's timestamp shows this, and rewriting the record changes
@@ -70,10 +70,10 @@ func (v *View) SealedRecords() (all, old uint64) {
 	return all, old
 }
 
-// TermsEnd returns the time, in Unix ms, at which the terms (generations) that a rekey replaced can be removed from the
-// keyring, provided that no live record still uses them. By then their sessions and tokens have expired and their
-// tombstones are gone. end is 0 if there are no replaced terms. unused reports that nothing in the state is encrypted
-// under those terms.
+// TermsEnd returns the time, in Unix ms, at which the keyring's old terms (generations) can be removed. A term is old
+// once a rekey has replaced it. By that time, the sessions and tokens of the old terms have expired and their
+// tombstones are gone. The time is 0 if there are no old terms. Removal also requires that no live record uses them.
+// The second result is true if nothing in the state is encrypted under an old term.
 func (v *View) TermsEnd() (end int64, unused bool) {
 	b := v.session.barrier
 	if b.OldestTerm() == b.Term() {
@@ -92,8 +92,8 @@ func (v *View) TermsEnd() (end int64, unused bool) {
 }
 
 // RetireTerms returns the writes and guards that remove all terms (generations) from the keyring except the active
-// term. The transaction fails if any record is still encrypted under an old term, or if a rekey is pending, because the
-// rekey's keyring contains the old terms.
+// term. The transaction fails if any record is still encrypted under an old term. It also fails if a rekey is pending,
+// because the rekey's keyring contains the old terms.
 func (v *View) RetireTerms() (writes []fsm.Write, guards []fsm.Guard, err error) {
 	present, guard, err := v.SealConfig()
 	if err != nil {

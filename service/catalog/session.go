@@ -31,7 +31,7 @@ type session struct {
 	closed        atomic.Bool   // no new Holds are granted
 	drainTimedOut atomic.Bool   // sealing stopped waiting for Holds, so no more responses may be sent
 	openHolds     atomic.Int64  // number of open Holds
-	drained       chan struct{} // capacity 1; signalled when held reaches 0 after closed is set
+	drained       chan struct{} // capacity 1; signalled when openHolds reaches 0 after closed is set
 
 	mu              sync.Mutex            // serializes first uses of material
 	latest          *fsm.View             // guarded by mu; material is decrypted from this state, never an older one

@@ -44,9 +44,9 @@ func (g *KeySummary) fill(item keyItem, now int64) {
 	}
 }
 
-// KeySummaries yields a summary of each key whose id is greater than after, in the same order as Keys, with the key's
-// state at time now. It walks the key and alias trees side by side to avoid lookups. The yielded KeySummary is reused
-// for the next key.
+// KeySummaries yields a summary of each key whose id is greater than the parameter after, in the same order as Keys.
+// Each summary has the key's state at the given time. KeySummaries walks the key and alias trees side by side to avoid
+// lookups. The yielded KeySummary is reused for the next key.
 func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*KeySummary] {
 	return func(yield func(*KeySummary) bool) {
 		r := v.region(s)

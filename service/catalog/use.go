@@ -31,7 +31,7 @@ type useTracker struct {
 	dirty      bool                   // guarded by mu: the key was used since DrainUse last returned it
 }
 
-// useSeed stops callers from choosing names that collide in useTracker.recentKeys. It is never modified.
+// useSeed stops callers from choosing names that collide in useTracker.recent. It is never modified.
 var useSeed = maphash.MakeSeed()
 
 // NoteUse records a successful use of the key. If the same caller performed the same operation within the last second,
@@ -134,7 +134,7 @@ func MergeUsage(a, b kms.Usage) kms.Usage {
 	return m
 }
 
-// latest returns the last use for each distinct value of name.
+// latest returns the last use for each distinct result of the function name.
 func latest(name func(*kms.KeyUse) string, lists ...[]kms.KeyUse) []kms.KeyUse {
 	var out []kms.KeyUse
 	at := map[string]int{}
@@ -250,7 +250,7 @@ func (v *View) UsedAccessKeys() (ids []string) {
 	return ids
 }
 
-// AccessKeyWritten records that the uses of an access key up to time at have been stored, or need not be stored.
+// AccessKeyWritten records that the uses of an access key up to the given time have been stored, or need not be stored.
 // UsedAccessKeys then omits the access key until it is used again.
 func (v *View) AccessKeyWritten(id string, at int64) {
 	if known, ok := v.session.accessKeys.Load(id); ok {

@@ -76,8 +76,8 @@ func (v *View) Txn(id fsm.TxnID, request [32]byte) (fsm.Outcome, bool) {
 func (v *View) RevocationBound() time.Duration { return v.revocationBound }
 
 // LongestRevocationBound returns the longest bound that may still apply to a lease on any node, including a node that
-// has not seen the latest change of the setting. That is the current bound, or an earlier and longer bound until leases
-// taken under it have expired. The argument now is log time in ms.
+// has not seen the latest change of the setting. After the setting is lowered, that is the earlier bound until its
+// leases have expired. At other times it is the current bound. The argument now is log time in ms.
 func (v *View) LongestRevocationBound(now int64) time.Duration {
 	const slack = time.Minute // time allowed between timestamping a change and committing it
 	s, err := v.Setting(kms.SettingRevocationBound)
@@ -119,7 +119,7 @@ func (v *View) Account(id string) (*Account, error) {
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Account(id) })
 }
 
-// Accounts returns up to limit accounts with an ID greater than after, in ascending order.
+// Accounts returns up to limit accounts with an ID greater than the parameter after, in ascending order.
 func (v *View) Accounts(after string, limit int) []*Account {
 	page := make([]*Account, 0, min(limit, v.tenants.Len()))
 	v.tenants.Ascend(after, func(id string, t *tenant) bool {
@@ -183,8 +183,8 @@ func recentSlot(s kms.Scope, raw [16]byte) uint8 {
 	return place
 }
 
-// Keys returns up to limit keys of the scope with an ID greater than after, in ascending order. Pass the zero ID to
-// start at the beginning.
+// Keys returns up to limit keys of the scope with an ID greater than the parameter after, in ascending order. Pass the
+// zero ID to start at the beginning.
 func (v *View) Keys(s kms.Scope, after [16]byte, limit int) []*Key {
 	r := v.region(s)
 	if r == nil {
@@ -212,7 +212,7 @@ func (v *View) Alias(s kms.Scope, name string) (*Alias, error) {
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Alias(s, name) })
 }
 
-// Aliases returns up to limit aliases of the scope with a name greater than after, in ascending order.
+// Aliases returns up to limit aliases of the scope with a name greater than the parameter after, in ascending order.
 func (v *View) Aliases(s kms.Scope, after string, limit int) []*Alias {
 	r := v.region(s)
 	if r == nil {
@@ -320,13 +320,13 @@ func (v *View) Guard(ref fsm.Ref) fsm.Guard {
 	return fsm.Guard{Kind: ref.Kind, ID: ref.ID, Revision: revision}
 }
 
-// Unchanged returns a guard that requires that no record in the scope was added, removed or written since this view.
+// Unchanged returns a guard that fails if any record in the scope was added, removed or written since this view.
 func (v *View) Unchanged(scope fsm.ScopeID) fsm.ScopeGuard {
 	revision, _ := v.state.Scope(scope)
 	return fsm.ScopeGuard{Scope: scope, Exact: true, Revision: revision}
 }
 
-// Absent returns a guard that requires that ref names no live record.
+// Absent returns a guard that fails if ref names a live record.
 func Absent(ref fsm.Ref) fsm.Guard { return fsm.Guard{Kind: ref.Kind, ID: ref.ID} }
 
 // Put returns a write that stores body, encrypted for a revision higher than any that this view knows. The body must be

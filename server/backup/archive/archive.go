@@ -1,6 +1,6 @@
-// Package archive implements the file format of a cluster's backups. The content is ciphertext, which the key shares of
-// the backup's own seal configuration decrypt. A backup reveals the same clear text as a data directory: node names and
-// addresses, events, and times.
+// Package archive implements the file format of a cluster's backups. The content is encrypted. Decrypting it takes the
+// key shares of the backup's own seal configuration. A backup reveals the same clear text as a data directory: node
+// names and addresses, events, and times.
 //
 //	magic "LOCKSTEP-BACKUP" 15 | version 1 | snapshot of package fsm | manifest | MAC 32 | CRC-32C of manifest and MAC 4 | length of the manifest 4
 //
@@ -65,8 +65,8 @@ type Manifest struct {
 	Hash      [32]byte `cbor:"16,keyasint"` // SHA-256 of the snapshot
 }
 
-// Time returns the time of the last change in the backup. If wrong clocks dated that change after the backup itself,
-// Time returns the backup's creation time instead.
+// Time returns the time of the last change in the backup. Wrong clocks can make that time later than the backup's
+// creation time. Time then returns the creation time instead.
 func (m *Manifest) Time() time.Time {
 	if m.Made > 0 && m.LogTime-m.Made > fsm.TimeAhead {
 		return time.UnixMilli(m.Made).UTC()

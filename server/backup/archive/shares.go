@@ -1,7 +1,7 @@
 package archive
 
 // ManifestOf decodes the manifest in proof, which is the File.Proof of a backup. The manifest is not authenticated
-// until Prove succeeds.
+// until UnlockAndAuthenticate succeeds.
 func ManifestOf(proof []byte) (*Manifest, error) { return decodeManifest(proof) }
 
 // SealRecord returns the backup's encoded seal configuration. Individual key shares can be checked against that

@@ -13,8 +13,8 @@ import (
 // urlScheme matches the start of a URL. A scheme must have at least two letters, because C:// is a path on Windows.
 var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]+://`)
 
-// IsBucket reports whether the location at is an s3:// URL and not a path. Any other URL is an error. If such a URL
-// were treated as a path, backups would go to the local disk while the operator believes that they are stored remotely.
+// IsBucket reports whether a location is an s3:// URL and not a path. Any other URL is an error. If such a URL were
+// treated as a path, backups would go to the local disk while the operator believes that they are stored remotely.
 func IsBucket(at string) (bool, error) {
 	switch scheme := urlScheme.FindString(at); {
 	case scheme == Scheme:
@@ -30,7 +30,7 @@ func IsBucket(at string) (bool, error) {
 	return false, nil
 }
 
-// At returns the Store for the location at, which is a path or an s3:// URL. It does not access the store.
+// At returns the Store for a location, which is a path or an s3:// URL. It does not access the store.
 func At(at string, env awsenv.Env) (Store, error) {
 	bucket, err := IsBucket(at)
 	if err != nil {
@@ -46,7 +46,7 @@ func At(at string, env awsenv.Env) (Store, error) {
 	return b, nil
 }
 
-// Join returns the path or URL of a file in the directory or bucket at.
+// Join returns the path or URL of a file in the given directory or bucket.
 func Join(at, name string) string {
 	if strings.HasPrefix(at, Scheme) {
 		return strings.TrimSuffix(at, "/") + "/" + name

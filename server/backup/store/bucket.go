@@ -252,7 +252,7 @@ func (b *Bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, e
 }
 
 // size returns the size of a file. If the credentials may list only a prefix, Ceph responds with 403 for a missing key,
-// so in that case size checks the listing.
+// so after a 403 the file is looked up in the listing.
 func (b *Bucket) size(ctx context.Context, name string) (int64, error) {
 	head, err := b.head(ctx, name)
 	if errors.Is(err, fs.ErrPermission) || isUnsupported(err) {

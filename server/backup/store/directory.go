@@ -69,7 +69,7 @@ func (d Directory) check(name string, check func(io.ReaderAt, int64) error) erro
 	return errors.Join(check(c, c.Size()), c.Close())
 }
 
-// spaceCheckingWriter writes to a file until ctx ends or the free space drops to Spare.
+// spaceCheckingWriter writes to a file until ctx ends or the free space drops to MinFreeBytes.
 type spaceCheckingWriter struct {
 	Directory
 	ctx       context.Context

@@ -23,10 +23,10 @@ type Store interface {
 	// Purge removes a file with all its versions, even if List does not show the file. If any version remains, the
 	// error wraps ErrVersionRemains.
 	Purge(ctx context.Context, name string) error
-	// Hidden returns the names of the files that List does not show, but of which the store still has a version.
+	// Hidden returns the names of the files that are missing from List but still have a version in the store.
 	Hidden(ctx context.Context) ([]string, error)
-	// Sweep removes the leftovers of unfinished Put calls for the names that mine accepts. No Put of such a name may be
-	// in progress.
+	// Sweep removes the leftovers of unfinished Put calls for the names that the filter function accepts. No Put of
+	// such a name may be in progress.
 	Sweep(ctx context.Context, mine func(name string) bool) error
 }
 

@@ -25,7 +25,7 @@ type version struct {
 	isDeleteMarker, latest bool
 }
 
-// versions lists the versions of the files whose names begin with start.
+// versions lists the versions of the files whose names have the given prefix.
 func (b *Bucket) versions(ctx context.Context, start string) (all []version, err error) {
 	in := &s3.ListObjectVersionsInput{Bucket: &b.bucket, Prefix: b.key(start), Delimiter: aws.String("/")}
 	add := func(key, id *string, latest *bool, marker bool) {

@@ -15,8 +15,8 @@ func (n *Node) LeaderName() string {
 	return string(name)
 }
 
-// ignoreFormerLeader works around Raft refusing a vote because this node, itself a candidate, still remembers a leader.
-// It modifies the incoming vote request so that Raft judges it only by term and log. If the node has found a real
+// ignoreFormerLeader works around a flaw in Raft: a candidate that still remembers a leader refuses to vote. The
+// function modifies the incoming vote request so that Raft judges it only by term and log. If the node has found a real
 // leader by the time Raft reads the request, the worst result is one unnecessary election.
 func (n *Node) ignoreFormerLeader(request any) {
 	former, _ := n.LeaderWithID()

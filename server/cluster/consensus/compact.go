@@ -29,7 +29,7 @@ type backlog struct {
 	wake      chan struct{} // has capacity 1; signals that a snapshot may be due
 
 	appliedBytes     atomic.Int64 // bytes of entries applied since the node started
-	snapshottedBytes atomic.Int64 // value of applied when the newest snapshot began
+	snapshottedBytes atomic.Int64 // value of appliedBytes when the newest snapshot began
 	snapshotSize     atomic.Int64 // size of the newest snapshot
 	snapshotLost     atomic.Bool  // the newest snapshot is unreadable, or Raft is not continuing from it
 }
@@ -53,7 +53,8 @@ func (b *backlog) due() bool {
 		b.appliedBytes.Load()-b.snapshottedBytes.Load() >= max(b.threshold, b.snapshotSize.Load()/snapshotSizeDivisor)
 }
 
-// noteSnapshot records a finished snapshot. applied is the value of b.appliedBytes when the snapshot began.
+// noteSnapshot records a finished snapshot. The parameter applied is the value of b.appliedBytes when the snapshot
+// began.
 func (b *backlog) noteSnapshot(applied int64, by *raft.SnapshotMeta) {
 	b.snapshotSize.Store(by.Size)
 	b.snapshottedBytes.Store(applied)
@@ -138,8 +139,8 @@ func (s *ownSnapshot) Release() {
 	}
 }
 
-// trim deletes the log entries that are more than TrailingBytes behind the newest kept snapshot. It keeps all entries
-// from the oldest kept snapshot on, because startup falls back to that snapshot if the newest is damaged, and a
+// trim deletes the log entries that are more than TrailingBytes behind the newest kept snapshot. It never deletes
+// entries that follow the oldest kept snapshot. Startup falls back to that snapshot if the newest is damaged, and a
 // follower may be installing it right now.
 func (n *Node) trim(kept []*raft.SnapshotMeta, applied entrySizes) error {
 	if n.cfg.TrailingBytes <= 0 {

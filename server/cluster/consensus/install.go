@@ -15,7 +15,7 @@ import (
 // node has applied. If a majority has lost data, however, this node may have the only copy. The snapshot is therefore
 // inspected before it is installed. raftLog.DeleteRange protects the log in the same way.
 
-// mayInstall returns nil if the leader may send this node a snapshot that ends at end.
+// mayInstall returns nil if the leader may send this node a snapshot with the given last entry.
 func (n *Node) mayInstall(end logEnd) error {
 	if why := n.cfg.Quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
@@ -46,8 +46,9 @@ func (s inspectingStore) Create(version raft.SnapshotVersion, index, term uint64
 	if _, offered := s.n.offeredSnapshots.Load(logEnd{term, index}); err != nil || !offered {
 		return sink, err // Unless Create failed, this is the node's own snapshot.
 	}
-	// This may still be the node's own snapshot, if that ends at the same entry as a leader's. Entries are then being
-	// applied concurrently. Read the state before the check below, so that the state cannot be newer than the snapshot.
+	// The node's own snapshot also gets here if it ends at the same entry as a leader's snapshot. Entries are then
+	// being applied concurrently. Read the state before the check below, so that the state cannot be newer than the
+	// snapshot.
 	here := s.n.fsm.View()
 	// Check again, because the node may have applied newer entries since mayInstall.
 	if err := s.n.checkSnapshotNotStale(logEnd{term, index}); err != nil {

@@ -17,9 +17,9 @@ type peekingLog struct{ *storage.LogStore }
 // GetLog implements raft.LogStore.
 func (s peekingLog) GetLog(index uint64, log *raft.Log) error { return s.Peek(index, log) }
 
-// raftLog is the log store that Raft uses: a cache on top of peekingLog. If a read fails, it falls back to the store's
-// GetLog, which blocks on a failure, because returning the error would make Raft panic. It also refuses to truncate
-// entries that were already applied.
+// raftLog is the log store that Raft uses: a cache on top of peekingLog. If a read fails, raftLog falls back to the
+// store's GetLog, which blocks on a failure. Returning the error would make Raft panic. raftLog also refuses to
+// truncate entries that were already applied.
 type raftLog struct {
 	*raft.LogCache
 	n *Node
@@ -87,7 +87,7 @@ func (n *Node) followsSnapshot(index uint64) bool {
 	return snapshot.Index > 0 && index > snapshot.Index
 }
 
-// lastCommand returns the index of the last command entry between from and to, or 0 if there is no command.
+// lastCommand returns the index of the last command entry in the range [from, to], or 0 if there is no command.
 func lastCommand(log raft.LogStore, from, to uint64) (uint64, error) {
 	for index := to; index >= from; index-- {
 		var entry raft.Log

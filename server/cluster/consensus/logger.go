@@ -12,8 +12,8 @@ import (
 )
 
 // newRaftLogger returns a logger that forwards Raft's output to log at the matching levels. Raft repeats warnings and
-// errors for as long as a peer is down, so each message is logged at most once per peer every ten seconds, and repeats
-// are lowered to Debug.
+// errors for as long as a peer is down. Each message is therefore logged at most once per peer every ten seconds.
+// Repeats are lowered to Debug.
 func newRaftLogger(log *slog.Logger) hclog.Logger {
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Output: io.Discard})
 	logger.RegisterSink(&raftSink{log: log})

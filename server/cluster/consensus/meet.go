@@ -54,8 +54,8 @@ func checkStored(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) er
 // appendFunc sends an AppendEntries request to one follower.
 type appendFunc func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 
-// followerHasLog reports whether a follower whose log ends at last has this leader's log up to index. Only the header
-// and term of q are used.
+// followerHasLog reports whether a follower has this leader's log up to the given index. The parameter last is the end
+// of the follower's log. Only the header and term of q are used.
 func (n *Node) followerHasLog(follower appendFunc, q raft.AppendEntriesRequest, last, index uint64) bool {
 	var entry raft.Log
 	if last < index || n.store.Peek(last, &entry) != nil {

@@ -14,7 +14,7 @@ import (
 
 // Raft is safe only as long as no voter forgets the entries and votes that it acknowledged. A node does forget them if
 // its disk is restored from an image or its directory is replaced by an old copy. To detect this, members durably
-// record each other's progress, and a node reports its own progress to the others before its vote counts (DESIGN.md, "A
+// record each other's progress. A node reports its own progress to the others before its vote counts (DESIGN.md, "A
 // node that forgot").
 
 // progressKey is the key under which the record of the nodes' progress is saved in Raft's stable store. Older releases
@@ -188,8 +188,8 @@ func (k *progressStore) ownProgress() progressReport {
 }
 
 // checkPeerProgress compares the progress that node id reports with the progress recorded for it. If the node has gone
-// backwards, recall sets Forgot in the answer. Otherwise it records the new progress. If unsaved is true, a peer's
-// start count is not on disk yet, and the caller must call save before it responds.
+// backwards, the answer has Forgot set. Otherwise the new progress is recorded. If unsaved is true, a peer's start
+// count is not on disk yet, and the caller must call save before it responds.
 func (k *progressStore) checkPeerProgress(id string, q progressReport) (a progressAnswer, unsaved bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -220,7 +220,8 @@ func (k *progressStore) checkPeerProgress(id string, q progressReport) (a progre
 }
 
 // recordDataLoss records that this node has lost data: another member remembers more progress than this node reported
-// in q. starts is the start count that the member remembers. The result is true if the loss was not known before.
+// in q. The parameter starts is the start count that the member remembers. The result is true if the loss was not known
+// before.
 func (k *progressStore) recordDataLoss(q progressReport, starts uint64, now time.Duration) (news bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -79,7 +79,7 @@ type Node struct {
 	sizes        entrySizes // used only by the goroutine that applies entries
 
 	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
-	withdrawn     atomic.Bool           // Release was called
+	withdrawn     atomic.Bool           // Withdraw was called
 	configIndex   atomic.Uint64         // index of the last committed configuration applied on this node
 	leaderChanges atomic.Uint64         // number of leader changes observed
 	// by raft.ServerID: term of the last attempt to transfer leadership to that server
@@ -184,8 +184,8 @@ const stopTimeout = 10 * time.Second // how long Close waits for Raft's goroutin
 var ErrNotStopped = errors.New("raft did not stop in time")
 
 // Close stops Raft and then closes its transport and log store. It ends any goroutines that the store has blocked after
-// a disk error (see storage.LogStore.Arm). A goroutine that hangs in a disk write cannot be ended, so Close abandons it
-// once the store reports a hung disk, or at the latest after stopTimeout.
+// a disk error (see storage.LogStore.Arm). A goroutine that hangs in a disk write cannot be ended. Close abandons such
+// a goroutine once the store reports a hung disk, or at the latest after stopTimeout.
 func (n *Node) Close() error {
 	stopping := n.Shutdown()
 	n.signals.wakeups.fire()
@@ -271,7 +271,7 @@ func (n *Node) HasServer(id string) bool {
 // ConfigIndex returns the index of the last committed configuration that this node has applied.
 func (n *Node) ConfigIndex() uint64 { return n.configIndex.Load() }
 
-// Doubt returns the reason why this node may have lost data that it acknowledged, or Sure.
+// Doubt returns the reason why this node may have lost data that it acknowledged, or NoDoubt.
 func (n *Node) Doubt() Doubt { return n.progress.doubt() }
 
 // LogStats returns the statistics of the log store.

@@ -54,8 +54,8 @@ func (s *signal) fire() {
 	}
 }
 
-// committedIn implements pace.commitIndexIn. It reads the term last, because a commit index from a later term may refer
-// to different entries.
+// committedIn implements pipelineSignals.commitIndexIn. It reads the term last, because a commit index from a later
+// term may refer to different entries.
 func (n *Node) committedIn(term uint64) uint64 {
 	<-n.running
 	if index := n.CommitIndex(); n.State() == raft.Leader && n.CurrentTerm() == term {
@@ -119,7 +119,7 @@ func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntries
 	return p.pipeline.AppendEntries(q, a)
 }
 
-// announceCommits sends an empty request whenever more of the entries already sent are committed.
+// announceCommits sends an empty request whenever the commit index advances over entries that were already sent.
 func (p *pacedPipeline) announceCommits() {
 	for {
 		next := p.signals.commits.next()

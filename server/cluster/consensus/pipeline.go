@@ -7,12 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline wraps a Raft pipeline and forwards its responses, up to the first response after which Raft stops reading.
-// It then closes the wrapped pipeline, so that further sends fail instead of blocking.
+// pipeline wraps a Raft pipeline and forwards its responses until one of them makes Raft stop reading. It then closes
+// the wrapped pipeline, so that further sends fail instead of blocking.
 //
 // Raft v1.7.3 and v1.8.0 stop reading from a pipeline when a follower rejects an entry or reports a later term, but
-// keep sending into it. With two calls in flight, the sender blocks forever (hashicorp/raft issue 612). The follower
-// then gets heartbeats but no more entries, and Raft cannot shut down.
+// keep sending into it. With two calls in flight, the sender blocks forever. The follower then gets heartbeats but no
+// more entries, and Raft cannot shut down.
 type pipeline struct {
 	raft.AppendPipeline
 	responses chan raft.AppendFuture

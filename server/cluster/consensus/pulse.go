@@ -12,8 +12,9 @@ import (
 )
 
 // HeartbeatGap returns the interval between heartbeats for a given heartbeat timeout, for example 100 ms for a timeout
-// of 350 ms. For longer timeouts, the interval stays at 100 ms until Raft's own longest interval, a fifth of the
-// timeout, exceeds that. It grows no faster because a follower may still be configured with a shorter timeout.
+// of 350 ms. For longer timeouts, the interval is 100 ms or a fifth of the timeout, whichever is longer. A fifth is
+// Raft's own longest interval. The interval grows no faster, because a follower may still be configured with a shorter
+// timeout.
 func HeartbeatGap(timeout time.Duration) time.Duration {
 	return max(min(timeout*2/7, 100*time.Millisecond), timeout/5)
 }

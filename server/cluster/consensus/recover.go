@@ -28,9 +28,9 @@ type Recovery struct {
 }
 
 // Recover turns the data directory of a stopped node into a single-node cluster that holds everything in its log and
-// snapshots. If do is false, Recover only reports its findings. It is meant for the case where a majority of the voters
-// has permanently lost its data. Entries that only those voters had are lost, and entries that were uncommitted when
-// the node stopped count as committed.
+// snapshots. If the parameter do is false, Recover only reports its findings. A recovery is for a cluster in which a
+// majority of the voters has permanently lost its data. Entries that only those voters had are lost. Entries that were
+// uncommitted when the node stopped count as committed.
 //
 // A crash during recovery leaves the old cluster, the new cluster, or a directory that refuses to start until Recover
 // is run again. The new cluster begins a new epoch, which shuts out the nodes of the old cluster and any cluster
@@ -147,8 +147,8 @@ func noteRecovery(log *storage.LogStore, kept []*raft.SnapshotMeta) error {
 	return log.SetNote(recoveryKey, []byte(newestSnapshotID(kept)))
 }
 
-// checkRecovery rejects a directory whose recovery was interrupted after it wrote its snapshot. A directory that was
-// interrupted earlier still belongs to the old cluster.
+// checkRecovery rejects a directory whose recovery was interrupted after it wrote its snapshot. If the recovery was
+// interrupted earlier, the directory still belongs to the old cluster.
 func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.SnapshotStore) error {
 	noted, err := log.GetNote(recoveryKey)
 	if err != nil || len(noted) == 0 {
@@ -184,8 +184,8 @@ var currentTermKey = []byte("CurrentTerm")
 
 const recoveryTermGap = 1 << 20
 
-// isRecovered reports whether Recover ran between the Raft terms before and now. Recover raises the term by
-// recoveryTermGap, far more than elections do.
+// isRecovered reports whether Recover ran between two Raft terms. Recover raises the term by recoveryTermGap, far more
+// than elections do.
 func isRecovered(before, now uint64) bool { return now >= before+recoveryTermGap/2 }
 
 // replayAll returns the state that results from a node's newest snapshot and its entire log, including uncommitted

@@ -11,9 +11,9 @@ import (
 // forever. If that file is damaged, the follower never catches up. If the quorum needs that follower, nothing is
 // committed, so no newer snapshot ever becomes due.
 
-// List implements raft.SnapshotStore. Once Raft is running, List omits snapshots that a follower could not catch up
-// from, because the log lacks the entries after them. If the newest snapshot is damaged, List asks for a new one to be
-// written from the in-memory state.
+// List implements raft.SnapshotStore. Once Raft is running, List omits a snapshot if the log lacks the entries after
+// it, because a follower could not catch up from there. If the newest snapshot is damaged, List asks for a new one to
+// be written from the in-memory state.
 func (s inspectingStore) List() ([]*raft.SnapshotMeta, error) {
 	if !s.n.isRunning() {
 		return s.SnapshotStore.List()

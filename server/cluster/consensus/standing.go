@@ -72,7 +72,7 @@ func (n *Node) logAndSnapshotEnds() (log, snapshot logEnd) {
 	return log, snapshot
 }
 
-// serveProgressReport handles a recall request from another node.
+// serveProgressReport handles a progress report from another node.
 func (n *Node) serveProgressReport(ctx context.Context, p transport.Peer, q progressReport) (progressAnswer, error) {
 	answer, unsaved := n.progress.checkPeerProgress(p.NodeID, q)
 	if unsaved {
@@ -102,8 +102,8 @@ func (n *Node) reportProgress(ctx context.Context, s raft.Server) (progressAnswe
 	case !answer.Forgot, n.isOnlyVoter():
 		return answer, nil
 	}
-	// The loss is recorded only in memory here, and Introduce saves it later. If the node stops before that, s reports
-	// the loss again at the next start.
+	// The loss is recorded only in memory here, and RunProgressReports saves it later. If the node stops before that, s
+	// reports the loss again at the next start.
 	if n.progress.recordDataLoss(q, answer.Starts, n.cfg.Boot()) {
 		n.log.Error("this node has lost data that it had acknowledged",
 			"says", s.Address, "consequence", DoubtDataLost.String())
@@ -126,11 +126,11 @@ func (n *Node) isOnlyVoter() bool {
 	return len(voters) == 1 && string(voters[0].ID) == n.id
 }
 
-const ticksPerAppliedReport = 4 // Introduce reports the applied index on every fourth tick.
+const ticksPerAppliedReport = 4 // RunProgressReports reports the applied index on every fourth tick.
 
-// RunProgressReports tells the other nodes that this node has started and how far it has applied, and periodically
-// saves their reports, until the node closes. No vote is given or requested until every node has been asked once. A
-// hung disk blocks Introduce.
+// RunProgressReports tells the other nodes that this node has started and how far it has applied the log. It also saves
+// their reports periodically, and runs until the node closes. No vote is given or requested until every node has been
+// asked once. A hung disk blocks RunProgressReports.
 func (n *Node) RunProgressReports() {
 	told := map[raft.Server]progressReport{}
 	n.reportToAll(told, true)
@@ -161,9 +161,9 @@ func (n *Node) RunProgressReports() {
 	}
 }
 
-// reportToAll sends this node's progress to every node that has not received it since this node started. told holds the
-// last report that each node has received. If withApplied is true, nodes whose last report has an older applied index
-// get a new report too. The result is true if any node needed a report.
+// reportToAll sends this node's progress to every node that has not received it since this node started. The map told
+// holds the last report that each node has received. If withApplied is true, nodes whose last report has an older
+// applied index get a new report too. The result is true if any node needed a report.
 func (n *Node) reportToAll(told map[raft.Server]progressReport, withApplied bool) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.ReportTimeout)
 	defer cancel()
@@ -272,8 +272,8 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 
 // SeenTerm returns the latest term that this node knows of, for a leader that is confirming its leadership. A node
 // whose data may be an old copy could have seen a later term and lost it. Such a node returns an error, so that it does
-// not count toward the leader's quorum. If the node is only known to be a copy, the error ends once it has asked all
-// other voters for their terms.
+// not count toward the leader's quorum. A node with DoubtCopied returns the error only until it has asked all other
+// voters for their terms.
 func (n *Node) SeenTerm() (uint64, error) {
 	term := n.CurrentTerm()
 	if d := n.progress.doubt(); d != NoDoubt {
@@ -286,9 +286,9 @@ func (n *Node) SeenTerm() (uint64, error) {
 	return term, nil
 }
 
-// CatchUp lets a node that may have lost data vote again, once the node has committed the leader's log up to index
-// last. last is the end of the leader's log, or 0 if the leader did not report it. asked is the time (by Config.Boot)
-// at which this node asked the leader.
+// CatchUp lets a node that may have lost data vote again, once the node has committed the leader's whole log. The
+// parameter last is the end of that log, or 0 if the leader did not report it. The parameter asked is the time (by
+// Config.Boot) at which this node asked the leader.
 //
 // The leader's answer can be trusted, because a quorum confirmed its leadership. A node that has lost data is never
 // part of that quorum (see SeenTerm).

@@ -9,9 +9,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// raftFSM is the state machine that Raft uses. It refuses to take snapshots while the node is quarantined, because a
-// restart ends the quarantine and would load the wrong state from them. It also records the index of each committed
-// configuration.
+// raftFSM is the state machine that Raft uses. It refuses to take snapshots while the node is quarantined: a restart
+// ends the quarantine, and would load the wrong state from such a snapshot. raftFSM also records the index of each
+// committed configuration.
 type raftFSM struct {
 	*fsm.FSM
 	n         *Node

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lastEntry returns the last entry of a log or, if it is later, of the newest snapshot. Entries that follow the
+// lastEntry returns the last entry of the log or of the newest snapshot, whichever is later. Entries that follow the
 // snapshot but have an earlier term are ignored, because they were never committed. They stay in the log until a leader
 // overwrites them, because Raft would reject the new entries if the old entries were gone.
 func lastEntry(log raft.LogStore, kept []*raft.SnapshotMeta) (logEnd, error) {
@@ -25,8 +25,8 @@ func lastEntry(log raft.LogStore, kept []*raft.SnapshotMeta) (logEnd, error) {
 	return logEnd{entry.Term, last}, nil
 }
 
-// dropSuperseded deletes the log entries up to the end of a snapshot from which the state was restored, unless the log
-// matches that snapshot.
+// dropSuperseded is called after the state was restored from a snapshot. If the log does not match the snapshot,
+// dropSuperseded deletes the log entries up to the snapshot's end.
 //
 // Raft v1.7.3 keeps a follower's log when it installs a leader's snapshot, and that log may end with entries that were
 // never committed. If the node later becomes leader, it sends those entries to a lagging follower with a higher commit

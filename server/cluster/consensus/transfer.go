@@ -14,8 +14,8 @@ import (
 //
 // Raft's own transfer is used only once per follower and term. A transfer that times out can leave its request in a
 // channel of capacity 1. The next transfer then blocks on that channel with no timeout, and Raft rejects all new
-// entries until the follower is back or, if the term ends first, whenever this process leads again. Later attempts
-// therefore only tell the follower to start an election.
+// entries until the follower is back. If the term ends first, Raft rejects them whenever this process leads again.
+// Repeated attempts therefore only tell the follower to start an election.
 func (n *Node) Transfer(ctx context.Context, to raft.Server) error {
 	return rpc.Within(ctx, func() error {
 		term := n.CurrentTerm()

@@ -166,8 +166,8 @@ func (w raftTransport) sender(h raft.RPCHeader) raft.Server {
 	return raft.Server{ID: raft.ServerID(h.ID), Address: w.DecodePeer(h.Addr)}
 }
 
-// filterVoteRequest forwards a vote request to Raft if this node may vote. Otherwise it replies with denial, a response
-// that grants no vote.
+// filterVoteRequest forwards a vote request to Raft if this node may vote. Otherwise it replies with the given denial,
+// which grants no vote.
 func (w raftTransport) filterVoteRequest(asked raft.RPC, candidate raft.Server, log logEnd, denial any) {
 	if err := w.n.mayVote(candidate, log); err != nil {
 		w.n.log.Info("a request for a vote was refused", "candidate", candidate.Address, "because", err)
@@ -186,9 +186,9 @@ const formationEntry = 1
 // A node that is missing from its own Raft configuration is either new or has come back with an empty directory. It
 // votes freely while a cluster is being formed. After that, it votes only for candidates on release 2 or later.
 //
-// Such a candidate addresses its request to a node id, which proves that it counts this very node as a voter. (A
-// voter's log can be empty if the first leader stopped before sending anything.) A candidate on release 1 uses only the
-// name, and may mean an earlier node of that name, whose log this node does not have.
+// Such a candidate addresses its request to a node id, which proves that the candidate counts this very node as a
+// voter. (A voter's log can be empty if the first leader stopped before sending anything.) A candidate on release 1
+// uses only the name, and may mean an earlier node of that name, whose log this node does not have.
 func (n *Node) mayVote(candidate raft.Server, log logEnd) error {
 	if err := n.checkFirstReportsDone(); err != nil {
 		return err

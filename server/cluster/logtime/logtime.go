@@ -33,8 +33,8 @@ type Clocks struct {
 	JumpedAt time.Duration
 }
 
-// New returns the Clocks of a newly elected leader. logTime is the timestamp of the last log entry, and now is the boot
-// clock. Timestamps advance from logTime until a majority has reported its clocks.
+// New returns the Clocks of a newly elected leader. logTime is the timestamp of the last log entry, and the parameter
+// now is a reading of the boot clock. Timestamps advance from logTime until a majority has reported its clocks.
 func New(logTime int64, now time.Duration) Clocks {
 	return Clocks{samples: map[string]Sample{}, lastMedian: Sample{Wall: logTime, Boot: now}, lastStamp: logTime}
 }
@@ -50,7 +50,7 @@ func (c *Clocks) Note(id string, s Sample) {
 	c.samples[id] = s
 }
 
-// recent returns the voters' wall clocks, extrapolated to now. It skips voters without a fresh sample.
+// recent returns the voters' wall clocks, extrapolated to the given boot time. It skips voters without a fresh sample.
 func (c *Clocks) recent(voters []string, now time.Duration) (walls []int64) {
 	for _, id := range voters {
 		if s, ok := c.samples[id]; ok && now-s.Boot <= maxSampleAge {
@@ -60,9 +60,9 @@ func (c *Clocks) recent(voters []string, now time.Duration) (walls []int64) {
 	return walls
 }
 
-// Median returns the voters' median clock at now. The previous median advances with the elapsed time, and is corrected
-// only as far as a majority of all voters agree. One wrong clock therefore cannot move it in either direction, even
-// while another voter is down.
+// Median returns the voters' median clock at the given boot time. The previous median advances with the elapsed time,
+// and is corrected only as far as a majority of all voters agree. One wrong clock therefore cannot move it in either
+// direction, even while another voter is down.
 func (c *Clocks) Median(voters []string, now time.Duration) int64 {
 	if walls := c.recent(voters, now); len(walls) > len(voters)/2 {
 		slices.Sort(walls)

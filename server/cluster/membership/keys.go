@@ -101,7 +101,7 @@ func CheckKeyNotRemoved(v *fsm.View, name string, hash []byte) error {
 	return rpc.Removedf("the certificate of node %s has the key of a node that was removed; 'lockstep operator allow %s --key %s' lets it join again, a new certificate does too once its name is allowed", name, name, Fingerprint(hash))
 }
 
-// afterReplace returns the node's key record as it must be once the node record next has replaced old.
+// afterReplace returns the node's key record as it must be after the old node record is replaced by the next one.
 func (k keysRecord) afterReplace(old, next Node) keysRecord {
 	keys := slices.Clone(k.Keys)
 	add := func(hash []byte) {
@@ -141,8 +141,8 @@ func keyKnown(v *fsm.View, hash []byte) (known bool) {
 // OfferedKey returns the next key that the named node has offered, or nil.
 func OfferedKey(v *fsm.View, name string) []byte { return keysOf(v, name).Next }
 
-// Offer returns the transaction that makes key the next key of the named node. It applies only if the node's record is
-// unchanged.
+// Offer returns the transaction that stores the given key as the named node's next key. It applies only if the node's
+// record is unchanged.
 func Offer(v *fsm.View, name string, key []byte, based int64) *fsm.Txn {
 	keys := keysOf(v, name)
 	if len(keys.Next) > 0 && indexOfKey(keys.Keys, keys.Next) < 0 {

@@ -25,8 +25,8 @@ const (
 	idleBatchDelay = 3 * time.Millisecond  // maximum wait for the next transaction while no other batch is in flight
 )
 
-// batchDelay returns how much longer the next batch should grow before it is sent. Every batch costs each node a disk
-// write, regardless of its size. Under load, a batch therefore waits until it holds the transactions of half of the
+// batchDelay returns how much longer the next batch should grow before it is sent. Each node makes one disk write per
+// batch, regardless of its size. Under load, a batch therefore waits until it holds the transactions of half of the
 // concurrent callers. One half of the callers then gets its responses while the other half's batch is replicated. With
 // only a few callers there is no delay.
 func (pr *Proposer) batchDelay() time.Duration {

@@ -94,8 +94,8 @@ func (pr *Proposer) Close() { pr.queue.close() }
 // Propose submits t and returns its outcome. It looks for a leader for up to Timeout. Once an attempt may have been
 // logged, it waits up to another Timeout for the outcome.
 //
-// membership marks a membership change. Other writes are blocked while the nodes' states differ and none has a
-// majority. Membership changes stay allowed, because the repair needs them.
+// The parameter membership marks a change of the cluster's members. Other writes are blocked while the nodes' states
+// differ and none has a majority. Membership changes stay allowed, because the repair needs them.
 //
 // The error is an *rpc.Error, or a *kms.Error if t needs a level that the cluster has not reached.
 func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (fsm.Outcome, error) {
@@ -144,8 +144,8 @@ func (pr *Proposer) awaitOutcome(ctx context.Context, p *pendingTxn) (fsm.Outcom
 	}
 }
 
-// giveUp stops waiting for p and removes it from the queue. It reports a definite failure only if no attempt can have
-// reached a log, and an unknown outcome otherwise.
+// giveUp stops waiting for p and removes it from the queue. If an attempt may have reached a log, it reports an unknown
+// outcome. Otherwise it reports a definite failure.
 func (pr *Proposer) giveUp(p *pendingTxn) (fsm.Outcome, error) {
 	inQueue := p.state.Swap(abandoned) == queued
 	if o, met := pr.cfg.FSM.View().Txn(p.txn.ID, p.txn.Request); met {
@@ -216,8 +216,8 @@ func (pr *Proposer) send() bool {
 	select {
 	case pr.forwardSlots <- struct{}{}:
 	default:
-		// Too many batches are on their way. Do not wait for one, because this goroutine must stay free in case this
-		// node becomes the leader. It is woken when a batch returns.
+		// Too many batches are on their way. Do not wait for one: this goroutine must stay free in case the node
+		// becomes the leader. The goroutine is woken when a batch returns.
 		return false
 	}
 	batch := pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pendingTxn) bool { return !p.remote })

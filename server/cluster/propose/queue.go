@@ -52,7 +52,8 @@ type queue struct {
 
 func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
 
-// push adds all of the transactions or none. If again is set, they are retries and the size limit does not apply.
+// push adds all of the transactions or none. If the parameter again is true, they are retries and the size limit does
+// not apply.
 func (q *queue) push(again bool, items ...*pendingTxn) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -76,8 +77,8 @@ func (q *queue) wakeDispatcher() {
 	}
 }
 
-// take removes and returns the queued transactions for which want returns true, up to maxBytes and maxTxns. The first
-// such transaction is returned even if it exceeds maxBytes.
+// take removes and returns the queued transactions that the filter function selects, up to maxBytes and maxTxns. The
+// first such transaction is returned even if it exceeds maxBytes.
 func (q *queue) take(maxBytes, maxTxns int, want func(*pendingTxn) bool) (batch []*pendingTxn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
