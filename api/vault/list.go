@@ -27,7 +27,10 @@ func listEntries(r *request) (*response, error) {
 // listing returns the response to a listing. Vault's listings have no pages, so it has all names, unless the request
 // has OpenBao's parameter limit.
 func (r *request) listing(op *kms.Operation, message any) (*response, error) {
-	limit := r.parseNumber("limit", r.http.URL.Query().Get("limit"), 0)
+	limit := 0
+	if text := r.http.URL.Query().Get("limit"); !strings.HasPrefix(text, "-") { // A negative limit is no limit.
+		limit = r.parseNumber("limit", text, 0)
+	}
 	a, err := call[paging.Names](r, op, message)
 	if err != nil {
 		return nil, err

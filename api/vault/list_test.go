@@ -28,6 +28,7 @@ func TestAFolderIsListedInPages(t *testing.T) {
 		"?limit=3":            `["a","a-b","a/"]`,
 		"?after=a&limit=2":    `["a-b","a/"]`,
 		"?after=a/&limit=0":   `["b\"","c/"]`,
+		"?after=a/&limit=-1":  `["b\"","c/"]`,
 		"?after=a/x":          `["b\"","c/"]`,
 		"?after=c":            `["c/"]`,
 		"/a?after=x&limit=10": `["y","z/"]`,

@@ -113,7 +113,7 @@ func (u *users) generateLoad(ctx context.Context, rng *rand.Rand) {
 		n := pick(rng, u.members()...)
 		switch kind := rng.IntN(8); {
 		case kind < 2:
-			u.Go(func() { _ = u.encrypt(ctx, rng, n, u.root, u.anyKey(rng)) })
+			u.Go(func() { _ = u.encrypt(ctx, rng, n, u.root, u.rotatedOrNewestKey(rng)) })
 		case kind < 3:
 			u.Go(func() { u.decrypt(ctx, rng, n) })
 		case kind < 4:
@@ -138,8 +138,8 @@ func (u *users) generateLoad(ctx context.Context, rng *rand.Rand) {
 	}
 }
 
-// anyKey returns either the key that is rotated or the newest key.
-func (u *users) anyKey(rng *rand.Rand) (id string) {
+// rotatedOrNewestKey returns either the key that is rotated or the newest key.
+func (u *users) rotatedOrNewestKey(rng *rand.Rand) (id string) {
 	u.withLock(func(*check.History) { id = pick(rng, u.key, u.keys[len(u.keys)-1]) })
 	return id
 }
