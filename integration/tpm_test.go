@@ -64,3 +64,15 @@ func TestUnsealByTPM(t *testing.T) {
 		t.Errorf("the first node has no TPM: %v: %s", err, said)
 	}
 }
+
+// waitUnsealState waits until a node's health reports the given auto_unseal state.
+func waitUnsealState(c *testcluster.Cluster, n *testcluster.Node, want ceremony.AutoUnseal) {
+	c.TB.Helper()
+	c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
+		h, err := n.Client().Health(ctx)
+		if err == nil && h.AutoUnseal != want {
+			err = notYet("it says %q, sealed %v", h.AutoUnseal, h.Sealed)
+		}
+		return err
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,7 +47,14 @@ func startAlone(t *testing.T) *Server {
 // before it is initialized, while it is sealed, and once it is unsealed.
 func TestEveryRouteHasABoundedCost(t *testing.T) {
 	s := startAlone(t)
-	m := costtest.Meter{Handler: s.http.Handler, AuditBytes: func() int {
+	// Each request comes from another address, because the node delays an address that fails to authenticate often.
+	source := netip.MustParseAddr("198.18.0.0")
+	handler := http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		source = source.Next()
+		q.RemoteAddr = netip.AddrPortFrom(source, 1234).String()
+		s.http.Handler.ServeHTTP(w, q)
+	})
+	m := costtest.Meter{Handler: handler, AuditBytes: func() int {
 		info, err := os.Stat(s.node.cfg.Audit.File)
 		if err != nil {
 			t.Fatal(err)

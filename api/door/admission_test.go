@@ -78,7 +78,7 @@ func TestFurtherCallsAreBounded(t *testing.T) {
 		calls      int
 		code       kms.Code
 	}{
-		"audit records": {48 << 10, func(func()) {}, 11, kms.CodeLimitExceeded},
+		"audit records": {48 << 10, func(func()) {}, 65, kms.CodeLimitExceeded},
 		"time":          {0, func(func()) { <-time.After(25 * time.Second) }, 3, kms.CodeUnavailable},
 		"client left":   {0, func(leave func()) { leave() }, 1, kms.CodeUnavailable},
 	} {

@@ -34,26 +34,28 @@ func TestAwaitAllHealthy(t *testing.T) {
 }
 
 func TestConcurrentWaitsShareTheirCalls(t *testing.T) {
-	const callers = 200
-	c := newCluster(t, names(3)...)
-	c.start()
-	leader := c.settled()
-	asking, asked := c.others(leader)[0], c.others(leader)[1]
-	out := asking.put("x")
-	// On a busy machine a round can run out of time, after which each caller asks alone.
-	c.until("the callers share their calls", func() bool {
-		before := asked.opened.waits.Load()
-		var wg sync.WaitGroup
-		for range callers {
-			wg.Go(func() {
-				awaiting, err := asking.r.AwaitAll(t.Context(), out.Index)
-				if err != nil || len(awaiting) > 0 || asked.opened.OpenedIndex() < out.Index {
-					t.Errorf("awaiting %v, %v", awaiting, err)
-				}
-			})
-		}
-		wg.Wait()
-		return asked.opened.waits.Load()-before < callers/4
+	inSimulatedTime(t, func(t *testing.T) {
+		const callers = 200
+		c := newCluster(t, names(3)...)
+		c.start()
+		leader := c.settled()
+		asking, asked := c.others(leader)[0], c.others(leader)[1]
+		out := asking.put("x")
+		// On a busy machine a round can run out of time, after which each caller asks alone.
+		c.until("the callers share their calls", func() bool {
+			before := asked.opened.waits.Load()
+			var wg sync.WaitGroup
+			for range callers {
+				wg.Go(func() {
+					awaiting, err := asking.r.AwaitAll(t.Context(), out.Index)
+					if err != nil || len(awaiting) > 0 || asked.opened.OpenedIndex() < out.Index {
+						t.Errorf("awaiting %v, %v", awaiting, err)
+					}
+				})
+			}
+			wg.Wait()
+			return asked.opened.waits.Load()-before < callers/4
+		})
 	})
 }
 

@@ -59,6 +59,7 @@ func newCluster(t *testing.T, names ...string) *testCluster {
 
 // simulatedWorld returns a world on the given network, for a test that runs in simulated time.
 func simulatedWorld(t *testing.T, network *simnet.Network) world {
+	synctest.Wait() // This panics if the test does not run in simulated time.
 	// Simulated time stops when the test returns, so let the stopped nodes' timers expire first.
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	dir, err := os.MkdirTemp(memoryDir(), "cluster-sim-")

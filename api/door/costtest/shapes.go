@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -71,7 +72,7 @@ func (m *Meter) shapes(fields []Field, n int) iter.Seq[shape] {
 			}
 			return true
 		}
-		if long {
+		if effort.Long {
 			all(slices.Concat(groups...), 2<<10, tenTimesUsual, 60<<10, largestBody)
 			return
 		}

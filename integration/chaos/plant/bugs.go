@@ -63,7 +63,7 @@ var Bugs = []Bug{
 	}},
 	// A sealed node refuses callers without writing an audit record.
 	{Name: "refusal-without-record", Rules: []check.Rule{check.Audited}, edits: []edit{
-		{"service/gate/record.go", "blocked := r.gate.Audit.Append(&rec)",
+		{"service/gate/record.go", "blocked := r.appendRecord(&rec, changed)",
 			"if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
 	}},
 	// A caller's permissions stay cached until the access key changes, even if the policies change.

@@ -68,6 +68,7 @@ func TestOnlyAMismatchSendsTheLeaderBack(t *testing.T) {
 
 // A snapshot is skipped only if the follower's last entry matches the leader's log and is not older than the snapshot.
 func TestNoSnapshotForAFollowerThatIsPastIt(t *testing.T) {
+	t.Parallel()
 	leader := startAlone(t, t.TempDir())
 	before, snapshot, after, term := leader.write(), leader.write(), leader.write(), leader.CurrentTerm()
 	for name, c := range map[string]struct {

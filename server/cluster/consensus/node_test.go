@@ -128,6 +128,7 @@ func (a *singleNode) parking() raftLog { return raftLog{a.entries.(*raft.LogCach
 
 // A leader that lacks entries applied on this node cannot make the node truncate them.
 func TestAppliedEntriesAreNotCutOff(t *testing.T) {
+	t.Parallel()
 	a := startAlone(t, t.TempDir())
 	index := a.write()
 	if err := a.parking().DeleteRange(index, a.LastIndex()); rpc.KindOf(err) != rpc.KindQuarantined {
@@ -143,6 +144,7 @@ func TestAppliedEntriesAreNotCutOff(t *testing.T) {
 
 // Applied entries are not truncated even if they are the only entries in the log.
 func TestAppliedEntriesAfterASnapshotAreNotCutOff(t *testing.T) {
+	t.Parallel()
 	a := startAlone(t, t.TempDir())
 	covered := a.write()
 	if err := a.Snapshot().Error(); err != nil {
@@ -159,6 +161,7 @@ func TestAppliedEntriesAfterASnapshotAreNotCutOff(t *testing.T) {
 
 // A leader that got no response resends its snapshot, and continues only once the follower accepts it.
 func TestSnapshotIsTakenAgain(t *testing.T) {
+	t.Parallel()
 	a := startAlone(t, t.TempDir())
 	end := logEnd{a.CurrentTerm(), a.write()}
 	a.until("it has applied that", func() bool { return a.AppliedIndex() == end.Index })
@@ -173,6 +176,7 @@ func TestSnapshotIsTakenAgain(t *testing.T) {
 
 // An unreadable log entry stops Raft's goroutines, but not other readers of the log.
 func TestUnreadableEntry(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	a := startAlone(t, dir)
 	index := a.write()
@@ -203,6 +207,7 @@ func TestUnreadableEntry(t *testing.T) {
 
 // A node's own snapshot may end at the same entry as a snapshot that a leader sent.
 func TestOwnSnapshotWithTheEndOfALeaders(t *testing.T) {
+	t.Parallel()
 	a := startAlone(t, t.TempDir())
 	a.offeredSnapshots.Store(logEnd{Term: a.CurrentTerm(), Index: a.write()}, true)
 	done := make(chan error, 1)

@@ -1,12 +1,12 @@
+//go:build long
+
 package integration
 
 import (
-	"context"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -90,16 +90,4 @@ func TestAutoUnseal(t *testing.T) {
 	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealFailing)
 	r.c.Unseal()
 	nodes[0].WaitServing()
-}
-
-// waitUnsealState waits until a node's health reports the given auto_unseal state.
-func waitUnsealState(c *testcluster.Cluster, n *testcluster.Node, want ceremony.AutoUnseal) {
-	c.TB.Helper()
-	c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
-		h, err := n.Client().Health(ctx)
-		if err == nil && h.AutoUnseal != want {
-			err = notYet("it says %q, sealed %v", h.AutoUnseal, h.Sealed)
-		}
-		return err
-	})
 }
