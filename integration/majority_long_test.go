@@ -1,19 +1,17 @@
+//go:build long
+
 package integration
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 )
 
 // TestOneDirectoryIsLeft permanently destroys the disks of two of three nodes, and runs each command of
@@ -99,59 +97,10 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 	release, merge := commands[3], commands[4]
 	o := operator{t, c, t.TempDir(), nil}
 	o.must(nil, release...)
-	if effort.Long { // The merge waits up to a minute, until the leases of the lost nodes have ended.
-		o.must(nil, append(merge[:len(merge)-1], other)...)
-	}
+	o.must(nil, append(merge[:len(merge)-1], other)...) // This waits until the leases of the lost nodes have ended.
 	for _, key := range []string{early, late} {
 		if err := roundTrip(background(t), key, left.Client(), behind.Client()); err != nil {
 			t.Error(err)
 		}
 	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// runForJSON runs a lockstep command and decodes its JSON output.
-func runForJSON(t *testing.T, into any, args ...string) {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), append(args, "--output", "json")...)
-	var problem bytes.Buffer
-	cmd.Stderr = &problem
-	out, err := cmd.Output()
-	if err == nil {
-		err = json.Unmarshal(out, into)
-	}
-	if err != nil {
-		t.Fatalf("lockstep %s: %v: %s", strings.Join(args, " "), err, problem.Bytes())
-	}
-}
-
-// waitForVoters waits until exactly these nodes are members and all of them vote.
-func waitForVoters(t *testing.T, c *testcluster.Cluster, nodes ...*testcluster.Node) {
-	t.Helper()
-	var want []string
-	for _, n := range nodes {
-		want = append(want, n.Name)
-	}
-	c.Eventually(90*time.Second, "votes of "+strings.Join(want, ", "), func(ctx context.Context) error {
-		answer, err := c.Client().Members(ctx)
-		if err != nil {
-			return err
-		}
-		var have []string
-		for _, m := range answer.Members {
-			if m.Voter && m.Healthy {
-				have = append(have, m.Name)
-			}
-		}
-		if len(answer.Members) != len(want) || !slices.Equal(have, want) {
-			return notYet("%+v", answer.Members)
-		}
-		return nil
-	})
 }
