@@ -140,6 +140,7 @@ func (n *node) memoryWarnings() []warning {
 	if n.memory.Spare() > 0 {
 		return nil
 	}
-	return []warning{{text: "this node is short of memory: it stores nothing new and serves few requests at a time",
-		urgent: true, detail: "raise its memory limit"}}
+	return []warning{{text: "this node is short of memory: it stores nothing new and serves few requests at a time " +
+		"until its memory limit is raised", urgent: true,
+		detail: "the limit is GOMEMLIMIT, or else that of the cgroup"}}
 }

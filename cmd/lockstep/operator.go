@@ -308,6 +308,9 @@ func (a commands) health() *cobra.Command {
 				if h.Level != nil {
 					statuscmd.PrintLevelRows(w, h.Level)
 				}
+				if h.Warning != "" {
+					cli.Pairs(w, "WARNING", h.Warning)
+				}
 			}); err != nil {
 				return err
 			}

@@ -83,7 +83,7 @@ func checkRewrite(r *gate.Request, s *kms.Secret, size int, destroyed []int, inR
 	case inReserve || len(stored) == 1:
 		return nil
 	}
-	return errAccountFull(r, "Destroy the older versions of this secret or set its max_versions")
+	return errAccountFull(r, "Destroy those older versions of this secret that are no longer needed")
 }
 
 // sizeOf returns the total size of the ciphertexts of the given versions.

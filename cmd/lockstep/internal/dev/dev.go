@@ -139,6 +139,9 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 		if ctx.Err() != nil {
 			return nil
 		}
+		if d.temporary { // The logs are removed with the directory.
+			return err
+		}
 		return fmt.Errorf("%w (the nodes' logs are in %s)", err, filepath.Join(d.dir, "node-*", "server.log"))
 	}
 	if err := d.openControl(ctx); err != nil {
@@ -202,6 +205,9 @@ func (d *cluster) initialize(ctx context.Context) error {
 				secrets.Shares = append(secrets.Shares, string(share))
 			}
 			return d.saveSecrets(secrets)
+		}
+		if died := d.firstExitError(); died != nil {
+			return died
 		}
 		if ended := d.pause(ctx, 50*time.Millisecond); ended != nil {
 			return fmt.Errorf("the cluster could not be initialized: %w", errors.Join(ended, err))
