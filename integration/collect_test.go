@@ -83,7 +83,8 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	unsealKey, backup := filepath.Join(dir, "unseal.key"), filepath.Join(dir, "old.backup")
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+		longRaftTimeouts(i, c)
 		c.AutoUnseal = "file:" + unsealKey
 	}})
 	h, old := &holders{t: t, c: c}, c.Shares

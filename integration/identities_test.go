@@ -41,6 +41,7 @@ type identityFixture struct {
 func TestIdentities(t *testing.T) {
 	t.Parallel()
 	r := &identityFixture{c: testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+		longRaftTimeouts(i, c)
 		if i == 0 {
 			c.TrustedProxies = []string{"127.0.0.1"}
 		}

@@ -26,7 +26,8 @@ type nextClient func() *client.Client
 // and without retries. It repeats the checks after restarting a node.
 func TestKeysAcrossNodes(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+		longRaftTimeouts(i, c)
 		c.Regions = []string{"us-east-1", "eu-west-1"}
 	}})
 	tour := &keyScenario{c: c, next: alternate(c)}

@@ -30,8 +30,8 @@ func setRevocationBound(t *testing.T, c *testcluster.Cluster, value string) {
 	}
 }
 
-// longRaftTimeouts keeps a busy machine from causing an election. A new leader would have to assume leases of the
-// default bound, one minute.
+// longRaftTimeouts keeps a busy machine from causing an election. Calls fail during an election, and a new leader has
+// to assume leases of the default bound, one minute.
 func longRaftTimeouts(_ int, cfg *server.Config) {
 	cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = 2*time.Second, 2*time.Second
 }

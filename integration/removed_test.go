@@ -67,7 +67,8 @@ func TestRemovedNodeSealsItself(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "unseal.key")
 			check(t, provider.WriteFile(file))
-			c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+			c := testcluster.Start(t, testcluster.Options{Config: func(i int, cfg *server.Config) {
+				longRaftTimeouts(i, cfg)
 				cfg.AutoUnseal = "file:" + file
 			}})
 			ctx := background(t)

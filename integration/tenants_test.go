@@ -417,7 +417,8 @@ var opsWithoutTarget = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, k
 // refused with the same message as for an object that does not exist, and nothing changes.
 func TestTenantsAreApart(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+		longRaftTimeouts(i, c)
 		c.Regions = []string{"us-east-1", "eu-west-1"}
 	}})
 	a, b := newTenant(t, c, "first"), newTenant(t, c, "second")
@@ -635,7 +636,7 @@ func TestTenantsIdempotencyKeysAreApart(t *testing.T) {
 // same message as for an unknown access key.
 func TestDisabledAccount(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
 	setRevocationBound(t, c, "1h") // Waiting for a lease to expire would fail the test.
 	a, b := newTenant(t, c, "leaves"), newTenant(t, c, "stays")
 	ctx := background(t)
