@@ -120,15 +120,21 @@ func replayAccessKey(r *gate.Request, rs *gate.Records) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
-	// The tombstone of a deleted key has no secret.
-	if err == nil && r.Op == kms.OpCreateAccessKey && len(c.Secret) == 0 {
-		err = kms.Errorf(kms.CodeNotFound, "The access key that the first request made was deleted.")
-	}
+	c, err := replayedCredential(r, rs)
 	if err != nil {
 		return nil, err
 	}
 	return accessKeyAnswer(r, c, holderName(i), r.Op == kms.OpCreateAccessKey), nil
+}
+
+// replayedCredential returns the access key that a retried request wrote. A retried creation fails if the key has been
+// deleted since, because its tombstone has no secret.
+func replayedCredential(r *gate.Request, rs *gate.Records) (*kms.Credential, error) {
+	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
+	if err == nil && (r.Op == kms.OpCreateAccessKey || r.Op == kms.OpCreateAccount) && len(c.Secret) == 0 {
+		return nil, kms.Errorf(kms.CodeNotFound, "The access key that the first request made was deleted.")
+	}
+	return c, err
 }
 
 func replayDeleteAccessKey(r *gate.Request, _ *gate.Records) (any, error) {

@@ -121,7 +121,7 @@ func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
+	c, err := replayedCredential(r, rs)
 	if err != nil {
 		return nil, err
 	}

@@ -175,7 +175,11 @@ func replayedPolicyRecord(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy
 		return nil, err
 	}
 	r.NoteResource(p.ARN(r.Partition), typePolicy)
-	return p, allowIdentity(r, p.ARN(r.Partition), gate.Facts{Tags: p.Tags})
+	f := gate.Facts{Tags: p.Tags}
+	if r.Op == kms.OpCreatePolicy { // The policy had no tags when its creation was authorized.
+		f.Tags = nil
+	}
+	return p, allowIdentity(r, p.ARN(r.Partition), f)
 }
 
 func getPolicy(r *gate.Request, q *kms.PolicyRequest) (any, error) {
