@@ -117,3 +117,12 @@ func TestANameInsideASecretIsNotAudited(t *testing.T) {
 		t.Errorf("the trail has a name from inside the secret: %s", c.node.Lines())
 	}
 }
+
+// The limit on the objects in a request's lists does not reach into a secret.
+func TestASecretMayHaveALongListOfObjects(t *testing.T) {
+	c := newCaller(t)
+	c.cluster.TakeLevel()
+	data := `{"hosts":[` + strings.Repeat(`{"a":1},`, 2000) + `{}]}`
+	c.send("PUT", "kv/data/a", `{"data":`+data+"}").is(200)
+	c.get("kv/data/a").is(200, `"data":`+data)
+}
