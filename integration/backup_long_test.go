@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestAllDisksAreLost kills every node under load, destroys the data directories, and restores the cluster from its last backup:
-// everything that was made before is there, and every ciphertext decrypts.
+// TestAllDisksAreLost kills every node under load, destroys the data directories, and restores the cluster from its
+// last backup: everything that was made before is there, and every ciphertext decrypts.
 func TestAllDisksAreLost(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true, TLS: true, Config: configureForWorld})
@@ -64,12 +64,14 @@ func TestAllDisksAreLost(t *testing.T) {
 			t.Errorf("%s: %v", n.Name, err)
 		}
 	}
-	if _, err := c.Client().DescribeKey(background(t), &kms.DescribeKeyRequest{KeyID: late}); kms.CodeOf(err) != kms.CodeNotFound {
+	if _, err := c.Client().DescribeKey(background(t),
+		&kms.DescribeKeyRequest{KeyID: late}); kms.CodeOf(err) != kms.CodeNotFound {
 		t.Errorf("a key that was made after the backup: %v", err)
 	}
 	for as, who := range w.Callers {
 		if token, is := strings.CutPrefix(who.Authorization, "Bearer "); is {
-			if _, err := c.Nodes[0].ClientWith(client.Config{SessionToken: token}).GetCallerIdentity(background(t)); kms.CodeOf(err) != kms.CodeUnauthenticated {
+			if _, err := c.Nodes[0].ClientWith(client.Config{SessionToken: token}).GetCallerIdentity(
+				background(t)); kms.CodeOf(err) != kms.CodeUnauthenticated {
 				t.Errorf("the session of %s goes on: %v", as, err)
 			}
 		}

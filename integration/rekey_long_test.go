@@ -19,7 +19,8 @@ func TestRekeyKilled(t *testing.T) {
 	taken, times := 0, []time.Duration{20 * time.Millisecond, 300 * time.Millisecond, 0, 5 * time.Millisecond,
 		80 * time.Millisecond}[:effort.Pick(2, 5)]
 	for _, after := range times {
-		answer, err := r.c.Client().Rekey(background(t), &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(r.c.Shares[:3])})
+		answer, err := r.c.Client().Rekey(background(t),
+			&ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(r.c.Shares[:3])})
 		check(t, err)
 		var made []string
 		for _, s := range answer.Shares {

@@ -228,20 +228,22 @@ func TestNewCAByItsPage(t *testing.T) {
 	install("new/ca.pem", caFile)
 	next, err := transport.LoadPool(filepath.Join(dir, "new", "ca.pem"))
 	check(t, err)
-	c.Eventually(time.Minute, "every node shows a certificate of the new CA, and the old one is forgotten", func(ctx context.Context) error {
-		for _, n := range c.Nodes {
-			n.Renew()
-			conn, err := tls.Dial("tcp", n.PeerAddr(), &tls.Config{RootCAs: next, ServerName: "127.0.0.1", NextProtos: []string{string(transport.ChannelRPC)}})
-			if err != nil {
-				return notYet("%s: %v", n.Name, err)
+	c.Eventually(time.Minute, "every node shows a certificate of the new CA, and the old one is forgotten",
+		func(ctx context.Context) error {
+			for _, n := range c.Nodes {
+				n.Renew()
+				conn, err := tls.Dial("tcp", n.PeerAddr(), &tls.Config{RootCAs: next, ServerName: "127.0.0.1",
+					NextProtos: []string{string(transport.ChannelRPC)}})
+				if err != nil {
+					return notYet("%s: %v", n.Name, err)
+				}
+				conn.Close()
+				if h, err := n.Client().Health(ctx); err != nil || h.Warning != "" {
+					return notYet("%s: %+v, %v", n.Name, h, err)
+				}
 			}
-			conn.Close()
-			if h, err := n.Client().Health(ctx); err != nil || h.Warning != "" {
-				return notYet("%s: %+v, %v", n.Name, h, err)
-			}
-		}
-		return nil
-	})
+			return nil
+		})
 	for _, n := range c.Nodes {
 		if key, err := presentedKey(n); err != nil || key != keys[n.Name] {
 			t.Errorf("%s has another key, %v", n.Name, err)

@@ -21,7 +21,8 @@ func TestUnsealByPeers(t *testing.T) {
 	stays := func(n *testcluster.Node, why string) {
 		t.Helper()
 		r.c.Eventually(time.Minute, n.Name+" to log that "+why, func(context.Context) error {
-			if log, err := os.ReadFile(filepath.Join(n.Dir, "server.log")); err != nil || !strings.Contains(string(log), why) {
+			if log, err := os.ReadFile(filepath.Join(n.Dir, "server.log")); err != nil ||
+				!strings.Contains(string(log), why) {
 				return notYet("it has not (%v)", err)
 			}
 			return nil

@@ -22,7 +22,8 @@ func TestCompressedRecordsAreFound(t *testing.T) {
 	}})
 	node, other := c.Followers()[0], c.Leader()
 	key := createKey(t, node.Client(), "compressed")
-	long := map[string]string{"context": strings.Repeat("x", 1000), "more": strings.Repeat("y", 1000), "most": strings.Repeat("z", 1000)}
+	long := map[string]string{"context": strings.Repeat("x", 1000), "more": strings.Repeat("y", 1000),
+		"most": strings.Repeat("z", 1000)}
 	files := func(pattern string) []string {
 		all, err := filepath.Glob(filepath.Join(node.Dir, pattern))
 		if err != nil {
@@ -33,7 +34,8 @@ func TestCompressedRecordsAreFound(t *testing.T) {
 	fill := func(compressed int) {
 		t.Helper()
 		for calls := 0; len(files("audit-*.jsonl.gz")) < compressed; calls++ {
-			if _, err := node.Client().Encrypt(t.Context(), &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"), EncryptionContext: long}); err != nil {
+			if _, err := node.Client().Encrypt(t.Context(),
+				&kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"), EncryptionContext: long}); err != nil {
 				t.Fatal(err)
 			}
 			if calls > 5000 {
@@ -48,7 +50,8 @@ func TestCompressedRecordsAreFound(t *testing.T) {
 	node.WaitServing()
 	fill(3)
 	for _, n := range []*testcluster.Node{node, other} {
-		if all, _, silent := lookUp(t, n, kms.LookupEventsRequest{EventName: "CreateKey"}); len(all) != 1 || all[0].Additional.Node != node.Name || silent != 0 {
+		if all, _, silent := lookUp(t, n, kms.LookupEventsRequest{EventName: "CreateKey"}); len(all) != 1 ||
+			all[0].Additional.Node != node.Name || silent != 0 {
 			t.Errorf("through %s: %+v, %d silent", n.Name, all, silent)
 		}
 	}

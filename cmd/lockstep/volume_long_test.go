@@ -10,7 +10,8 @@ import (
 func TestVolumeRotationKilledAtEveryStep(t *testing.T) {
 	r := newVolumeRig(t)
 	for step := 1; ; step++ {
-		out, err := r.try(": > steps; " + r.intercepted(fmt.Sprintf(`case $1 in token|luksAddKey|luksKillSlot) echo >> steps; esac
+		out, err := r.try(": > steps; " + r.intercepted(fmt.Sprintf(
+			`case $1 in token|luksAddKey|luksKillSlot) echo >> steps; esac
 			if [ $(wc -l < steps) = %d ]; then echo killed > steps; kill -9 $PPID; exit; fi`, step)))
 		if err == nil && step > 6 {
 			return

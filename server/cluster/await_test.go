@@ -105,7 +105,8 @@ func TestAwaitAllHeldAndSealed(t *testing.T) {
 		out := c.leader().put("x")
 		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 		defer cancel()
-		if awaiting, err := c.leader().r.AwaitAll(ctx, out.Index); err != nil || !slices.Equal(awaiting, []string{f.name}) {
+		if awaiting, err := c.leader().r.AwaitAll(ctx, out.Index); err != nil ||
+			!slices.Equal(awaiting, []string{f.name}) {
 			t.Fatalf("awaiting %v, %v; want %s", awaiting, err, f.name)
 		}
 		before := f.r.lease.dropCount.Load()
@@ -204,7 +205,9 @@ func TestAwaitAllCountsTheReplacedAfterIdleTime(t *testing.T) {
 		next := c.leader(old.name)
 		twin := old.r.id.record()
 		twin.NodeID = "00000000000000000000000000000001"
-		c.until("the old incarnation is replaced", func() bool { return next.r.join(context.Background(), twin) == nil })
+		c.until("the old incarnation is replaced", func() bool {
+			return next.r.join(context.Background(), twin) == nil
+		})
 		if old.r.Lease() != nil {
 			t.Fatal("the replaced incarnation has no lease; the test shows nothing")
 		}
@@ -266,7 +269,9 @@ func TestAwaitAllOpensBeforeItCounts(t *testing.T) {
 		}
 		leader.bound.Store(int64(testBound))
 		leader.opened.held.Store(0)
-		c.until("the others are done", func() bool { return leader.opened.OpenedIndex() >= out.Index && near.opened.OpenedIndex() >= out.Index })
+		c.until("the others are done", func() bool {
+			return leader.opened.OpenedIndex() >= out.Index && near.opened.OpenedIndex() >= out.Index
+		})
 		select {
 		case awaiting := <-result:
 			t.Fatalf("awaiting %v; the cut-off member has a lease under the bound that was just opened", awaiting)

@@ -245,7 +245,8 @@ func TestHungLeader(t *testing.T) {
 		wantKind(t, old.r.Lease(), rpc.KindNoLease)
 		released()
 		c.until("the hung node catches up", func() bool {
-			return old.r.Confirm(context.Background()) == nil && old.opened.OpenedIndex() >= out.Index && old.r.Lease() == nil
+			return old.r.Confirm(context.Background()) == nil && old.opened.OpenedIndex() >= out.Index &&
+				old.r.Lease() == nil
 		})
 		old.put("works again")
 	})
@@ -262,7 +263,8 @@ func TestFailingLeaderDisk(t *testing.T) {
 		wantKind(t, err, rpc.KindOutcomeUnknown, rpc.KindDisk)
 		next := c.leader(old.name)
 		next.put("after")
-		if rec, ok := next.opened.f.View().Get(fsm.KindSetting, "before"); !ok || next.opened.OpenedIndex() < out.Index {
+		if rec, ok := next.opened.f.View().Get(fsm.KindSetting, "before"); !ok ||
+			next.opened.OpenedIndex() < out.Index {
 			t.Fatalf("an acknowledged write is lost: %v", rec)
 		}
 		old.faults.set(nil, nil)
@@ -385,7 +387,8 @@ func TestForwardsLeaveAHungLeader(t *testing.T) {
 			for i := range limit + 1 {
 				wg.Go(func() { _, _ = f.r.Propose(ctx, f.txn(fmt.Sprint(f.name, i), []byte("x"))) })
 				c.until("a batch is on its way", func() bool {
-					return f.queued("forwards").Depth == min(i+1, limit) && f.queued("proposals").Depth == i+1-min(i+1, limit)
+					return f.queued("forwards").Depth == min(i+1, limit) &&
+						f.queued("proposals").Depth == i+1-min(i+1, limit)
 				})
 			}
 		}

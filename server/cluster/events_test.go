@@ -54,7 +54,9 @@ func TestEvents(t *testing.T) {
 		c.start()
 		old := c.settled()
 		leaderships := []string{EventElected, EventDeposed}
-		c.until("the leader says so", func() bool { return strings.HasSuffix(old.heard.of(leaderships...), EventElected) })
+		c.until("the leader says so", func() bool {
+			return strings.HasSuffix(old.heard.of(leaderships...), EventElected)
+		})
 
 		f := c.follower()
 		lease := []string{EventLeaseLost, EventLeaseRegained}
@@ -92,7 +94,9 @@ func TestEvents(t *testing.T) {
 		leader.faults.set(nil, nil)
 		close(hang)
 		c.waitForEvent(leader, EventDiskWell, disk...)
-		c.until("its leadership is over", func() bool { return strings.HasSuffix(leader.heard.of(leaderships...), EventDeposed) })
+		c.until("its leadership is over", func() bool {
+			return strings.HasSuffix(leader.heard.of(leaderships...), EventDeposed)
+		})
 		leader.faults.set(nil, errors.New("input/output error"))
 		_, _ = leader.r.Propose(context.Background(), leader.txn("failed", []byte("failed")))
 		c.until("every leadership that began has an end but the last", func() bool {

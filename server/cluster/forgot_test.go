@@ -97,7 +97,8 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 				c.start("node2", "node3")
 				c.until("they say whom they wait for", func() bool {
 					why := behind.r.Status().Reason
-					return strings.Contains(why, "1 of these nodes are back with their own data: node1") || strings.HasSuffix(why, "Start node1")
+					return strings.Contains(why, "1 of these nodes are back with their own data: node1") ||
+						strings.HasSuffix(why, "Start node1")
 				})
 				if forgets.r.raft.LeaderName() != "" || behind.r.raft.LeaderName() != "" {
 					t.Fatal("a leader was elected by a majority that forgot")
@@ -179,7 +180,9 @@ func TestRecover(t *testing.T) {
 			}
 		}
 		c.start()
-		c.until("the node says what is left to do", func() bool { return strings.Contains(last.r.Status().Reason, "operator recover") })
+		c.until("the node says what is left to do", func() bool {
+			return strings.Contains(last.r.Status().Reason, "operator recover")
+		})
 		for _, n := range c.nodes {
 			n.kill()
 		}
@@ -358,8 +361,11 @@ func TestFormingGoesOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		formed := raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}
-		err = errors.Join(log.SetUint64([]byte("CurrentTerm"), 2), log.StoreLogs([]*raft.Log{&formed, {Index: 2, Term: 2, Type: raft.LogNoop}, {Index: 3, Term: 2, Type: raft.LogBarrier}}), log.Close())
+		formed := raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration,
+			Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}
+		err = errors.Join(log.SetUint64([]byte("CurrentTerm"), 2),
+			log.StoreLogs([]*raft.Log{&formed, {Index: 2, Term: 2, Type: raft.LogNoop},
+				{Index: 3, Term: 2, Type: raft.LogBarrier}}), log.Close())
 		if err != nil {
 			t.Fatal(err)
 		}

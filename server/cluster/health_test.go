@@ -59,7 +59,8 @@ func TestDigestMinorityQuarantinesItself(t *testing.T) {
 				wantKind(t, bad.r.Confirm(context.Background()), rpc.KindQuarantined)
 				_, err := bad.r.Propose(context.Background(), bad.txn("x", []byte("x")))
 				wantKind(t, err, rpc.KindQuarantined)
-				if err := bad.r.raft.Snapshot().Error(); err == nil || !strings.Contains(err.Error(), "differs from the majority's") {
+				if err := bad.r.raft.Snapshot().Error(); err == nil ||
+					!strings.Contains(err.Error(), "differs from the majority's") {
 					t.Fatalf("a snapshot of a quarantined state: %v", err)
 				}
 				c.leader(bad.name).put("goes on")
@@ -186,7 +187,10 @@ func TestLeaderWithWrongClock(t *testing.T) {
 		c.lead(wrong)
 		var ran atomic.Bool
 		wrong.r.Schedule("never", func(context.Context) error { ran.Store(true); return nil })
-		c.until("the wrong clock is noticed", func() bool { s := wrong.r.Status(); return !s.ClockOK && s.Reason != "" })
+		c.until("the wrong clock is noticed", func() bool {
+			s := wrong.r.Status()
+			return !s.ClockOK && s.Reason != ""
+		})
 		for i := range 10 {
 			c.until("a write by the leader with the wrong clock", func() bool {
 				c.lead(wrong)

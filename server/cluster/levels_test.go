@@ -30,7 +30,8 @@ func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 		if err := f.r.SettleLevel(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if s := f.r.Levels(t.Context()); s.Level != level.Newest || s.Next != 0 || s.Held || s.Waiting != nil || s.Reason != "" {
+		if s := f.r.Levels(t.Context()); s.Level != level.Newest || s.Next != 0 || s.Held || s.Waiting != nil ||
+			s.Reason != "" {
 			t.Errorf("%+v", s)
 		}
 		if n := f.opened.f.View().Count(fsm.KindLevel); n != level.Newest-1 {
@@ -89,7 +90,8 @@ func TestLevelWaitsForOldNodes(t *testing.T) {
 		c.pass(1000 * time.Hour)
 		c.settled()
 		early := f.r.levelTxn(f.opened.f.View(), fsm.FirstLevel+1) // a record of a kind that node3 does not know
-		if _, err := f.r.Propose(t.Context(), early); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), "node3 runs release 1 (test)") || c.taken() {
+		if _, err := f.r.Propose(t.Context(), early); kms.CodeOf(err) != kms.CodeLevelNotTaken ||
+			!strings.Contains(err.Error(), "node3 runs release 1 (test)") || c.taken() {
 			t.Errorf("a record of the next level: %v", err)
 		}
 		_, err := f.r.TakeLevel(t.Context())
@@ -97,12 +99,14 @@ func TestLevelWaitsForOldNodes(t *testing.T) {
 			t.Errorf("taking the level: %v", err)
 		}
 		s := f.r.Levels(t.Context())
-		if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name || s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
+		if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name ||
+			s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
 			t.Errorf("%+v", s)
 		}
 		// Even a leader with outdated information does not raise the level, because it asks every member first.
 		leader := c.leader()
-		if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), true); rpc.KindOf(err) != rpc.KindRefused || c.taken() {
+		if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(),
+			true); rpc.KindOf(err) != rpc.KindRefused || c.taken() {
 			t.Errorf("the roll was not called: %v", err)
 		}
 	})
@@ -114,7 +118,8 @@ func TestLevelIsTakenAfterAWhile(t *testing.T) {
 		c.upgrade(old)
 		leader := c.leader()
 		s := leader.r.Levels(t.Context())
-		if left := time.Duration(s.Due-leader.r.LogNow()) * time.Millisecond; left < 23*time.Hour || left > 24*time.Hour || !strings.Contains(s.Reason, "24h") {
+		if left := time.Duration(s.Due-leader.r.LogNow()) * time.Millisecond; left < 23*time.Hour ||
+			left > 24*time.Hour || !strings.Contains(s.Reason, "24h") {
 			t.Errorf("%v are left: %+v", left, s)
 		}
 		c.pass(22 * time.Hour)
@@ -145,7 +150,8 @@ func TestHeldLevel(t *testing.T) {
 			t.Errorf("it was taken by itself: %v", err)
 		}
 		// A transaction that was planned before the level was held must fail.
-		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil || out.Status == fsm.Applied {
+		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil ||
+			out.Status == fsm.Applied {
 			t.Errorf("it was taken although it is held: %+v, %v", out, err)
 		}
 		index, err := f.r.TakeLevel(t.Context())
@@ -183,8 +189,11 @@ func TestOldReleasesAreRefused(t *testing.T) {
 		old.stop()
 		old.level = fsm.FirstLevel
 		old.start()
-		why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read what this cluster writes: install release %d or later there; node", fsm.NewestLevel)
-		c.until("the node that went back says why it is refused", func() bool { return strings.Contains(old.r.Status().Reason, why) })
+		why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read what this cluster writes: "+
+			"install release %d or later there; node", fsm.NewestLevel)
+		c.until("the node that went back says why it is refused", func() bool {
+			return strings.Contains(old.r.Status().Reason, why)
+		})
 
 		for _, n := range c.others(old) {
 			c.until(n.name+" refuses it, too", func() bool {
@@ -194,7 +203,8 @@ func TestOldReleasesAreRefused(t *testing.T) {
 		}
 		leader := c.leader()
 		applicant := old.r.id.record() // as if over a connection that was opened earlier
-		if err := leader.r.join(context.Background(), applicant); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), why) {
+		if err := leader.r.join(context.Background(), applicant); rpc.KindOf(err) != rpc.KindRefused ||
+			!strings.Contains(err.Error(), why) {
 			t.Errorf("a join: %v", err)
 		}
 	})

@@ -223,7 +223,9 @@ func TestUnexpectedNameNeedsAllow(t *testing.T) {
 		if _, err := leader.r.Allow(context.Background(), "node4"); err != nil {
 			t.Fatal(err)
 		}
-		c.until("the new node is a voter", func() bool { return len(leader.r.raft.Voters()) == 4 && fourth.r.Lease() == nil })
+		c.until("the new node is a voter", func() bool {
+			return len(leader.r.raft.Voters()) == 4 && fourth.r.Lease() == nil
+		})
 		fourth.put("x")
 	})
 }
@@ -342,7 +344,9 @@ func TestRemoveLeavesAMajority(t *testing.T) {
 		}
 		leader.put("still writes")
 		c.isolate(far.name, false)
-		c.until("the removal is done when it costs nothing", func() bool { return len(c.leader(near.name).r.raft.Servers()) == 2 })
+		c.until("the removal is done when it costs nothing", func() bool {
+			return len(c.leader(near.name).r.raft.Servers()) == 2
+		})
 		c.leader(near.name).put("with two")
 	})
 }
@@ -438,8 +442,9 @@ func TestMembersOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		for method, request := range map[string]any{
-			methodPropose: [][]byte{wire}, methodAdmin: adminRequest{Name: stranger.name}, methodAwait: uint64(1), methodMembers: empty{},
-			methodTerm: empty{}, methodOpened: uint64(1), methodPoll: pollRequest{Bound: 1000}, methodJoin: empty{},
+			methodPropose: [][]byte{wire}, methodAdmin: adminRequest{Name: stranger.name}, methodAwait: uint64(1),
+			methodMembers: empty{},
+			methodTerm:    empty{}, methodOpened: uint64(1), methodPoll: pollRequest{Bound: 1000}, methodJoin: empty{},
 		} {
 			want := rpc.KindNoMember
 			if method == methodPoll || method == methodJoin { // Only nodes may call these methods.

@@ -22,7 +22,8 @@ func TestTrusted(t *testing.T) {
 		key.KeyHash[0]++
 		id.NodeID = "00000000000000000000000000000000"
 		name.Name = "node9"
-		for what, p := range map[string]transport.Peer{"another key": key, "another incarnation": id, "another name": name} {
+		for what, p := range map[string]transport.Peer{"another key": key, "another incarnation": id,
+			"another name": name} {
 			if err := leader.r.Trusted(p); rpc.KindOf(err) != rpc.KindRefused {
 				t.Errorf("%s: %v", what, err)
 			}
@@ -30,7 +31,9 @@ func TestTrusted(t *testing.T) {
 		for _, n := range c.others(leader) {
 			c.isolate(n.name, true)
 		}
-		c.until("nobody is trusted by who hears nothing", func() bool { return rpc.KindOf(leader.r.Trusted(good)) == rpc.KindCannotConfirm })
+		c.until("nobody is trusted by who hears nothing", func() bool {
+			return rpc.KindOf(leader.r.Trusted(good)) == rpc.KindCannotConfirm
+		})
 	})
 }
 

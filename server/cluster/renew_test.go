@@ -69,7 +69,9 @@ func TestRenewedKeys(t *testing.T) {
 					before, _ := old.Load(n.name)
 					for _, other := range c.others(n) {
 						p.KeyHash = before.([32]byte)
-						c.until("the old key is refused", func() bool { return rpc.KindOf(other.r.id.Check(p)) == rpc.KindRefused })
+						c.until("the old key is refused", func() bool {
+							return rpc.KindOf(other.r.id.Check(p)) == rpc.KindRefused
+						})
 						p.KeyHash = *n.r.id.keyHash.Load()
 						if err := other.r.id.Check(p); err != nil {
 							t.Error(err)

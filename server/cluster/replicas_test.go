@@ -48,7 +48,9 @@ func TestReplicaServesWithoutAVote(t *testing.T) {
 			n.stop()
 			n.replica = replica
 			n.start()
-			c.until("its vote follows its setting", func() bool { return memberOf(t, c.leader(), n.name).Voter != replica })
+			c.until("its vote follows its setting", func() bool {
+				return memberOf(t, c.leader(), n.name).Voter != replica
+			})
 		}
 	})
 }

@@ -19,7 +19,8 @@ func TestStats(t *testing.T) {
 		leader.put("a")
 		c.until("the leader has heard of all", func() bool { return leader.r.Stats().Healthy == 3 })
 		s := leader.r.Stats()
-		if s.State != "Leader" || s.LastContact != 0 || s.Members != 3 || s.Voters != 3 || s.Sealed != 0 || s.Term == 0 || s.Commit == 0 ||
+		if s.State != "Leader" || s.LastContact != 0 || s.Members != 3 || s.Voters != 3 || s.Sealed != 0 ||
+			s.Term == 0 || s.Commit == 0 ||
 			s.LastLog < s.Commit || s.Applied > s.Commit || s.LeaderChanges == 0 {
 			t.Errorf("the leader: %+v", s)
 		}

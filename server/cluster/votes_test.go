@@ -60,7 +60,9 @@ func TestNeededVotesStay(t *testing.T) {
 		ctx := context.Background()
 		far, near := c.others(leader)[0], c.others(leader)[1]
 		c.isolate(far.name, true)
-		c.until("one member is out of contact", func() bool { return !leader.r.inContact(leader.r.leadership.Load(), far.r.nodeID) })
+		c.until("one member is out of contact", func() bool {
+			return !leader.r.inContact(leader.r.leadership.Load(), far.r.nodeID)
+		})
 		_, err := leader.r.SetVote(ctx, near.name, false)
 		wantKind(t, err, rpc.KindRefused)
 		for _, name := range []string{far.name, near.name} {
