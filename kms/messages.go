@@ -165,8 +165,11 @@ type (
 		Version      string `json:"version"`
 		Reason       string `json:"reason,omitempty"` // the reason why the node is not healthy
 		// whether the node was demoted; it has no vote until an operator promotes it
-		Demoted bool `json:"demoted,omitempty"`
-		Replica bool `json:"replica,omitzero"` // whether the node is configured as a replica, which has no vote
+		Demoted bool   `json:"demoted,omitempty"`
+		Replica bool   `json:"replica,omitzero"` // whether the node is configured as a replica, which has no vote
+		Site    string `json:"site,omitempty"`   // the node's site
+		// whether the node has no vote because a switchover or failover gave the votes to other nodes
+		Standby bool `json:"standby,omitempty"`
 	}
 
 	// MembersAnswer lists the nodes of the cluster.

@@ -258,6 +258,12 @@ var (
 		Name: "DemoteMember", Action: "lockstep:DemoteMember", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpTransferLeadership = op[TransferLeadershipRequest, TransferLeadershipAnswer](Operation{
 		Name: "TransferLeadership", Action: "lockstep:TransferLeadership", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
+	OpListSites = op[Empty, SitesAnswer](Operation{
+		Name: "ListSites", Action: "lockstep:ListSites", Source: sourceLockstep, Resource: ResourceCluster})
+	OpSetSiteBound = op[SetSiteBoundRequest, SitesAnswer](Operation{Name: "SetSiteBound",
+		Action: "lockstep:SetSiteBound", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
+	OpSwitchoverSite = op[SwitchoverSiteRequest, SitesAnswer](Operation{Name: "SwitchoverSite",
+		Action: "lockstep:SwitchoverSite", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpGetLevel = op[Empty, LevelAnswer](Operation{
 		Name: "GetLevel", Action: "lockstep:GetLevel", Source: sourceLockstep, Resource: ResourceCluster})
 	OpTakeLevel = op[Empty, LevelAnswer](Operation{
@@ -326,6 +332,7 @@ var keyOperations = []*Operation{
 	OpPutAuthMount, OpListAuthMounts, OpDeleteAuthMount,
 	OpGetSetting, OpPutSetting, OpLookupEvents, OpGetAuditCheckpoint, OpReadMembers, OpAllowMember, OpRemoveMember,
 	OpPromoteMember, OpDemoteMember, OpTransferLeadership,
+	OpListSites, OpSetSiteBound, OpSwitchoverSite,
 	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
 	OpResetKeyPolicy, OpListLockedKeys,
 	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,

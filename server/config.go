@@ -52,6 +52,8 @@ type Config struct {
 	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
 	Replica    bool     `yaml:"replica" help:"run as a replica, which has no vote and need not be listed in peers"`
 
+	Site string `yaml:"site" help:"the data center or zone of this node; nodes of one site may fail together"`
+
 	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
 
 	LevelSoak time.Duration `yaml:"level_soak" help:"how long all nodes run a new release before its level is taken"`

@@ -464,6 +464,21 @@ func (c *Client) TransferLeadership(ctx context.Context, r *kms.TransferLeadersh
 	return do[kms.TransferLeadershipAnswer](ctx, c, c.routes["TransferLeadership"][0], r, opts)
 }
 
+// ListSites lists the sites, and how far each is behind.
+func (c *Client) ListSites(ctx context.Context, opts ...Option) (*kms.SitesAnswer, error) {
+	return do[kms.SitesAnswer](ctx, c, c.routes["ListSites"][0], nil, opts)
+}
+
+// SetSiteBound sets how long the nodes of a site serve while they are cut off.
+func (c *Client) SetSiteBound(ctx context.Context, r *kms.SetSiteBoundRequest, opts ...Option) (*kms.SitesAnswer, error) {
+	return do[kms.SitesAnswer](ctx, c, c.routes["SetSiteBound"][0], r, opts)
+}
+
+// SwitchoverSite starts to move the votes and the leadership to a site. ListSites shows when that is done.
+func (c *Client) SwitchoverSite(ctx context.Context, r *kms.SwitchoverSiteRequest, opts ...Option) (*kms.SitesAnswer, error) {
+	return do[kms.SitesAnswer](ctx, c, c.routes["SwitchoverSite"][0], r, opts)
+}
+
 // GetLevel returns the cluster's format level and the progress of an upgrade.
 func (c *Client) GetLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer, error) {
 	return do[kms.LevelAnswer](ctx, c, c.routes["GetLevel"][0], nil, opts)

@@ -226,6 +226,11 @@ func clusterRoutes() []Route {
 			"Removes a node's vote until it is promoted again. The node keeps serving requests."),
 		opRoute(kms.OpTransferLeadership, "POST", "/v1/sys/transfer-leadership",
 			"Transfers leadership to the named node, or to the most suitable other node if none is named."),
+		opRoute(kms.OpListSites, "GET", "/v1/sys/sites", "Lists the sites, and how far each is behind."),
+		opRoute(kms.OpSetSiteBound, "PUT", "/v1/sys/sites/{site}/bound",
+			"Sets how long the nodes of a site serve while they are cut off."),
+		opRoute(kms.OpSwitchoverSite, "POST", "/v1/sys/sites/{site}/switchover",
+			"Starts to move the votes and the leadership to a site. ListSites shows when that is done."),
 		opRoute(kms.OpGetLevel, "GET", "/v1/sys/level",
 			"Returns the cluster's format level and the progress of an upgrade."),
 		opRoute(kms.OpTakeLevel, "POST", "/v1/sys/level/take",
@@ -280,6 +285,7 @@ const (
 	Unseal       = "Unseal"
 	CancelUnseal = "CancelUnseal"
 	NewRootKey   = "CreateRootAccessKey"
+	Failover     = "FailoverSite"
 	OpenAPI      = "OpenAPI"
 	Metrics      = "Metrics"
 
@@ -302,6 +308,8 @@ func SystemRoutes() []Route {
 		newSystemRoute[RootAccessKeyRequest, RootAccessKeyAnswer](NewRootKey, "POST", "/v1/sys/root-access-key",
 			"Replaces all access keys of the operator account's root with a new one. Requires a threshold of the "+
 				"key shares."),
+		newSystemRoute[ceremony.FailoverRequest, ceremony.FailoverAnswer](Failover, "POST", "/v1/sys/failover",
+			"Makes a site's nodes the voters while there is no leader. Requires a threshold of the key shares."),
 		newSystemRoute[ceremony.CollectRequest, ceremony.CollectAnswer](Collect, "POST", "/v1/sys/collect",
 			"Submits a holder's key share for a ceremony. Returns a ticket once the threshold is reached."),
 		newSystemRoute[ceremony.CancelCollectRequest, ceremony.Collection](CancelCollect, "POST",

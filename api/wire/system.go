@@ -24,6 +24,12 @@ type HealthAnswer struct {
 	Name       string  `json:"name"` // the name of this node
 	FIPS       bool    `json:"fips"` // whether FIPS 140-3 mode is on
 
+	Site string `json:"site,omitempty"` // the site of this node
+	// CutOff says whether this node has a site, is out of contact with the leader, and serves on its lease.
+	CutOff bool `json:"cut_off,omitempty"`
+	// ServesForSeconds is the time for which a node that is cut off will still serve.
+	ServesForSeconds float64 `json:"serves_for_seconds,omitempty"`
+
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
 

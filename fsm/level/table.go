@@ -33,6 +33,7 @@ var Table = []*Feature{
 	AuthMounts,
 	RevokedSessions,
 	TransitKeys,
+	Sites,
 }
 
 // These are the features of level 2.
@@ -96,6 +97,10 @@ var (
 // SeenTime adds the record of how much time the cluster has seen pass, and allows log time to be set back.
 var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level: fsm.ClockLevel,
 	Schemas: []string{"fsm.Clock"}}
+
+// Sites covers the sites of nodes, their revocation bounds, and the votes that a switchover or failover moves.
+var Sites = &Feature{Name: "Sites", Level: 3, Schemas: []string{"membership.Bounds", "fsm.FailoverID"},
+	Calls: []string{"site.list", "site.bound", "site.switchover", "site.await", "site.survey", "site.failover"}}
 
 // RestoreFence is the record that blocks new key material while a restore saves the state that it will replace.
 var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}

@@ -21,6 +21,7 @@ const (
 	KindResetKeyPolicy Kind = "reset-key-policy"
 	KindRestore        Kind = "snapshot-restore"
 	KindMerge          Kind = "snapshot-merge"
+	KindFailover       Kind = "site-failover"
 )
 
 // TicketPrefix begins every ticket. A ticket is a token that stands in for a threshold of key shares that a node has
