@@ -26,6 +26,8 @@ type (
 		Level *LevelAnswer `json:"level,omitempty"`
 		// Backup is the newest scheduled backup. It is absent if no node makes scheduled backups.
 		Backup *ceremony.BackupAnswer `json:"backup,omitempty"`
+		// Sites describes the sites. It is absent if no node has a site.
+		Sites *SitesAnswer `json:"sites,omitempty"`
 		// Minutes is the list of request statistics for each minute of the last hour, oldest first. The last minute is
 		// still in progress.
 		Minutes []Minute `json:"minutes"`

@@ -27,6 +27,18 @@ var Advice = map[string]string{
 	"needed": "look whether the missing nodes run and what their logs say, and keep their data directories",
 	"unwell": "look whether {} runs and what its log says",
 
+	"cut_off": "bring the link or the other site back; nothing else needs doing then. Do not restart these nodes: " +
+		"a restarted node does not serve until it hears a leader",
+	"site_no_leader": "if only the link is down, wait for it. If the site with the votes is lost, make sure that it " +
+		"stays off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
+	"site_away":   "bring the link or its nodes back, and it catches up by itself. Revocations do not reach it meanwhile",
+	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
+	"unfenced":    "stop these nodes, or let them reach the others, and keep clients away: revocations do not bind there",
+	"left_behind": "stop each such node, move its data directory aside and keep it, and bring over what only it has: " +
+		"'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it",
+	"unplaced":  "give each node the setting site, and restart one at a time",
+	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
+
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
 		"'lockstep operator reset-key-policy KEY'",
 	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +

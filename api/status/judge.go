@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -25,7 +26,7 @@ func (r *Report) Warn(check, format string, args ...any) {
 func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	for _, n := range r.Nodes {
-		if n.Health != nil {
+		if n.Health != nil && !isQuarantinedAtSite(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
 		}
 	}
@@ -33,6 +34,13 @@ func (r *Report) Judge(now time.Time) {
 		h := n.Health
 		if h == nil {
 			r.judgeUnreachable(n)
+			continue
+		}
+		if isQuarantinedAtSite(h) { // Whatever else it reports is about a state that the cluster has left.
+			if !r.isLeftBehind(h.Name) {
+				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
+				r.replaceLastAdvice("left_behind")
+			}
 			continue
 		}
 		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
@@ -46,6 +54,7 @@ func (r *Report) Judge(now time.Time) {
 		switch {
 		case h.Sealed && h.Initialized:
 			r.Warn("sealed", "%s is sealed", h.Name)
+		case isCutOff(h) && h.Reason == string(kms.CodeNoQuorum): // judgeCutOff reports it.
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}
@@ -56,7 +65,7 @@ func (r *Report) Judge(now time.Time) {
 				r.replaceLastAdvice("certificate")
 			}
 		}
-		if h.AppliedIndex+maxLagEntries < newest {
+		if h.AppliedIndex+maxLagEntries < newest && !h.CutOff {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
 		}
 		r.judgeNodeBackup(h)
@@ -71,11 +80,13 @@ func (r *Report) Judge(now time.Time) {
 	if len(versions) > 1 {
 		r.Warn("versions", "the nodes have different versions: %s", strings.Join(slices.Sorted(maps.Keys(versions)), ", "))
 	}
+	r.JudgeSites(now)
 	if r.Serves && !r.Writes {
 		r.Warn("no_quorum", "no node takes %s", "changes")
 	}
 	r.judgeLeaderless()
-	if r.Members > len(r.Nodes) {
+	// The operators of one site often cannot reach the other, whose nodes the leader vouches for.
+	if r.Members > len(r.Nodes) && len(r.sites()) < 2 {
 		r.Warn("addresses", "the cluster has %d members and only %s %s asked", r.Members,
 			text.Count(len(r.Nodes), "address"), text.Plural(len(r.Nodes), "was", "were"))
 	}
@@ -95,7 +106,8 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 			r.Warn("unheard", "%s hears of %.0f of %.0f members only", name, healthy, members)
 		}
 	}
-	if lease, ok := s.Value("lockstep_lease_remaining_seconds"); ok && n.Health.CanServeCrypto && lease < s.Sum("lockstep_revocation_bound_seconds")/2 {
+	if lease, ok := s.Value("lockstep_lease_remaining_seconds"); ok && n.Health.CanServeCrypto &&
+		!n.Health.CutOff && lease < s.Sum("lockstep_revocation_bound_seconds")/2 {
 		r.Warn("no_lease", "%s stops serving cryptography in %.0f s: it does not hear of the leader", name, lease)
 	}
 	s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
@@ -168,9 +180,9 @@ const (
 func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	for _, m := range members {
 		switch {
-		case m.Voter && m.Replica:
+		case m.Voter && m.Replica && m.Site == "": // A switchover or failover gives votes to the replicas of a site.
 			r.Warn("voting_replica", "%s is set to be a replica, but still votes", m.Name)
-		case m.Voter, m.Replica:
+		case m.Voter, m.Replica, m.Standby:
 		case m.Demoted:
 			r.Warn("no_vote", "%s has no vote: an operator took it", m.Name)
 		default:

@@ -18,7 +18,7 @@ func (r *Report) replaceLastAdvice(check string) {
 func (r *Report) hasLeader() bool {
 	return slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
 		h := n.Health
-		return h != nil && (h.Leader || h.LeaderName != "" || h.CanWrite)
+		return h != nil && !h.CutOff && (h.Leader || h.LeaderName != "" || h.CanWrite)
 	})
 }
 
@@ -41,16 +41,27 @@ func (r *Report) judgeUnreachable(n *Reported) {
 	switch {
 	case strings.Contains(n.Error, "certificate has expired"):
 		r.replaceLastAdvice("certificate")
-	case !r.hasLeader(), r.mostNodesUnreachable():
+	case !r.hasLeader(), r.mostNodesUnreachable(), r.mayMissSite():
 		r.replaceLastAdvice("needed")
 	}
 }
 
 // judgeLeaderless warns if nodes of an initialized cluster respond but none of them knows of a leader.
 func (r *Report) judgeLeaderless() {
-	initialized := func(n *Reported) bool { return n.Health != nil && n.Health.Initialized }
+	initialized := func(n *Reported) bool {
+		return n.Health != nil && n.Health.Initialized && !isQuarantinedAtSite(n.Health)
+	}
 	if !r.hasLeader() && slices.ContainsFunc(r.Nodes, initialized) {
-		r.Warn("no_leader", "no node that answers knows of a leader: %s", "the majority may be lost")
+		r.WarnLeaderless()
+	}
+}
+
+// WarnLeaderless warns that no leader is known. With sites it never advises a recovery, because the voters may be
+// running behind a broken link.
+func (r *Report) WarnLeaderless() {
+	r.Warn("no_leader", "no node that answers knows of a leader: %s", "the majority may be lost")
+	if r.spansSites() {
+		r.replaceLastAdvice("site_no_leader")
 	}
 }
 
@@ -61,7 +72,7 @@ func (r *Report) JudgeUnasked(members []kms.Member) {
 			return n.Addr == m.APIAddr || n.Health != nil && n.Health.Name == m.Name
 		})
 		switch {
-		case asked:
+		case asked, r.isAway(m.Name):
 		case !m.Healthy:
 			r.Warn("unwell", "%s is not well: %s", m.Name, cmp.Or(m.Reason, "no leader tells of it"))
 		case m.Sealed:

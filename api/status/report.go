@@ -36,6 +36,9 @@ type Report struct {
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest scheduled backup; nil if no node makes any
+
+	// Sites is nil without sites, or if they could not be listed. Set it before calling Judge.
+	Sites *kms.SitesAnswer `json:"sites,omitempty"`
 }
 
 // Node holds the status that a node reports to unauthenticated callers.
@@ -53,8 +56,12 @@ func (n *Node) State() string {
 		return "no answer"
 	case !h.Initialized:
 		return "not initialized"
+	case isQuarantinedAtSite(h):
+		return h.Reason
 	case h.Sealed:
 		return fmt.Sprintf("sealed (%d/%d)", n.SealStatus.Progress, n.SealStatus.Threshold)
+	case isCutOff(h):
+		return "cut off"
 	}
 	return "unsealed"
 }

@@ -25,7 +25,7 @@ func (a commands) doctor() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
 		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state, certificates, free space,
-the audit trail, key shares, backups, versions and levels, voters and fault tolerance. It names keys that
+the audit trail, key shares, backups, versions and levels, voters, sites and fault tolerance. It names keys that
 nobody can manage. It suggests a fix for each problem, and lists the checks that your identity has no access to.
 
 It also lists what the cluster misses of the checklist for production: separate machines, synchronized clocks, no
@@ -69,7 +69,7 @@ Exit status 1 if it finds a problem.`,
 	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
-		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys"))
+		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, config, token string) (*statuscmd.Diagnosis, error) {
@@ -151,6 +151,7 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	for _, text := range d.Hidden {
 		fmt.Fprintf(w, "? not looked at: %s\n", text)
 	}
+	statuscmd.AppendSites(w, d.Sites)
 	if len(d.Checklist) > 0 {
 		fmt.Fprintln(w, "\nBefore production:")
 	}

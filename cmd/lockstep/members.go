@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -35,16 +36,21 @@ func (a commands) operatorMembers() *cobra.Command {
 				return err
 			}
 			return a.Print(answer, func(w io.Writer) {
-				cli.Row(w, "NAME", "ADDRESS", "VOTER", "LEADER", "SEALED", "HEALTHY", "INDEX", "VERSION", "REASON")
+				row := statuscmd.SiteRows(w,
+					slices.ContainsFunc(answer.Members, func(m kms.Member) bool { return m.Site != "" }))
+				row("NAME", "SITE", "ADDRESS", "VOTER", "LEADER", "SEALED", "HEALTHY", "INDEX", "VERSION", "REASON")
 				cli.Spare(w, "INDEX", "VERSION")
 				for _, m := range answer.Members {
-					if m.Reason == "" && m.Replica {
+					if m.Reason == "" && m.Standby {
+						m.Reason = "standby"
+					}
+					if m.Reason == "" && m.Replica && (!m.Voter || m.Site == "") {
 						m.Reason = "replica"
 					}
 					if m.Reason == "" && m.Demoted {
 						m.Reason = "demoted"
 					}
-					cli.Row(w, m.Name, m.APIAddr, m.Voter, m.Leader, m.Sealed, m.Healthy, m.AppliedIndex, m.Version,
+					row(m.Name, m.Site, m.APIAddr, m.Voter, m.Leader, m.Sealed, m.Healthy, m.AppliedIndex, m.Version,
 						cli.Advice(w, m.Reason))
 				}
 			})
@@ -184,7 +190,7 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	}
 	// If the old node is a voter, wait until the new node is a voter too. If the old node is a replica, the new node
 	// only has to be healthy and unsealed.
-	replica := hasMember(answer, old, func(m kms.Member) bool { return m.Replica && !m.Voter })
+	replica := hasMember(answer, old, func(m kms.Member) bool { return (m.Replica || m.Standby) && !m.Voter })
 	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica }) {
 			return fmt.Errorf("%s is a replica and cannot take over a vote, so %s stays; restart it without the setting replica", next, old)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/internal/text"
@@ -30,7 +31,7 @@ func (a commands) operator() *cobra.Command {
 seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
-		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
+		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
 		statuscmd.ReportCommand(a.App), a.operatorSnapshot(), a.operatorRootKey(),
 		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
 		a.operatorFsck(), a.operatorRecover()))
@@ -326,6 +327,10 @@ func (a commands) health() *cobra.Command {
 			if err := a.Print(h, func(w io.Writer) {
 				cli.Pairs(w, "NODE", h.Name, "LEADER", h.LeaderName, "CRYPTO", h.CanServeCrypto, "WRITES", h.CanWrite, "INDEX", h.AppliedIndex,
 					"LAG", fmt.Sprintf("%.1fs", h.LagSeconds), "REASON", h.Reason, "FIPS MODE", h.FIPS, "VERSION", h.Version)
+				cli.NonZeroPairs(w, "SITE", h.Site)
+				if h.CutOff {
+					cli.Row(w, "CUT OFF", "serves for another "+status.Span(h.ServesForSeconds))
+				}
 				if h.Level != nil {
 					statuscmd.PrintLevelRows(w, h.Level)
 				}

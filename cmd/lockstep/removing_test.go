@@ -14,7 +14,7 @@ import (
 // harmless lists the last words of commands that remove nothing. Any other command counts as destructive, so a new
 // command must be added here or to the page.
 var harmless = strings.Fields(`
-	bind identity man recipient setup
+	bind bound identity kill man recipient setup switchover
 	activate add add-client-id add-user allow assume-role attach attached auto-unseal aws ca cancel-deletion
 	checkpoint close connect create deactivate decapsulate decrypt derive-shared-secret describe disable disconnect
 	doctor enable encapsulate encrypt entities explain find fsck generate-data-key generate-data-key-pair

@@ -336,7 +336,7 @@ func (d *cluster) client(i int) *client.Client {
 // firstSealed returns the index of the first node that reports being sealed.
 func (d *cluster) firstSealed(ctx context.Context) (int, bool) {
 	for i := range d.opts.nodes {
-		if h, err := d.client(i).Health(ctx); err == nil && h.Initialized && h.Sealed {
+		if h, err := d.client(i).Health(ctx); err == nil && h.Initialized && h.Sealed && !isLeftBehind(h) {
 			return i, true
 		}
 	}
@@ -345,7 +345,7 @@ func (d *cluster) firstSealed(ctx context.Context) (int, bool) {
 
 func (d *cluster) allReady(ctx context.Context) bool {
 	for i := range d.opts.nodes {
-		if h, err := d.client(i).Health(ctx); err != nil || !h.CanServeCrypto {
+		if h, err := d.client(i).Health(ctx); err != nil || !h.CanServeCrypto && !isLeftBehind(h) {
 			return false
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,9 +16,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// controlPath returns the path of the Unix socket through which 'dev restart' and 'dev unseal' reach the dev cluster
+// controlPath returns the path of the Unix socket through which the subcommands of 'dev' reach the dev cluster
 // that runs on basePort. The socket is in a folder that only this user can access. Each connection carries one
-// request, "restart N\n" or "unseal SHARE...\n", and one response line that starts with "ok " or "error ".
+// line, "restart N...", "kill N..." or "unseal SHARE...", and one response that starts with "ok " or "error ".
 func controlPath(basePort int) (string, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("lockstep-dev-control-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -100,40 +100,27 @@ func (d *cluster) handleControlRequest(ctx context.Context, line string) (string
 	if len(words) > 1 && words[0] == "unseal" {
 		return d.applyNewShares(ctx, words[1:])
 	}
-	if len(words) != 2 || words[0] != "restart" {
+	if len(words) < 2 || words[0] != "restart" && words[0] != "kill" {
 		return "", errors.New("the request is not understood")
 	}
-	n, err := strconv.Atoi(words[1])
+	nodes, err := d.resolveNodes(words[1:])
 	if err != nil {
-		return "", errors.New("the request is not understood")
-	}
-	if n < 0 || n >= d.opts.nodes {
-		return "", fmt.Errorf("there is no node %d; the nodes are 0 to %d", n, d.opts.nodes-1)
-	}
-	if err := d.start(n); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 45*time.Second)
-	defer cancel()
-	if err := d.unsealNode(ctx, n); err != nil {
-		return "", err
+	if words[0] == "kill" {
+		return d.kill(nodes)
 	}
-	if err := d.writeEnv(); err != nil {
-		return "", err
-	}
-	answer := fmt.Sprintf("node-%d is up again and unsealed", n)
-	d.printEvent("%s", answer)
-	return answer, nil
+	return d.restart(ctx, nodes)
 }
 
 // unsealNode waits until node n can serve, and submits shares whenever the node is sealed. Without a running
 // majority, even an unsealed node cannot serve. In that case unsealNode waits until ctx ends, and returns an error
-// with the reason that the node gives.
+// with the reason that the node gives. It does not wait for a node that a failover left behind.
 func (d *cluster) unsealNode(ctx context.Context, n int) error {
 	for {
 		h, err := d.client(n).Health(ctx)
 		switch {
-		case err == nil && h.CanServeCrypto:
+		case err == nil && (h.CanServeCrypto || isLeftBehind(h)):
 			return nil
 		case err == nil && h.Initialized && h.Sealed:
 			// Other errors are ignored. A share that another attempt has already delivered is refused as a duplicate,
@@ -169,11 +156,11 @@ func sendControlRequest(ctx context.Context, basePort int, request string) (stri
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	fmt.Fprintln(conn, request)
-	line, err := bufio.NewReader(conn).ReadString('\n')
-	if err != nil {
+	response, err := io.ReadAll(conn)
+	if err != nil || len(response) == 0 {
 		return "", errors.New("'lockstep dev' ended before it answered")
 	}
-	line = strings.TrimSpace(line)
+	line := strings.TrimSpace(string(response))
 	if text, ok := strings.CutPrefix(line, "error "); ok {
 		return "", errors.New(text)
 	}

@@ -15,7 +15,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -35,6 +34,7 @@ const defaultPort = 8200 // API port of the first node
 type options struct {
 	nodes     int // number of voters, until runDev adds the replicas to it
 	replicas  int
+	sites     int
 	basePort  int
 	dataDir   string
 	envFile   string
@@ -56,13 +56,20 @@ and that the unseal shares are stored in a file next to the data.
 
 The nodes take the settings of the groups backup, limits, log and raft from the environment, such as LOCKSTEP_BACKUP_TO.
 
+With --sites the nodes are at the sites a, b, c and so on. Of two sites, a has the voters and b as many replicas.
+Three or more sites share the voters. The env file then also has LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so on.
+
 With --data the cluster is kept: the next start with the same folder brings it back and unseals it.
 Otherwise it uses a temporary folder that is removed on exit.`,
 		Example: `  lockstep dev
   lockstep dev --data ./devdata --env-file ./devdata/env
+  lockstep dev --sites 2
   lockstep dev restart 0`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.resolveLayout(cmd.Flags().Changed); err != nil {
+				return err
+			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
 			out := nonblock.New(cmd.OutOrStdout(), nil) // The cluster keeps running even if nobody reads its output.
@@ -73,6 +80,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes, 1 to 7")
 	f.IntVar(&o.replicas, "replicas", 0, "number of further nodes that serve and have no vote, up to 50")
+	f.IntVar(&o.sites, "sites", 0, "number of sites to spread the nodes over")
 	f.StringVar(&o.dataDir, "data", "", "folder that keeps the cluster (default: a temporary one)")
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
@@ -80,23 +88,9 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f.BoolVar(&o.vault, "vault", false, "also serve Vault's HTTP API, 200 ports above each node's API")
 	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; peers use the port 100 above")
 
-	cmd.AddCommand(unsealCommand(&o), &cobra.Command{
-		Use:   "restart N",
-		Short: "Start node N (0-based) of the running dev cluster again and unseal it",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			n, err := strconv.Atoi(args[0])
-			if err != nil || n < 0 {
-				return cli.UsageErrorf("%q is not a node number; the first node is 0", args[0])
-			}
-			answer, err := sendControlRequest(cmd.Context(), o.basePort, fmt.Sprint("restart ", n))
-			if err != nil {
-				return err
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), answer)
-			return nil
-		},
-	})
+	cmd.AddCommand(unsealCommand(&o),
+		nodesCommand(&o, "kill", "Kill node N (0-based) of the running dev cluster, and keep its data"),
+		nodesCommand(&o, "restart", "Start node N (0-based) of the running dev cluster again and unseal it"))
 	return cmd
 }
 
@@ -106,6 +100,12 @@ func (o *options) check() error {
 		return cli.UsageErrorf("--nodes is between 1 and 7")
 	case o.replicas < 0 || o.replicas > 50:
 		return cli.UsageErrorf("--replicas is between 0 and 50")
+	case o.sites < 0 || o.sites > 7:
+		return cli.UsageErrorf("--sites is between 1 and 7")
+	case o.sites > max(o.nodes, 2):
+		return cli.UsageErrorf("each of %d sites needs a voter: add --nodes %[1]d", o.sites)
+	case o.sites == 2 && o.replicas == 0:
+		return cli.UsageErrorf("with --sites 2, site b consists of the replicas: --replicas is at least 1")
 	case o.basePort < 1024 || o.basePort+100+all > 65535:
 		return cli.UsageErrorf("--base-port is between 1024 and %d", 65535-100-all)
 	case o.vault && o.basePort+200+all > 65535:
@@ -153,7 +153,11 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	if err := d.writeEnv(); err != nil {
 		return err
 	}
-	d.printWelcome(out, time.Since(begin))
+	if o.sites > 1 {
+		d.printSitesWelcome(ctx, out, time.Since(begin))
+	} else {
+		d.printWelcome(out, time.Since(begin))
+	}
 	d.printEvents(ctx, out)
 	fmt.Fprintln(out, "\nStopping the nodes.")
 	return nil
@@ -206,7 +210,7 @@ func (d *cluster) initialize(ctx context.Context) error {
 			for _, share := range answer.Shares {
 				secrets.Shares = append(secrets.Shares, string(share))
 			}
-			return d.saveSecrets(secrets)
+			return errors.Join(d.saveLayout(), d.saveSecrets(secrets))
 		}
 		if died := d.firstExitError(); died != nil {
 			return died

@@ -55,6 +55,9 @@ dev: true
 		if d.opts.vault {
 			text += "vault_listen: " + d.vaultAddr(i) + "\n"
 		}
+		if site := d.siteOf(i); site != "" {
+			text += "site: " + site + "\n"
+		}
 		if i >= d.opts.nodes-d.opts.replicas {
 			text += "replica: true\n"
 		}
@@ -97,7 +100,7 @@ func (d *cluster) environment() [][2]string {
 		{"AWS_SECRET_ACCESS_KEY", s.SecretAccessKey},
 		{"AWS_REGION", d.opts.regions[0]},
 		{"AWS_DEFAULT_REGION", d.opts.regions[0]}, // read by boto3 and older clients
-	}, d.vaultEnvironment()...)
+	}, append(d.vaultEnvironment(), d.siteEnvironment()...)...)
 }
 
 // vaultEnvironment returns the variables that --vault adds to the env file.

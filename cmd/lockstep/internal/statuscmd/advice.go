@@ -13,6 +13,7 @@ import (
 type Diagnosis struct {
 	Findings []kms.Finding     `json:"findings"`
 	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil if the caller may not list the members
+	Sites    *kms.SitesAnswer  `json:"sites,omitempty"`   // nil without sites, or if they cannot be listed
 	// Hidden describes each check that could not be run, and what that check needs.
 	Hidden []string `json:"hidden"`
 	// Checklist has the items of the checklist for production that the cluster misses.
@@ -27,15 +28,28 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if err != nil {
 		return nil, err
 	}
-	r.Judge(time.Now())
 	d := &Diagnosis{Hidden: []string{}}
+	if hidden := c.addSites(ctx, r); hidden != "" {
+		d.Hidden = append(d.Hidden, hidden)
+	}
+	d.Sites = r.Sites
+	r.Judge(time.Now())
 	for _, n := range r.Nodes {
 		if n.Health != nil && n.Sample == nil {
 			d.Hidden = append(d.Hidden, n.Health.Name+": disks, memory, audit trail, certificates and keys: they "+
 				"need the node's metrics_token (--metrics-token, LOCKSTEP_METRICS_TOKEN)")
 		}
 	}
-	to, err := a.Connect()
+	addrs := a.Addrs()
+	if r.HasSites() {
+		if !r.Writes { // Each further check would wait for a leader in vain.
+			d.Hidden = append(d.Hidden, "votes, audit files, key shares and key policies: no node takes changes")
+			d.Findings, d.Checklist = append([]kms.Finding{}, r.Findings...), openItems(r, nil)
+			return d, nil
+		}
+		addrs = bestAddrs(r)
+	}
+	to, err := a.ConnectTo(addrs)
 	if err != nil {
 		return nil, err
 	}

@@ -31,10 +31,13 @@ func printClusterStatus(w io.Writer, s *kms.ClusterStatusAnswer) {
 	cli.Pairs(w, "CRYPTO", s.Serves, "WRITES", s.Writes, "BACKUP", formatBackup(s.Backup, time.Now()),
 		"LAST HOUR", fmt.Sprintf("%s, %d refused, %d failed", text.Count(all, "call"), refused, failed))
 	fmt.Fprintln(w)
-	cli.Row(w, "NODE", "HEALTHY", "SEALED", "LEADS", "AUDIT", "DISK LASTS", "VERSION")
+	row := SiteRows(w, s.Sites != nil)
+	row("NODE", "SITE", "HEALTHY", "SEALED", "LEADS", "AUDIT", "DISK LASTS", "VERSION")
 	for _, n := range s.Nodes {
-		cli.Row(w, n.Member.Name, n.Member.Healthy, n.Member.Sealed, n.Member.Leader, n.Audit, n.DiskLasts, n.Member.Version)
+		m := n.Member
+		row(m.Name, m.Site, m.Healthy, m.Sealed, m.Leader, n.Audit, n.DiskLasts, m.Version)
 	}
+	AppendSites(w, s.Sites)
 	for _, f := range s.Findings {
 		fmt.Fprintf(w, "\n! %s\n  %s\n", f.Text, f.Advice)
 	}

@@ -24,7 +24,7 @@ func (c *commands) status() *cobra.Command {
 		Use: "status", Short: "Show the cluster at a glance, and what is wrong with it", Args: cobra.NoArgs,
 		Long: `Shows each node's role, health, lease, lag, audit trail, disks, keys and backups, and warns about problems.
 Health needs no identity. The details from metrics need the nodes' metrics_token, except on development nodes.
-With an identity that may list the members, it also warns of those whose address was not given.
+With an identity that may list the members, it also warns of those whose address was not given, and shows the sites.
 Exit status 1 when no node can serve cryptography. For just health and unseal progress, use
 'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
@@ -33,12 +33,16 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			if err != nil {
 				return err
 			}
+			hidden := c.addSites(cmd.Context(), r)
 			r.Judge(time.Now())
 			members := c.members(cmd.Context(), r)
 			r.JudgeUnasked(members)
 			err = c.Print(r, func(w io.Writer) {
 				printReport(w, r)
-				if members == nil && r.Members == 0 {
+				if hidden != "" {
+					fmt.Fprintf(w, "\n? not looked at: %s\n", hidden)
+				}
+				if members == nil && r.Sites == nil && r.Members == 0 {
 					fmt.Fprint(w, "\n"+membersUnknownNote)
 				}
 			})
@@ -51,7 +55,7 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			return nil
 		},
 	}
-	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers"))
+	return c.addFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "ListSites"))
 }
 
 const membersUnknownNote = `Only these addresses were asked, so other members may be down. Name every node
@@ -71,7 +75,7 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	}
 	var unsealed []string
 	for _, n := range r.Nodes {
-		if h := n.Health; h != nil && h.Initialized && !h.Sealed {
+		if h := n.Health; h != nil && h.Initialized && !h.Sealed && (h.Site == "" || h.CanWrite) {
 			unsealed = append(unsealed, n.Addr)
 		}
 	}
@@ -137,13 +141,15 @@ func printReport(w io.Writer, r *status.Report) {
 		cli.Row(w, "AUTO-UNSEAL", text)
 	}
 	fmt.Fprintln(w)
-	cli.Row(w, "NODE", "ADDRESS", "STATE", "LEADS", "CRYPTO", "WRITES", "LEASE", "LAG", "INDEX", "AUDIT", "DISK LASTS", "VERSION")
+	row := SiteRows(w, r.HasSites())
+	row("NODE", "SITE", "ADDRESS", "STATE", "LEADS", "CRYPTO", "WRITES", "LEASE", "LAG", "INDEX", "AUDIT",
+		"DISK LASTS", "VERSION")
 	cli.Spare(w, "INDEX", "LEADS", "DISK LASTS", "LEASE", "VERSION", "LAG", "AUDIT")
 	hidden := false
 	for _, n := range r.Nodes {
 		h := n.Health
 		if h == nil {
-			cli.Row(w, "-", n.Addr, n.State(), "-", "-", "-", "-", "-", "-", "-", "-", "-")
+			row("-", "-", n.Addr, n.State(), "-", "-", "-", "-", "-", "-", "-", "-", "-")
 			continue
 		}
 		lease, trail, left := "-", "-", "-"
@@ -152,9 +158,10 @@ func printReport(w io.Writer, r *status.Report) {
 		} else {
 			hidden = true
 		}
-		cli.Row(w, h.Name, n.Addr, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, lease, formatLag(h),
+		row(h.Name, h.Site, n.Addr, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, lease, formatLag(h),
 			h.AppliedIndex, trail, left, h.Version)
 	}
+	AppendSites(w, r.Sites)
 	if len(r.Warnings) > 0 {
 		fmt.Fprintln(w)
 		for _, text := range r.Warnings {
@@ -167,4 +174,10 @@ func printReport(w io.Writer, r *status.Report) {
 	}
 }
 
-func formatSeconds(s float64) string { return fmt.Sprintf("%.1fs", s) }
+// formatSeconds uses larger units beyond an hour, which the lease of a site may last.
+func formatSeconds(s float64) string {
+	if s > time.Hour.Seconds() {
+		return status.Span(s)
+	}
+	return fmt.Sprintf("%.1fs", s)
+}

@@ -1,0 +1,183 @@
+package status
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// maxSiteLagSeconds is how far a site may be behind without a warning, as in the alert LockstepSiteBehind.
+const maxSiteLagSeconds = 30
+
+// HasSites reports whether any node is known to have a site.
+func (r *Report) HasSites() bool {
+	return len(r.sites()) > 0 ||
+		slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health != nil && n.Health.Site != "" })
+}
+
+func (r *Report) sites() []kms.Site {
+	if r.Sites == nil {
+		return nil
+	}
+	return r.Sites.Sites
+}
+
+// isLeftBehind reports whether a failover left the named node out.
+func (r *Report) isLeftBehind(name string) bool {
+	return slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return slices.Contains(s.LeftBehind, name) })
+}
+
+// isAway reports whether the named node's whole site is out of contact. One finding then covers all its nodes.
+func (r *Report) isAway(name string) bool {
+	return slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return s.Away && slices.Contains(s.Nodes, name) })
+}
+
+// mayMissSite reports whether a node that does not respond may belong to a site that is cut off or lost. Such a node
+// must not be removed: it returns with the link, or has changes that no other node has.
+func (r *Report) mayMissSite() bool {
+	return r.HasSites() && (r.Sites == nil ||
+		slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return s.Away || len(s.LeftBehind) > 0 }))
+}
+
+// spansSites reports whether the cluster may have a second site. With only one, no site can take over.
+func (r *Report) spansSites() bool {
+	return r.HasSites() && (len(r.sites()) != 1 || len(r.Sites.Unplaced) > 0)
+}
+
+// judgeCutOff warns about the nodes that serve without a leader, in one finding for each site.
+func (r *Report) judgeCutOff() {
+	var order []string
+	names, left := map[string][]string{}, map[string]float64{}
+	for _, n := range r.Nodes {
+		h := n.Health
+		if h == nil || !isCutOff(h) {
+			continue
+		}
+		if names[h.Site] == nil {
+			order, left[h.Site] = append(order, h.Site), h.ServesForSeconds
+		}
+		names[h.Site], left[h.Site] = append(names[h.Site], h.Name), min(left[h.Site], h.ServesForSeconds)
+	}
+	for _, site := range order {
+		r.Warn("cut_off", "%s at site %s %s for another %s", strings.Join(names[site], ", "), site,
+			text.Plural(len(names[site]), "is cut off, and serves", "are cut off, and serve"), Span(left[site]))
+	}
+}
+
+func isCutOff(h *wire.HealthAnswer) bool { return h.CutOff && h.CanServeCrypto }
+
+// isQuarantinedAtSite reports whether a node looks as it does after a failover has left it behind.
+func isQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.Reason == "quarantined" }
+
+// JudgeSites adds only the warnings about sites. Judge includes them.
+func (r *Report) JudgeSites(now time.Time) {
+	r.judgeCutOff()
+	if r.Sites == nil {
+		return
+	}
+	for _, s := range r.Sites.Sites {
+		r.judgeSite(s, now)
+	}
+	if names := r.Sites.Unplaced; len(names) > 0 {
+		r.Warn("unplaced", "%s %s no site", strings.Join(names, ", "), text.Plural(len(names), "has", "have"))
+	}
+	if r.Sites.Switching {
+		r.Warn("switching", "the votes are still moving after %s", "a switchover or failover")
+	}
+}
+
+func (r *Report) judgeSite(s kms.Site, now time.Time) {
+	if len(s.Unfenced) > 0 {
+		r.Warn("unfenced", "%s at site %s may not know of the failover, and may still serve",
+			strings.Join(s.Unfenced, ", "), s.Name)
+	}
+	switch {
+	case len(s.LeftBehind) > 0:
+		r.Warn("left_behind", "a failover left %s at site %s behind", strings.Join(s.LeftBehind, ", "), s.Name)
+	case r.Sites.Leader == "": // Only a leader knows how the sites are.
+	case s.Away && s.ServesUntil != nil && s.ServesUntil.After(now):
+		r.Warn("site_away", "site %s is away (behind: %s), and may serve for another %s", s.Name, Behind(s),
+			Span(s.ServesUntil.Sub(now).Seconds()))
+	case s.Away:
+		r.Warn("site_away", "site %s is away (behind: %s)", s.Name, Behind(s))
+	case s.BehindEntries > maxLagEntries || s.BehindSeconds > maxSiteLagSeconds:
+		r.Warn("site_behind", "site %s is behind: %s", s.Name, Behind(s))
+	}
+}
+
+// Behind describes how far a site is behind, in log entries and in time.
+func Behind(s kms.Site) string {
+	switch {
+	case s.BehindEntries >= 0:
+		return fmt.Sprintf("%d %s, %s", s.BehindEntries, text.Plural(s.BehindEntries, "entry", "entries"),
+			Span(s.BehindSeconds))
+	case s.BehindSeconds > 0:
+		return Span(s.BehindSeconds)
+	}
+	return "unknown"
+}
+
+// SiteState describes one of the sites in a word or two.
+func SiteState(all *kms.SitesAnswer, s kms.Site) string {
+	switch {
+	case len(s.Unfenced) > 0 && s.Up == 0:
+		return "unfenced"
+	case len(s.LeftBehind) > 0 && s.Up == 0:
+		return "left behind"
+	case s.Away:
+		return "away"
+	case all.Leader == "":
+		return "cut off"
+	case s.Leads:
+		return "leads"
+	}
+	return "follows"
+}
+
+// SiteUp says how many of a site's nodes are up. Only a leader knows that.
+func SiteUp(all *kms.SitesAnswer, s kms.Site) string {
+	nodes := len(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Nodes, s.LeftBehind)))))
+	if all.Leader == "" {
+		return fmt.Sprintf("? of %d", nodes)
+	}
+	return fmt.Sprintf("%d of %d", s.Up, nodes)
+}
+
+// SiteTolerance says in a sentence which site's loss would cost the majority. That is no finding, because one of two
+// sites always has the majority.
+func SiteTolerance(all *kms.SitesAnswer) string {
+	var critical []string
+	for _, s := range all.Sites {
+		if s.Critical {
+			critical = append(critical, s.Name)
+		}
+	}
+	if len(critical) > 0 {
+		return fmt.Sprintf("Without site %s there is no majority.", strings.Join(critical, " or "))
+	}
+	return "No single site is needed for the majority."
+}
+
+// Span formats seconds in at most two units, such as 0.4s, 1m30s or 6d23h. It rounds down from a minute on.
+func Span(seconds float64) string {
+	whole := int64(seconds)
+	for _, u := range []struct {
+		size, part     int64
+		name, partName string
+	}{{86400, 3600, "d", "h"}, {3600, 60, "h", "m"}, {60, 1, "m", "s"}} {
+		if whole < u.size {
+			continue
+		}
+		if parts := whole % u.size / u.part; parts > 0 {
+			return fmt.Sprintf("%d%s%d%s", whole/u.size, u.name, parts, u.partName)
+		}
+		return fmt.Sprintf("%d%s", whole/u.size, u.name)
+	}
+	return fmt.Sprintf("%gs", math.Round(seconds*10)/10)
+}

@@ -1,0 +1,153 @@
+package statuscmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// siteHealthTimeout limits how long 'site status' waits for the nodes' health. A lost site may never respond.
+const siteHealthTimeout = 3 * time.Second
+
+// SitesCommand returns the 'operator site status' command.
+func SitesCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show the sites, and how far each is behind", Args: cobra.NoArgs,
+		Long: `Shows each site's nodes and votes, how far it is behind the leader, and its bound: how long it serves
+while it is cut off. It says which site the majority depends on, and what needs doing.
+
+It also works at a site that is cut off, until the bound ends. After that, use 'lockstep status'.`,
+		Example: "  lockstep operator site status\n  lockstep operator site status -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), siteHealthTimeout)
+			defer cancel()
+			nodes, err := QueryNodes(ctx, a)
+			if err != nil {
+				return err
+			}
+			r := new(status.Report)
+			for _, n := range nodes {
+				r.Nodes = append(r.Nodes, &status.Reported{Node: n})
+			}
+			if err := fetchSites(cmd.Context(), a, r); cli.IsTransient(err) {
+				return fmt.Errorf("no node can list the sites; 'lockstep doctor' says what to do: %w", err)
+			} else if err != nil {
+				return err
+			}
+			r.JudgeSites(time.Now())
+			return a.Print(r.Sites, func(w io.Writer) { printSiteStatus(w, r) })
+		},
+	}
+	return cli.Calls(cmd, "Health", "SealStatus", "ListSites")
+}
+
+func printSiteStatus(w io.Writer, r *status.Report) {
+	switch {
+	case len(r.Sites.Sites) > 0:
+	case r.HasSites():
+		fmt.Fprintln(w, "The nodes' sites count from level 3 on: see 'lockstep operator level'.")
+		return
+	default:
+		fmt.Fprintln(w, "No node has a site. Give each node the setting site, and restart one at a time.")
+		return
+	}
+	PrintSites(w, r.Sites)
+	if r.Sites.Leader == "" {
+		r.WarnLeaderless()
+	}
+	for _, f := range r.Findings {
+		fmt.Fprintf(w, "\n! %s\n  %s\n", f.Text, f.Advice)
+	}
+}
+
+// bestAddrs returns the addresses of the nodes that know most: those that reach a leader, else those that serve, else
+// those that respond, else all.
+func bestAddrs(r *status.Report) []string {
+	var writing, serving, responding, all []string
+	for _, n := range r.Nodes {
+		switch h := n.Health; {
+		case h == nil:
+			all = append(all, n.Addr)
+		case h.CanWrite:
+			writing = append(writing, n.Addr)
+		case h.CanServeCrypto:
+			serving = append(serving, n.Addr)
+		default:
+			responding = append(responding, n.Addr)
+		}
+	}
+	for _, addrs := range [][]string{writing, serving, responding} {
+		if len(addrs) > 0 {
+			return addrs
+		}
+	}
+	return all
+}
+
+// fetchSites sets r.Sites.
+func fetchSites(ctx context.Context, a *cli.App, r *status.Report) error {
+	to, err := a.ConnectTo(bestAddrs(r))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
+	r.Sites, err = to.ListSites(ctx)
+	return err
+}
+
+// addSites sets r.Sites if the nodes have sites. If the sites cannot be listed, it returns the reason.
+func (c *commands) addSites(ctx context.Context, r *status.Report) (hidden string) {
+	const what = "how far each site is behind: "
+	switch {
+	case !r.HasSites():
+		return ""
+	case !c.HasIdentity():
+		return what + "that needs an identity"
+	case !slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool {
+		return n.Health != nil && n.Health.CanServeCrypto
+	}):
+		return what + "no node serves"
+	}
+	if err := fetchSites(ctx, c.App, r); err != nil {
+		return what + cli.OneLine(err)
+	}
+	return ""
+}
+
+// PrintSites prints a table of the sites, and which of them the majority depends on.
+func PrintSites(w io.Writer, all *kms.SitesAnswer) {
+	cli.Row(w, "SITE", "STATE", "UP", "VOTES", "BEHIND", "BOUND", "NODES")
+	for _, s := range all.Sites {
+		cli.Row(w, s.Name, status.SiteState(all, s), status.SiteUp(all, s), s.Voters, status.Behind(s),
+			status.Span(s.BoundSeconds), cli.JoinWords(s.Nodes))
+	}
+	fmt.Fprintln(w, status.SiteTolerance(all))
+}
+
+// AppendSites is like PrintSites, for a table that follows other output. It prints nothing if there are no sites.
+func AppendSites(w io.Writer, all *kms.SitesAnswer) {
+	if all != nil && len(all.Sites) > 0 {
+		fmt.Fprintln(w)
+		PrintSites(w, all)
+	}
+}
+
+// SiteRows returns a function that writes the rows of a table of nodes. The second cell of each row is the node's
+// site, which is left out unless hasSites is true.
+func SiteRows(w io.Writer, hasSites bool) func(cells ...any) {
+	return func(cells ...any) {
+		if !hasSites {
+			cells = slices.Delete(cells, 1, 2)
+		}
+		cli.Row(w, cells...)
+	}
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+const switchoverPollInterval = 250 * time.Millisecond
+
+func (a commands) operatorSite() *cobra.Command {
+	return cli.Group("site", "Show the sites, and move the votes between them",
+		`A site is a group of nodes that may fail together, such as a data center. Each node names its own in the
+setting site. Use switchover while the cluster has a leader, and failover when the site with the votes is lost.`,
+		statuscmd.SitesCommand(a.App), a.siteBound(), a.siteSwitchover())
+}
+
+func (a commands) siteBound() *cobra.Command {
+	var r kms.SetSiteBoundRequest
+	cmd := &cobra.Command{
+		Use: "bound SITE DURATION", Short: "Set how long a site serves while it is cut off",
+		Long: `Gives a site a revocation bound of its own, from 1s to 7d. While the site is cut off, its nodes serve
+cryptography for that long, also with keys and credentials that were revoked meanwhile. The word default returns to
+the setting revocation_bound.
+
+Set it beforehand: a site that is already cut off keeps the bound that it had.`,
+		Example: "  lockstep operator site bound b 3d\n  lockstep operator site bound b default",
+	}
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSetSiteBound, (*client.Client).SetSiteBound), &r,
+		func(args []string) error {
+			r.Site, r.Bound = args[0], args[1]
+			if _, err := kms.ParseSiteBound(r.Bound); err != nil {
+				return cli.UsageErrorf("DURATION is from 1s to 7d, such as 90m or 3d, or default; not %q", r.Bound)
+			}
+			return nil
+		},
+		func(w io.Writer, answer *kms.SitesAnswer) {
+			s := siteNamed(answer, r.Site)
+			fmt.Fprintf(w, "Site %s serves for %s when it is cut off. A revocation may take as long to bind there.\n",
+				r.Site, status.Span(s.BoundSeconds))
+			if s.Away {
+				fmt.Fprintln(w, "It is away now, and keeps its former bound until it is back.")
+			}
+		})
+}
+
+// siteNamed returns the zero Site if the response lacks the name.
+func siteNamed(answer *kms.SitesAnswer, name string) kms.Site {
+	if i := slices.IndexFunc(answer.Sites, func(s kms.Site) bool { return s.Name == name }); i >= 0 {
+		return answer.Sites[i]
+	}
+	return kms.Site{}
+}
+
+func (a commands) siteSwitchover() *cobra.Command {
+	var within time.Duration
+	cmd := &cobra.Command{
+		Use: "switchover SITE", Short: "Move the votes and the leadership to a site", Args: cli.Exactly("SITE"),
+		Long: `Gives the votes to the nodes of SITE, even if they are set to be replicas, and waits until one of them
+leads. The nodes of all other sites keep serving as standbys, without a vote. No call and no change is lost.
+
+It needs a leader, and healthy, unsealed nodes at SITE. The cluster finishes the switch by itself, so the command is
+safe to interrupt and to repeat. To go back, switch over to the former site.`,
+		Example: "  lockstep operator site switchover b",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if within <= 0 {
+				return cli.UsageErrorf("--within must be positive")
+			}
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			site := args[0]
+			answer, err := c.SwitchoverSite(cmd.Context(), &kms.SwitchoverSiteRequest{Site: site})
+			switch code := kms.CodeOf(err); {
+			case responseLost(err):
+				return fmt.Errorf("the switch may have begun, and repeating the command is safe: %w", err)
+			case code == kms.CodeNoQuorum, code == kms.CodeCannotConfirm, code == kms.CodeNoLease:
+				return fmt.Errorf("a switchover needs a leader; if the site with the votes is lost, see "+
+					"'lockstep operator site failover --help': %w", err)
+			case err != nil:
+				return err
+			}
+			if answer, err = a.awaitSwitchover(cmd.Context(), c, site, answer, within); err != nil {
+				return err
+			}
+			return a.Print(answer, func(w io.Writer) {
+				fmt.Fprintf(w, "Site %s has the votes, and %s leads.\n\n", site, answer.Leader)
+				statuscmd.PrintSites(w, answer)
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&within, "within", 5*time.Minute, "stop waiting after this long; the switch goes on")
+	return cli.Calls(cmd, "SwitchoverSite", "ListSites")
+}
+
+// awaitSwitchover polls until the site has the votes and leads. It prints each step that it sees.
+func (a commands) awaitSwitchover(ctx context.Context, c *client.Client, site string, seen *kms.SitesAnswer,
+	within time.Duration) (*kms.SitesAnswer, error) {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for printed := ""; seen.Switching || !siteNamed(seen, site).Leads; {
+		if line := switchoverProgress(seen); line != printed {
+			fmt.Fprintln(a.Err, cli.Cell(line))
+			printed = line
+		}
+		if !transport.Pause(ctx, switchoverPollInterval) {
+			return nil, fmt.Errorf("the switch to site %s is not finished, and goes on without this command: "+
+				"watch it with 'lockstep operator site status', or repeat the command", site)
+		}
+		switch next, err := c.ListSites(ctx); {
+		case err == nil:
+			seen = next
+		case ctx.Err() == nil && !cli.IsTransient(err):
+			return nil, fmt.Errorf("the switch has begun, but its progress cannot be read: %w", err)
+		}
+	}
+	return seen, nil
+}
+
+func switchoverProgress(seen *kms.SitesAnswer) string {
+	var votes []string
+	for _, s := range seen.Sites {
+		votes = append(votes, fmt.Sprintf("%d at site %s", s.Voters, s.Name))
+	}
+	leader := "no node"
+	if seen.Leader != "" {
+		leader = seen.Leader
+	}
+	return fmt.Sprintf("Votes: %s; %s leads.", strings.Join(votes, ", "), leader)
+}

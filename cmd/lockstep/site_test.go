@@ -1,0 +1,46 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+func twoSites(leading string, switching bool) *kms.SitesAnswer {
+	answer := &kms.SitesAnswer{Switching: switching, Sites: []kms.Site{
+		{Name: "a", Nodes: []string{"node-0"}, Up: 1, BoundSeconds: 60},
+		{Name: "b", Nodes: []string{"node-1"}, Up: 1, BoundSeconds: 259200, BehindEntries: 2}}}
+	for i := range answer.Sites {
+		if s := &answer.Sites[i]; s.Name == leading {
+			s.Leads, s.Critical, s.Voters, answer.Leader = true, true, 1, s.Nodes[0]
+		}
+	}
+	return answer
+}
+
+func TestSiteCommands(t *testing.T) {
+	refuse := func(op *kms.Operation, code kms.Code) *node {
+		return &node{refuse: map[*kms.Operation]error{op: kms.Errorf(code, "No.")}}
+	}
+	listing := func(answers ...any) *node { return &node{pages: map[*kms.Operation][]any{kms.OpListSites: answers}} }
+	for name, tt := range map[string]struct {
+		node *node
+		args string
+		code int
+		want string
+	}{
+		"the votes still move after the leader has": {listing(twoSites("b", true), twoSites("b", false)),
+			"switchover b", 0, "node-0 leads.\nVotes: 0 at site a, 1 at site b; node-1 leads.\nSite b has the votes"},
+		"too slow":      {&node{}, "switchover b --within 1ms", 1, "goes on without this command"},
+		"may not watch": {refuse(kms.OpListSites, kms.CodeAccessDenied), "switchover b", 1, "the switch has begun"},
+		"swapped":       {&node{}, "bound 3d b", 2, "from 1s to 7d"},
+		"no sites":      {listing(&kms.SitesAnswer{}), "status", 0, "No node has a site."},
+		"no leader":     {listing(twoSites("", false)), "status", 0, "site failover SITE --drill"},
+	} {
+		code, stdout, stderr := lockstep(t, serve(t, tt.node), "", strings.Fields("operator site "+tt.args)...)
+		if code != tt.code || !strings.Contains(stderr+stdout, tt.want) {
+			t.Errorf("%s: %d %q %q", name, code, stdout, stderr)
+		}
+	}
+}
