@@ -25,6 +25,7 @@ type node struct {
 	name string
 	host string // a DNS name in lower case, or an IP address without brackets
 	port int    // of the API
+	site string // "" if it has none
 }
 
 // numericHost matches what is meant as an IPv4 address, because no DNS name ends with a number.
@@ -47,17 +48,22 @@ func parseNodes(args []string) (all []node, err error) {
 
 func parseNode(arg string) (node, error) {
 	name, addr, ok := strings.Cut(arg, "=")
+	addr, site, hasSite := strings.Cut(addr, "@")
 	switch {
 	case !ok || addr == "":
 		return node{}, errors.New("write NAME=HOST, such as kms1=kms1.example.com")
 	case !transport.ValidName(name):
 		return node{}, errors.New("a name has 1 to 63 of a-z 0-9 - . and begins and ends with a letter or digit")
+	case hasSite && strings.Contains(site, "."): // This is more likely USER@HOST, as for ssh.
+		return node{}, errors.New("write HOST without a user, or HOST@SITE without a dot in SITE")
+	case hasSite && !transport.ValidName(site):
+		return node{}, errors.New("a site has 1 to 63 of a-z 0-9 - and begins and ends with a letter or digit")
 	case name == operatorFolder:
 		return node{}, errors.New("that is the name of the operator's folder; choose another")
 	case strings.Contains(addr, "/"):
 		return node{}, errors.New("write HOST or HOST:PORT, not a URL or a network")
 	}
-	n := node{name: name, host: addr, port: defaultPort}
+	n := node{name: name, host: addr, port: defaultPort, site: site}
 	if host, port, err := net.SplitHostPort(addr); err == nil {
 		if n.port, err = strconv.Atoi(port); err != nil || n.port < 1 || n.port > maxPort {
 			return node{}, fmt.Errorf("a port is from 1 to %d", maxPort)
@@ -86,7 +92,8 @@ func parseNode(arg string) (node, error) {
 // checkHosts returns an error unless a certificate can name the hosts.
 func checkHosts(hosts ...string) error { return transport.AddHosts(&x509.Certificate{}, hosts) }
 
-func (n node) String() string           { return n.name + "=" + n.apiAddr() }
+func (n node) String() string { return strings.TrimSuffix(n.name+"="+n.apiAddr()+"@"+n.site, "@") }
+
 func (n node) sameName(other node) bool { return n.name == other.name }
 func (n node) apiAddr() string          { return net.JoinHostPort(n.host, strconv.Itoa(n.port)) }
 func (n node) apiURL() string           { return "https://" + n.apiAddr() }

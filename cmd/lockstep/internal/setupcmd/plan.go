@@ -72,6 +72,9 @@ func newPlan(dir string, asked []node, hosts []string, maxNodes int) (*plan, err
 	if err := checkTogether(p.all); err != nil {
 		return nil, cli.AsUsageError(err)
 	}
+	if err := p.checkSites(); err != nil {
+		return nil, err
+	}
 	if err := p.addHosts(hosts); err != nil {
 		return nil, err
 	}

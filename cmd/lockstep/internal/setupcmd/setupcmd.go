@@ -41,9 +41,13 @@ HOST is the DNS name or IP address under which clients and the other nodes reach
 nodes port 8300. HOST:PORT, or [IPV6]:PORT, chooses PORT and PORT+100 instead. Nodes that share a machine keep their
 data in their own folders.
 
+NAME=HOST@SITE gives a node a site. If the cluster begins with three sites or more, every node votes. Otherwise the
+first node's site has the votes, and the nodes elsewhere are replicas.
+
 No file is ever overwritten. Run the command again to finish an interrupted run, or with a new NAME to add a node.`,
 		Example: `  lockstep setup --out prod kms1=10.0.0.1 kms2=10.0.0.2 kms3=10.0.0.3
   lockstep setup --out prod kms4=10.0.0.4
+  lockstep setup --out wide k1=10.1.0.1@a k2=10.2.0.1@b k3=10.3.0.1@c
   lockstep setup --out trial a=127.0.0.1 b=127.0.0.2 c=127.0.0.3`,
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {

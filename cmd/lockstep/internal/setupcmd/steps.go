@@ -56,10 +56,15 @@ times, each time with another share, and take the first backup:
 Unset those two variables before you work with another cluster.
 `, flag)
 	}
-	if n := len(p.all); n < 3 {
-		fmt.Fprintf(&b, "\nA cluster of %s survives no failure. Use three or five.\n", text.Count(n, "node"))
+	p.printSites(&b, flag)
+	n, noun := len(p.voters()), "node"
+	if n < len(p.all) {
+		noun = "voter"
+	}
+	if n < 3 {
+		fmt.Fprintf(&b, "\nA cluster of %s survives no failure. Use three or five.\n", text.Count(n, noun))
 	} else if n%2 == 0 {
-		fmt.Fprintf(&b, "\n%d nodes survive no more failures than %d.\n", n, n-1)
+		fmt.Fprintf(&b, "\n%s survive no more failures than %d.\n", text.Count(n, noun), n-1)
 	}
 	for _, name := range []string{"LOCKSTEP_ADDR", "LOCKSTEP_CACERT"} {
 		if app.Env(name) != "" {

@@ -182,6 +182,7 @@ func (p *plan) config(n node) ([]byte, error) {
 		"APIAddr": n.apiURL(), "APIListen": net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port)),
 		"PeerListen": net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port+peerOffset)),
 		"InitToken":  initToken, "MetricsToken": string(p.profile.MetricsToken),
+		"Site": n.site, "IsReplica": p.isReplica(n),
 	})
 	return b.Bytes(), err
 }
