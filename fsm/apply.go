@@ -58,6 +58,8 @@ func (s *state) commit(t *Txn, stamp int64) Outcome {
 		}
 		next.replaced = true
 		*s = *next
+	} else if !s.failOver(t) {
+		return Outcome{Status: Conflict, Index: s.index, Detail: "the failover does not continue this state"}
 	}
 	if t.setsBack() {
 		s.setBack(stamp)

@@ -116,7 +116,11 @@ func (t *tables) hasKeys() (has bool) {
 // stopped node. As after a restore, new revisions exceed every revision that the old cluster's other nodes may have
 // written.
 func (f *FSM) BeginEpoch(epoch uint64) {
-	s := f.state
+	f.state.beginEpoch(epoch)
+	f.publish(true)
+}
+
+func (s *state) beginEpoch(epoch uint64) {
 	s.epoch = epoch
 	floor := max(s.highestRevision(), epoch)
 	for kind := Kind(1); kind.valid(); kind++ {
@@ -127,7 +131,6 @@ func (f *FSM) BeginEpoch(epoch uint64) {
 	}
 	s.markLogStart()
 	s.holdAfterRecovery()
-	f.publish(true)
 }
 
 // EpochTime returns the time at which an epoch began, in seconds since 1970, or 0 for FirstEpoch.

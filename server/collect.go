@@ -24,13 +24,13 @@ const methodCollect = "seal.collect"
 const eventCollectionEnded = "CollectionEnded"
 
 // openCollector creates the collector, which holds the key shares submitted for ceremonies. The collector accepts
-// shares while the node is unsealed or the cluster has no keys.
+// shares while the node is unsealed, the cluster has no keys, or a failover may be needed.
 func (s *Server) openCollector() {
 	n := s.node
 	n.collector = collect.New(collect.Config{
 		Node:          n.cfg.Name,
 		AllowUnlocked: n.cfg.AllowUnlockedMemory,
-		Open:          func() bool { return !n.catalog.Sealed() || n.clusterHasNoKeys() },
+		Open:          func() bool { return !n.catalog.Sealed() || n.clusterHasNoKeys() || n.mayNeedFailover() },
 		Others:        n.otherCollectors,
 		Leader:        func() string { return n.cluster.Status().LeaderName },
 		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
@@ -58,7 +58,7 @@ func (n *node) collectsAlone() bool {
 }
 
 func (n *node) otherCollectors(ctx context.Context) []string {
-	if n.collectsAlone() {
+	if n.collectsAlone() || n.mayNeedFailover() {
 		return nil
 	}
 	return n.otherMembers(ctx)
@@ -116,7 +116,10 @@ func (n *node) collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 		return nil, err
 	}
 	answer.Warning = p.warning(answer.Submitted)
-	if n.collectsAlone() && answer.Ticket == "" {
+	if n.mayNeedFailover() && answer.Ticket == "" {
+		answer.Warning = fmt.Sprintf("Without a leader all holders must use only the address of %s: --addr %s",
+			n.cfg.Name, n.cfg.APIAddr)
+	} else if n.collectsAlone() && answer.Ticket == "" {
 		answer.Warning = strings.TrimSpace(fmt.Sprintf("Until level %d all holders must use only the address of %s. %s",
 			level.CollectedShares.Level, n.cfg.Name, answer.Warning))
 	}

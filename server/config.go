@@ -150,7 +150,7 @@ type LimitsConfig struct {
 // RaftConfig tunes consensus. The defaults fit a local network.
 type RaftConfig struct {
 	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
-	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
+	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time until a failed election is repeated; 1s with a site"`
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
 	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept behind a snapshot; 0 is no limit"`
@@ -179,8 +179,9 @@ func defaultConfig() Config {
 		Limits: LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000,
 			MaxPlaintextBytes: 4096, MaxSecretBytes: gate.DefaultMaxSecretBytes,
 			MaxSecretValueBytes: kms.DefaultMaxSecretValue},
-		Raft: RaftConfig{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond, CommitTimeout: 5 * time.Millisecond,
-			TrailingLogs: 200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
+		Raft: RaftConfig{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: defaultElectionTimeout,
+			CommitTimeout: 5 * time.Millisecond,
+			TrailingLogs:  200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
 			SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},
 	}
 }
@@ -193,6 +194,7 @@ func Settings() []settings.Setting { return settings.Of(reflect.TypeFor[Config](
 // how to fix it.
 func LoadConfig(path string, lookupEnv func(string) (string, bool), flags map[string]string) (Config, error) {
 	cfg := defaultConfig()
+	cfg.Raft.ElectionTimeout = unsetDuration // See applySiteDefaults.
 	if err := cfg.load(path, lookupEnv, flags); err != nil {
 		return Config{}, err
 	}
@@ -207,6 +209,7 @@ func LoadConfig(path string, lookupEnv func(string) (string, bool), flags map[st
 			cfg.StopDelay = 0
 		}
 	}
+	cfg.applySiteDefaults()
 	return cfg, cfg.Validate()
 }
 
@@ -274,6 +277,7 @@ func (c *Config) Validate() error {
 	if c.InitToken != "" && len(c.InitToken) < 16 {
 		bad("init_token: a token has at least 16 characters")
 	}
+	c.validateSite(bad)
 	if c.StopDelay < 0 || c.StopDelay > 5*time.Minute {
 		bad("stop_delay: from 0s to 5m")
 	}

@@ -22,7 +22,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied,
 		LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()),
 		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(),
-		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.onHoldWarning(), n.watch.text()},
+		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.cutOffWarning(), n.onHoldWarning(),
+			n.watch.text()},
 			func(s string) bool { return s == "" }), "; ")}
 	// The cluster has not formed yet, so report why it is waiting.
 	if !h.Initialized && h.Warning == "" && st.LeaderName == "" {
@@ -36,6 +37,10 @@ func (n *node) health(st cluster.Status) sys.Health {
 	blocked := n.audit.Blocked()
 	stopping := n.stopping.Load()
 	h.CanServeCrypto = h.Initialized && !h.Sealed && lease == nil && !blocked && !stopping
+	h.Site = n.cfg.Site
+	if left, cutOff := n.cluster.CutOff(); cutOff && !h.Sealed {
+		h.CutOff, h.ServesForSeconds = true, left.Seconds()
+	}
 	switch {
 	case stopping:
 		h.Reason = "stopping"

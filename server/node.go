@@ -457,6 +457,7 @@ func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
 	out := make([]kms.Member, 0, len(members))
 	for _, m := range members {
 		out = append(out, kms.Member{ID: m.ID, Name: m.Name, APIAddr: m.APIAddr, Voter: m.Voter, Leader: m.Leader,
+			Site: m.Site, Standby: m.Standby,
 			Sealed: m.Sealed, Healthy: m.Healthy, AppliedIndex: m.Applied, Version: m.Version, Reason: m.Trouble, Demoted: m.Demoted, Replica: m.Replica})
 	}
 	return out, nil

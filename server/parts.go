@@ -55,7 +55,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 
 	peer := n.files.peer.Load()
 	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr,
-		Version: hooks.Version, Level: hooks.Level,
+		Version: hooks.Version, Level: hooks.Level, Site: cfg.Site,
 		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyHash(peer.cert)})
 	var err error
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener,

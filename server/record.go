@@ -35,7 +35,7 @@ func (n *node) Refuse(ctx context.Context, who sys.Caller, name string, err erro
 	event := map[string]string{sys.RouteInit: eventInit, sys.RouteUnseal: eventUnseal,
 		sys.RouteCancel:  eventCancelUnseal,
 		sys.RouteRootKey: eventRootAccessKey, sys.RouteCollect: eventCollect,
-		sys.RouteCancelCollect: eventCancelCollect}[name]
+		sys.RouteCancelCollect: eventCancelCollect, sys.RouteFailover: eventFailover}[name]
 	return n.finishRecord(ctx, n.newCallRecord(ctx, who, event), err)
 }
 

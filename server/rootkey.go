@@ -35,15 +35,19 @@ func (n *node) rootAccessKey(ctx context.Context, given []kms.SensitiveString) (
 	if err != nil {
 		return nil, err
 	}
-	shares := make([]string, len(given))
-	for i, s := range given {
-		shares[i] = string(s)
-	}
-	id, sec, err := n.service.NewRootAccessKey(ctx, n.cfg.OperatorAccountID, shares)
+	id, sec, err := n.service.NewRootAccessKey(ctx, n.cfg.OperatorAccountID, shareTexts(given))
 	if err != nil {
 		return nil, kmsError(err)
 	}
 	defer sec.Wipe()
 	spend()
 	return &sys.RootAccessKeyAnswer{AccessKeyID: id, SecretAccessKey: kms.SensitiveString(sec)}, nil
+}
+
+func shareTexts(given []kms.SensitiveString) []string {
+	shares := make([]string, len(given))
+	for i, s := range given {
+		shares[i] = string(s)
+	}
+	return shares
 }

@@ -58,7 +58,8 @@ func (a peerUnsealNode) Keys() (*seal.Barrier, []seal.Wrapper) {
 	if err != nil {
 		return v.Barrier(), nil
 	}
-	return v.Barrier(), slices.DeleteFunc(slices.Clone(c.Wrappers), func(w seal.Wrapper) bool { return w.Epoch != v.Epoch() })
+	return v.Barrier(), slices.DeleteFunc(slices.Clone(c.Wrappers),
+		func(w seal.Wrapper) bool { return w.Epoch != v.RestoreEpoch() })
 }
 
 func (a peerUnsealNode) Record(ctx context.Context, p transport.Peer, refusal error) error {

@@ -36,9 +36,12 @@ type shareSubmission struct {
 // the shares, the holder agrees to these terms.
 func (n *node) prepareSubmission(ctx context.Context, who sys.Caller,
 	q *ceremony.CollectRequest) (p *shareSubmission, err error) {
-	if q.Ceremony == ceremony.KindRestore || q.Ceremony == ceremony.KindMerge {
+	switch q.Ceremony {
+	case ceremony.KindRestore, ceremony.KindMerge:
 		p, err = n.prepareBackupSubmission(who, q)
-	} else {
+	case ceremony.KindFailover:
+		p, err = n.prepareFailoverSubmission(ctx, q)
+	default:
 		p, err = n.prepareClusterSubmission(ctx, q)
 	}
 	if err == nil && len(p.Terms.String()) > maxTermsBytes {

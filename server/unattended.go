@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -50,7 +51,7 @@ type autoUnsealNode struct{ *node }
 func (u autoUnsealNode) SealConfig() (seal.Config, uint64, bool) {
 	st := u.cluster.Status()
 	c, revision, err := u.sealConfig()
-	return c, u.fsm.View().Epoch(), err == nil && revision > 0 && st.Member && 0 <= st.Lag &&
+	return c, u.fsm.View().RestoreEpoch(), err == nil && revision > 0 && st.Member && 0 <= st.Lag &&
 		st.Lag < maxAutoUnsealLag && st.Quarantined == "" && u.cluster.Removed() == nil
 }
 
@@ -61,13 +62,24 @@ func (u autoUnsealNode) Sealed() bool { return u.catalog.Sealed() }
 // case, only key shares may unseal the node. This node may have been down when the operator acted, so it asks the other
 // members. The result known is true if a majority responded, because any majority includes a node that was up then.
 func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
+	var responded sync.Map
 	told, silent := askAll(ctx, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
-		return u.transport.Call(ctx, name, methodOperatorSeal, nil)
+		answer, err := u.transport.Call(ctx, name, methodOperatorSeal, nil)
+		if err == nil {
+			responded.Store(name, true)
+		}
+		return answer, err
 	})
 	if was := u.dir.Held(); autounseal.MergeHeld(was, told) != was {
 		u.updateOperatorSeal(func(h storage.Held) storage.Held { return autounseal.MergeHeld(h, told) })
 	}
 	now := u.dir.Held()
+	if u.cluster.HasSites() { // A site that is away may have half of the members, and must not keep the others sealed.
+		return now.Node || now.Cluster, u.cluster.IsMajority(func(name string) bool {
+			_, ok := responded.Load(name)
+			return ok || name == u.cfg.Name
+		})
+	}
 	return now.Node || now.Cluster, 1+len(told) > silent
 }
 

@@ -20,6 +20,8 @@ type epochs struct {
 	// Recovered is set when an operator recovers this directory, and cleared when the node starts in the new epoch.
 	Recovered bool `json:"recovered,omitempty"`
 
+	Pledged pledges `json:"pledged,omitzero"` // written only from level 3
+
 	// NodeID and ClusterID repeat the IDs in node.json. That file has no checksum, and the copies reveal damage to it.
 	// The epochs need the checksum too: one flipped bit could make all other nodes look outdated.
 	NodeID    string `json:"node_id,omitempty"`
@@ -28,7 +30,11 @@ type epochs struct {
 }
 
 func (e epochs) sum() uint32 {
-	return crc32.Checksum(fmt.Appendln(nil, e.Began, e.Newest, e.Recovered, e.NodeID, e.ClusterID), castagnoli)
+	values := fmt.Appendln(nil, e.Began, e.Newest, e.Recovered, e.NodeID, e.ClusterID)
+	if e.Pledged != (pledges{}) {
+		values = fmt.Appendln(values, e.Pledged)
+	}
+	return crc32.Checksum(values, castagnoli)
 }
 
 // Epochs returns the epoch in which this directory's log began (0 if unknown). It also returns the latest epoch that
@@ -44,7 +50,12 @@ func (d *Dir) Epochs() (began, newest uint64) {
 func (d *Dir) SetEpochs(began, heard uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.saveEpochs(epochs{Began: max(began, d.epochs.Began), Newest: max(heard, d.epochs.Newest), Recovered: d.epochs.Recovered})
+	next := d.epochs
+	if next.Began != 0 && began > next.Began {
+		next.Pledged = pledges{} // They were given for another history.
+	}
+	next.Began, next.Newest = max(began, next.Began), max(heard, next.Newest)
+	return d.saveEpochs(next)
 }
 
 // Recovered returns the value last passed to SetRecovered.

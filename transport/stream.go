@@ -18,12 +18,13 @@ import (
 // stream delimits its own messages.
 type stream struct {
 	*tls.Conn
-	raw      net.Conn
-	owner    *Transport
-	peer     Peer      // immutable
-	expires  time.Time // expiry time of the peer's certificate
-	once     sync.Once
-	closeErr error // result of the first Close
+	raw        net.Conn
+	owner      *Transport
+	peer       Peer      // immutable
+	expires    time.Time // expiry time of the peer's certificate
+	reconnects uint64    // Transport.reconnects before the hello was sent
+	once       sync.Once
+	closeErr   error // result of the first Close
 }
 
 // Close closes the stream. Later calls return the result of the first call.
@@ -44,8 +45,23 @@ func (t *Transport) register(s *stream) error {
 	if err := t.checkChannelLocked(s.peer.Channel); err != nil {
 		return err
 	}
+	if s.reconnects != t.reconnects.Load() {
+		return errors.New("this node's hello has changed meanwhile")
+	}
 	t.streams[s] = struct{}{}
 	return nil
+}
+
+// Reconnect closes all streams, including those that are being opened. Every peer then has to accept this node's
+// present Hello before it can go on.
+func (t *Transport) Reconnect() {
+	t.mu.Lock()
+	t.reconnects.Add(1)
+	open := t.openStreams(func(*stream) bool { return true })
+	t.mu.Unlock()
+	for _, s := range open {
+		_ = s.Close()
+	}
 }
 
 // checkChannelLocked returns an error if the channel does not currently accept streams. The caller must hold t.mu.
@@ -214,7 +230,7 @@ func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *str
 	if certName, err = nodeName(leaf); err != nil {
 		return nil, "", err
 	}
-	s = &stream{Conn: conn, raw: raw, owner: t, expires: leaf.NotAfter}
+	s = &stream{Conn: conn, raw: raw, owner: t, expires: leaf.NotAfter, reconnects: t.reconnects.Load()}
 	s.peer = Peer{KeyHash: sha256.Sum256(leaf.RawSubjectPublicKeyInfo), Channel: channel, Dialed: dialed}
 	return s, certName, nil
 }

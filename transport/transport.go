@@ -109,6 +109,8 @@ type Stats struct {
 
 // Transport is one node's end of the cluster's network. Safe for concurrent use.
 type Transport struct {
+	reconnects atomic.Uint64 // number of calls of Reconnect
+
 	cfg         Config
 	log         *slog.Logger
 	listener    net.Listener

@@ -40,6 +40,7 @@ const (
 	RouteCancel  = wire.CancelUnseal
 	RouteRootKey = wire.NewRootKey
 
+	RouteFailover      = wire.Failover
 	RouteCollect       = wire.Collect
 	RouteCancelCollect = wire.CancelCollect
 )
@@ -71,6 +72,8 @@ type Node interface {
 	// RootAccessKey creates a new access key for the operator account's root, if the caller presents a threshold of key
 	// shares.
 	RootAccessKey(ctx context.Context, who Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error)
+	// Failover makes the nodes of a site the voters, if the caller presents a threshold of key shares.
+	Failover(ctx context.Context, who Caller, q *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error)
 	// StageFirst uploads one part of a backup to an uninitialized cluster, and RestoreFirst restores the uploaded
 	// backup. A caller that is not on loopback must present the init token.
 	StageFirst(ctx context.Context, who Caller, q *ceremony.StageSnapshotRequest) error
@@ -133,6 +136,7 @@ func (d *Door) Mount(r *mux.Router) {
 		wire.Unseal:       d.unseal,
 		wire.CancelUnseal: d.cancelUnseal,
 		wire.NewRootKey:   d.createRootAccessKey,
+		wire.Failover:     d.failover,
 
 		wire.Collect:       d.collect,
 		wire.CancelCollect: d.cancelCollect,
@@ -289,6 +293,15 @@ func (d *Door) createRootAccessKey(w http.ResponseWriter, q *http.Request) {
 	var in wire.RootAccessKeyRequest
 	d.withBody(w, q, wire.NewRootKey, &in, func() (any, error) {
 		return d.node.RootAccessKey(door.Context(w, q), d.Caller(w, q), in.KeyShares)
+	})
+}
+
+func (d *Door) failover(w http.ResponseWriter, q *http.Request) {
+	var in ceremony.FailoverRequest
+	d.withBody(w, q, wire.Failover, &in, func() (any, error) {
+		door.Extend(w, door.MaxResponseTime)
+		defer door.Extend(w, 0) // An unauthenticated client gets no extra time to read the response.
+		return d.node.Failover(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 

@@ -99,8 +99,11 @@ var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level
 	Schemas: []string{"fsm.Clock"}}
 
 // Sites covers the sites of nodes, their revocation bounds, and the votes that a switchover or failover moves.
-var Sites = &Feature{Name: "Sites", Level: 3, Schemas: []string{"membership.Bounds", "fsm.FailoverID"},
-	Calls: []string{"site.list", "site.bound", "site.switchover", "site.await", "site.survey", "site.failover"}}
+var Sites = &Feature{Name: "Sites", Level: fsm.FailoverLevel, Schemas: []string{"membership.Bound", "fsm.FailoverID"},
+	Fields: []string{"membership.Node.Site", "membership.Node.Vote", "membership.Node.LeftBehind",
+		"membership.Node.Fenced", "membership.retiredNode.Site", "membership.retiredNode.Fenced"},
+	Calls: []string{"site.list", "site.bound", "site.switchover", "site.await", "site.survey", "site.pledge",
+		"site.failover"}}
 
 // RestoreFence is the record that blocks new key material while a restore saves the state that it will replace.
 var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}

@@ -54,10 +54,12 @@ type (
 		// serves.
 		Region string `json:"region,omitempty"`
 
+		Site string `json:"site,omitempty"` // the site that takes over, for a failover
+
 		Proof []byte `json:"proof,omitempty"` // the backup's manifest and its MAC, for a restore or merge
 		// the backup's seal configuration, against which the shares are checked
 		SealConfig []byte `json:"seal_config,omitempty"`
-		// whether the shares are valid only for a trial run of a restore or merge
+		// whether the shares are valid only for a trial run of a restore, merge or failover
 		Drill   bool     `json:"drill,omitempty"`
 		Keys    []string `json:"keys,omitempty"`    // the keys to which a merge is limited
 		Secrets []string `json:"secrets,omitempty"` // the secrets to which a merge is limited

@@ -112,7 +112,7 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 func (s *Schedule) awaitsRelease() bool {
 	v := s.Keeper.FSM.View()
 	restore, _ := v.Restored()
-	return v.Held() && restore.Parts > 0 && restore.Epoch == v.Epoch()
+	return v.Held() && restore.Parts > 0 && restore.Epoch == v.RestoreEpoch()
 }
 
 // reportOldest fills in c with the times of the oldest backups. It does nothing if there is no schedule.

@@ -85,7 +85,7 @@ func TestAwaitAllNamesTheCutOff(t *testing.T) {
 		if f.r.Lease() != nil {
 			t.Fatal("the cut-off member has no lease; the test shows nothing")
 		}
-		c.pass(testBound + maxClockDrift(testBound))
+		c.pass(testBound + membership.MaxClockDrift(testBound))
 		if awaiting, err := other.r.AwaitAll(context.Background(), out.Index); err != nil || len(awaiting) > 0 {
 			t.Fatalf("awaiting %v, %v", awaiting, err)
 		}
@@ -145,7 +145,7 @@ func TestAwaitAllCountsTheRemoved(t *testing.T) {
 		if awaiting, err := leader.r.AwaitAll(ctx, out.Index); err != nil || !slices.Equal(awaiting, []string{f.name}) {
 			t.Fatalf("awaiting %v, %v; want the removed %s", awaiting, err, f.name)
 		}
-		c.pass(testBound + maxClockDrift(testBound))
+		c.pass(testBound + membership.MaxClockDrift(testBound))
 		if awaiting, err := leader.r.AwaitAll(context.Background(), out.Index); err != nil || len(awaiting) > 0 {
 			t.Fatalf("awaiting %v, %v", awaiting, err)
 		}
@@ -346,7 +346,7 @@ func TestLoweredBound(t *testing.T) {
 	ms := func(d time.Duration) int64 { return d.Milliseconds() }
 	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 1}, 0, contactTime)
 	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 3}, time.Second, contactTime)
-	if until := g.members["a"].leaseEnd; until != time.Second+short+maxClockDrift(short) {
+	if until := g.members["a"].leaseEnd; until != time.Second+short+membership.MaxClockDrift(short) {
 		t.Errorf("a report shortened the lease to %v", until)
 	}
 	// an older poll that arrives late

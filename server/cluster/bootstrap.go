@@ -47,7 +47,7 @@ func (n *Node) joinStep() error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	if len(n.raft.Servers()) == 0 {
-		return n.formOrJoin(ctx)
+		return n.formOrJoin()
 	}
 	leader := n.raft.LeaderName()
 	record, _, known := membership.Find(n.fsm.View(), n.name)
@@ -57,14 +57,14 @@ func (n *Node) joinStep() error {
 	case n.leadership.Load() != nil:
 		return n.join(ctx, n.id.record())
 	case leader != "" && leader != n.name:
-		_, err := rpc.Call[empty](ctx, n.transport, leader, n.id.joinMethod(), empty{})
+		_, err := rpc.Call[empty](ctx, n.transport, leader, n.id.joinMethod(), joinRequest{n.id.cfg.Site})
 		return n.noteRejection(err)
 	}
 	// This node knows no leader, perhaps because the others removed it, so ask the peers for their status.
-	peers := n.askStatus(ctx)
+	peers := n.askStatus()
 	why := explainAwaitedVoters(n.raft.Servers(), n.nodeID, n.status(), peers)
 	n.awaitedVoters.Store(&why)
-	return n.joinAnywhere(ctx, peers)
+	return n.joinAnywhere(peers)
 }
 
 // explainAwaitedVoters tells the operator which nodes must return before a leader can be elected. It returns "" unless
@@ -118,18 +118,20 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 }
 
 // formOrJoin forms a new cluster or joins an existing cluster. It is for a node that has no state.
-func (n *Node) formOrJoin(ctx context.Context) error {
-	peers := n.askStatus(ctx)
+func (n *Node) formOrJoin() error {
+	peers := n.askStatus()
 	servers, err := initialServers(n.id.cfg.Peers, n.name, n.status(), peers)
 	switch {
 	case err != nil:
 		return err
 	case servers == nil:
-		return n.joinAnywhere(ctx, peers)
+		return n.joinAnywhere(peers)
 	case n.id.cfg.Dir.ClusterID() != "":
 		return rpc.Errorf(rpc.KindRefused, "this node was part of a cluster but has lost its log; it waits for a member to let it join again")
 	}
 	n.log.Info("forming the cluster", "servers", servers)
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
+	defer cancel()
 	if err := await(ctx, n.raft.BootstrapCluster(raft.Configuration{Servers: servers})); err != nil {
 		return rpc.Errorf(rpc.KindNoQuorum, "forming the cluster: %v", err)
 	}
@@ -178,15 +180,22 @@ func initialServers(list []Peer, name string, own statusAnswer, peers map[string
 }
 
 // joinAnywhere asks each leader named by the peers to admit this node, until a request succeeds.
-func (n *Node) joinAnywhere(ctx context.Context, peers map[string]statusAnswer) error {
+func (n *Node) joinAnywhere(peers map[string]statusAnswer) error {
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
+	defer cancel()
 	err := error(rpc.Errorf(rpc.KindNoQuorum, "the cluster has no leader now"))
+	epoch, failed := n.epochToJoin(peers)
+	if failed != nil {
+		return failed
+	}
 	asked := map[string]bool{"": true, n.name: true}
 	for _, answer := range peers {
-		if asked[answer.Leader] {
+		if asked[answer.Leader] || answer.Failover < epoch {
 			continue
 		}
 		asked[answer.Leader] = true
-		if _, err = rpc.Call[empty](ctx, n.transport, answer.Leader, n.id.joinMethod(), empty{}); err == nil {
+		_, err = rpc.Call[empty](ctx, n.transport, answer.Leader, n.id.joinMethod(), joinRequest{n.id.cfg.Site})
+		if err == nil {
 			n.rejectedReason.Store(nil)
 			return nil
 		}
@@ -205,8 +214,11 @@ func (n *Node) noteRejection(err error) error {
 	return err
 }
 
-// askStatus requests the status of every other node that is an expected peer or a known member.
-func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
+// askStatus requests the status of every other node that is an expected peer or a known member. It has its own
+// timeout, which a single unreachable node uses up.
+func (n *Node) askStatus() map[string]statusAnswer {
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
+	defer cancel()
 	names := map[string]bool{}
 	for _, p := range n.id.cfg.Peers {
 		names[p.Name] = true
@@ -241,9 +253,13 @@ func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
 
 // status returns this node's response to askStatus.
 func (n *Node) status() statusAnswer {
+	var failover uint64
+	if v := n.fsm.View(); v.FailedOver() {
+		failover = v.Began()
+	}
 	return statusAnswer{
 		NodeID: n.nodeID, List: n.id.listHash(), Leader: n.raft.LeaderName(), Replica: n.id.cfg.Replica,
 		HasState: len(n.raft.Servers()) > 0 || n.raft.LastIndex() > 0 || n.id.cfg.Dir.ClusterID() != "",
-		Doubt:    n.raft.Doubt(),
+		Doubt:    n.raft.Doubt(), Failover: failover,
 	}
 }

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
@@ -33,6 +35,7 @@ type statusAnswer struct {
 	Leader   string          `cbor:"4,keyasint"`           // the leader's name; "" if unknown
 	Doubt    consensus.Doubt `cbor:"5,keyasint"`           // why the node does not vote
 	Replica  bool            `cbor:"6,keyasint,omitempty"` // whether the node is a replica, and so not an initial voter
+	Failover uint64          `cbor:"7,keyasint,omitempty"` // the epoch of the log, if a failover began it
 }
 
 // pollRequest is the status report that a member sends to the leader in a poll, the periodic call that renews the
@@ -46,6 +49,9 @@ type pollRequest struct {
 	CheckDigest []byte `cbor:"6,keyasint"`
 	Quarantined bool   `cbor:"7,keyasint"`
 	Sent        int64  `cbor:"8,keyasint"` // the member's Clock.Boot in ns, which orders its reports
+
+	SiteBound bool          `cbor:"9,keyasint,omitempty"`  // Bound is that of a site, and says nothing of other nodes
+	Lag       time.Duration `cbor:"10,keyasint,omitempty"` // see Node.lag
 }
 
 type pollAnswer struct {
@@ -65,6 +71,10 @@ type termAnswer struct {
 type openedAnswer struct {
 	NodeID string `cbor:"1,keyasint"`
 	Sealed bool   `cbor:"2,keyasint"`
+}
+
+type joinRequest struct {
+	Site string `cbor:"1,keyasint,omitempty"`
 }
 
 type adminRequest struct {
@@ -93,13 +103,14 @@ func callLeader[T any](ctx context.Context, n *Node, leader, method string, requ
 // register installs the RPC handlers. Raft must already be running.
 func (n *Node) register() {
 	n.registerLevels()
+	n.registerSites()
 	rpc.Handle(n.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) {
 		return n.status(), nil
 	})
 	for _, method := range []string{methodJoin, methodFollow} {
-		rpc.Handle(n.transport, method, func(ctx context.Context, p transport.Peer, _ empty) (empty, error) {
+		rpc.Handle(n.transport, method, func(ctx context.Context, p transport.Peer, q joinRequest) (empty, error) {
 			return empty{}, n.join(ctx, membership.Node{
-				Schema: 1, Name: p.Name, NodeID: p.NodeID, KeyHash: p.KeyHash[:],
+				Schema: 1, Name: p.Name, NodeID: p.NodeID, KeyHash: p.KeyHash[:], Site: q.Site,
 				APIAddr: p.APIAddr, PeerAddr: p.PeerAddr, Version: p.Version, FeatureLevel: p.FeatureLevel, Replica: method == methodFollow,
 			})
 		})
@@ -112,7 +123,7 @@ func (n *Node) register() {
 	}))
 	rpc.Handle(n.transport, methodPropose, membersOnly(n, n.proposer.Serve))
 	rpc.Handle(n.transport, methodOpened, membersOnly(n, n.awaitOpenedLocally))
-	rpc.Handle(n.transport, methodAwait, membersOnly(n, n.serveAwait))
+	rpc.Handle(n.transport, methodAwait, membersOnly(n, n.allMembers.serve))
 	rpc.Handle(n.transport, methodMembers, membersOnly(n, n.serveMembers))
 	rpc.Handle(n.transport, methodRemovalNotice, n.serveRemovalNotice)
 	rpc.Handle(n.transport, methodAdmin, membersOnly(n, n.serveAdmin))
@@ -192,4 +203,24 @@ func changeAtLeader[Q, A any](ctx context.Context, n *Node, method string, q Q,
 		err = rpc.Errorf(rpc.KindOf(err), "%s", remote.Message)
 	}
 	return a, err
+}
+
+// callOrRun calls a method on the named node, or runs the local function if that is this node.
+func callOrRun[Q, A any](ctx context.Context, n *Node, name, method string, q Q,
+	local func(context.Context, Q) (A, error)) (A, error) {
+	if name == n.name {
+		return local(ctx, q)
+	}
+	return rpc.Call[A](ctx, n.transport, name, method, q)
+}
+
+// forEach calls f for all items at once, and returns the results in the order of the items.
+func forEach[T, R any](items []T, f func(T) R) []R {
+	results := make([]R, len(items))
+	var wg sync.WaitGroup
+	for i, item := range items {
+		wg.Go(func() { results[i] = f(item) })
+	}
+	wg.Wait()
+	return results
 }

@@ -77,11 +77,12 @@ func (d digests) newest() (index uint64) {
 // statusReport builds this node's status report for the leader.
 func (n *Node) statusReport() pollRequest {
 	bound := n.ownBound()
-	n.longBound.note(bound, n.clock.Boot())
+	common := n.noteCommonBound()
 	v := n.fsm.View()
 	q := pollRequest{
 		Bound: bound.Milliseconds(), Sealed: bound == 0, Applied: v.Index(),
 		Trouble: n.unhealthyReason(), Quarantined: n.whyQuarantined() != "",
+		SiteBound: bound > common, Lag: n.lag(),
 	}
 	index, digest := v.Checkpoint()
 	if index == 0 {

@@ -33,8 +33,8 @@ func (i *Identity) checkPeerEpoch(p transport.Peer) error {
 	if rpc.WasRemoved(membership.CheckPeer(i.cfg.FSM.View(), p)) {
 		return nil
 	}
-	if behind := i.onLeftBehind.Load(); behind != nil {
-		(*behind)(p.Epoch, p.Name)
+	if later := i.onLaterEpoch.Load(); later != nil && (*later)(p.Epoch, p.Name) {
+		return nil
 	}
 	return rpc.Errorf(rpc.KindQuarantined, "the data directory of node %s is from before %s", i.cfg.Name,
 		describeEpochStart(p.Epoch))
@@ -42,7 +42,8 @@ func (i *Identity) checkPeerEpoch(p transport.Peer) error {
 
 // describeEpochStart describes how and when an epoch began, for use in messages.
 func describeEpochStart(epoch uint64) string {
-	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one, on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
+	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one or by a failover, on %s",
+		time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
 }
 
 // activateRecovery runs at the first start after 'lockstep operator recover', and makes this node's data directory the
@@ -94,10 +95,40 @@ func (n *Node) initEpoch() error {
 	if began, latest := dir.Epochs(); latest > began {
 		n.quarantineOutdated(latest, "")
 	}
-	behind := n.quarantineOutdated
-	n.id.onLeftBehind.Store(&behind)
+	later := n.meetLaterEpoch
+	n.id.onLaterEpoch.Store(&later)
 	n.transport.Recheck() // Check the peers that were admitted before this node knew its epoch.
 	return nil
+}
+
+// meetLaterEpoch enters the epoch that a peer announces, if it is that of a failover in which this node takes part.
+// Otherwise the node has been left behind.
+func (n *Node) meetLaterEpoch(epoch uint64, from string) (entered bool) {
+	if _, err := n.enterPledged(epoch); err != nil {
+		n.log.Error("could not save that this node takes part in a failover", "error", err)
+		return false
+	}
+	if began, _ := n.id.cfg.Dir.Epochs(); began >= epoch {
+		return true
+	}
+	n.quarantineOutdated(epoch, from)
+	return false
+}
+
+// epochToJoin returns the epoch of the latest failover that the peers report, if this node has no log yet. It also
+// gives that epoch to the data directory. The node will receive the entries from before the failover first, and must
+// not take itself for left behind then.
+func (n *Node) epochToJoin(peers map[string]statusAnswer) (epoch uint64, err error) {
+	if n.status().HasState {
+		return 0, nil
+	}
+	for _, answer := range peers {
+		epoch = max(epoch, answer.Failover)
+	}
+	if epoch == 0 {
+		return 0, nil
+	}
+	return epoch, n.id.cfg.Dir.SetEpochs(epoch, 0)
 }
 
 // quarantineOutdated permanently takes this node out of the cluster. It is called when the node learns that the cluster

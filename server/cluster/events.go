@@ -34,7 +34,8 @@ const (
 	EventClockWell   = "ClockRecovered"
 	// This node's data directory lacks entries that it had acknowledged. Member names the node that noticed this.
 	EventForgot        = "NodeForgot"
-	EventLevelTaken    = "LevelTaken" // reported by the leader; no node can return to the previous release
+	EventLevelTaken    = "LevelTaken"     // reported by the leader; no node can return to the previous release
+	EventFailover      = "FailoverJoined" // this node has entered the epoch of a failover
 	EventLeaseLost     = "LeaseLost"
 	EventLeaseRegained = "LeaseRegained"
 )

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -22,6 +23,7 @@ type IdentityConfig struct {
 	Version           string
 	Peers             []Peer // nodes expected to form the cluster; includes this node unless it is a replica
 	Replica           bool   // whether this node joins without a vote
+	Site              string
 	Dir               *storage.Dir
 	FSM               *fsm.FSM
 	KeyHash           [32]byte // SHA-256 of the node certificate's SubjectPublicKeyInfo; Renewed replaces it
@@ -41,8 +43,8 @@ type Identity struct {
 	needsRecheck atomic.Bool              // set when Check admitted a peer because this node's state was stale
 	pendingLevel atomic.Uint32            // the format level that this leader is moving to; 0 if none
 	removals     removalState
-	// called when a peer shows that the cluster was restored or recovered without this node; nil before Open
-	onLeftBehind atomic.Pointer[func(latest uint64, from string)]
+	// called when a peer shows that the cluster has begun a later epoch; nil before Open
+	onLaterEpoch atomic.Pointer[func(latest uint64, from string) (entered bool)]
 
 	mu            sync.Mutex
 	resolveCounts map[string]int // number of Resolve calls by name; guarded by mu
@@ -167,8 +169,12 @@ func (i *Identity) listHash() string {
 
 // record returns the membership record that this node should have.
 func (i *Identity) record() membership.Node {
+	site := ""
+	if level.Taken(i.cfg.FSM.View(), level.Sites) {
+		site = i.cfg.Site
+	}
 	return membership.Node{
-		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.keyHash.Load()[:],
+		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.keyHash.Load()[:], Site: site,
 		APIAddr: i.cfg.APIAddr, PeerAddr: i.cfg.PeerAddr, Version: i.cfg.Version, FeatureLevel: i.cfg.Level, Replica: i.cfg.Replica,
 	}
 }

@@ -27,11 +27,10 @@ type leadership struct {
 	term      uint64
 	electedAt time.Duration // Clock.Boot when this node noticed its election
 
-	memberCache membership.Cache // membership cache for the leader's duties, which run several times a second
-
 	runningJobs  atomic.Bool // scheduled work is running
 	reconciling  atomic.Bool // membership is being reconciled
 	raisingLevel atomic.Bool // a move to the next format level is in progress
+	fencing      atomic.Bool // fenceFormerMembers is running
 	notingTime   atomic.Bool // watchTime is checking or recording the time
 
 	// clockStart is the time, in Unix ms, from which the cluster counts waiting periods if it has no fsm.Clock record
@@ -62,6 +61,7 @@ type contact struct {
 	firstPollAt time.Duration // time of the first poll since the member was last out of contact
 	lastPollAt  time.Duration // time of the last poll
 	leaseEnd    time.Duration // time by which every lease granted to the member has expired
+	currentAt   time.Duration // last time at which the member is known to have had every change
 	report      pollRequest
 }
 
@@ -177,6 +177,7 @@ func (n *Node) runLeaderTasks(g *leadership) {
 	n.noteOwnClock(g)
 	n.compareDigests(g)
 	n.reconcile(g)
+	n.fenceFormerMembers(g)
 	n.maybeRaiseLevel(g)
 	n.maybeCheckpoint(g)
 	n.watchTime(g)
@@ -194,15 +195,18 @@ func (g *leadership) recordPoll(id string, q pollRequest, now, contactTime time.
 	defer g.mu.Unlock()
 	c := g.members[id]
 	if c == nil {
-		c = &contact{firstPollAt: now}
+		c = &contact{firstPollAt: now, currentAt: g.electedAt}
 		g.members[id] = c
 	}
 	if now-c.lastPollAt > contactTime {
 		c.firstPollAt = now
 	}
-	until := now + leaseOf(q) + maxClockDrift(leaseOf(q))
+	until := now + leaseOf(q) + membership.MaxClockDrift(leaseOf(q))
 	if q.Sent <= c.report.Sent { // A newer report arrived first, and its lease may last longer.
 		until = max(until, c.leaseEnd)
+	}
+	if q.Lag > 0 {
+		c.currentAt = max(c.currentAt, now-q.Lag)
 	}
 	q.Sent = max(q.Sent, c.report.Sent)
 	c.lastPollAt, c.report, c.leaseEnd = now, q, until

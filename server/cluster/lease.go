@@ -19,6 +19,8 @@ type leaseKeeper struct {
 	confirmedAt atomic.Int64
 	dropCount   atomic.Uint64 // number of times this node reported itself sealed or was quarantined
 
+	siteBound atomic.Pointer[cachedSiteBound]
+
 	pollNow chan struct{} // requests an immediate poll; capacity 1
 
 	mu             sync.Mutex    // held to change current and dropCount together
@@ -54,7 +56,7 @@ func (n *Node) leaseLeft() time.Duration {
 	if l == nil {
 		return 0
 	}
-	return max(0, l.requestedAt+min(l.bound, n.cfg.RevocationBound())-n.clock.Boot())
+	return max(0, l.requestedAt+min(l.bound, n.Bound())-n.clock.Boot())
 }
 
 func (n *Node) noLeaseError() error {
@@ -93,11 +95,13 @@ func (n *Node) renewLease(p pollResult) {
 
 // ownBound returns the revocation bound that this node reports, which is 0 while it is sealed. A sealed node does not
 // know the current bound, serves nothing and takes no lease from its polls, so the leader need not wait for it.
-func (n *Node) ownBound() time.Duration {
+func (n *Node) ownBound() time.Duration { return n.unlessSealed(n.Bound) }
+
+func (n *Node) unlessSealed(read func() time.Duration) time.Duration {
 	if n.cfg.Opened.Sealed() {
 		return 0
 	}
-	bound := n.cfg.RevocationBound()
+	bound := read()
 	if n.cfg.Opened.Sealed() { // The node may have been sealed while the bound was read.
 		return 0
 	}
@@ -140,7 +144,7 @@ func (n *Node) keepLease() {
 			err = n.catchUpAndRenew(p)
 		}
 		if err == nil && n.Lease() == nil || n.cfg.Opened.Sealed() {
-			interval = min(max(n.cfg.RevocationBound()/10, minPoll), maxPoll, n.timing.Contact/4)
+			interval = min(max(n.Bound()/10, minPoll), maxPoll, n.timing.Contact/4)
 		}
 		n.emitConditionChanges(&seen)
 		select {
@@ -168,6 +172,9 @@ func (n *Node) catchUpAndRenew(p pollResult) error {
 	if err := n.fsm.Wait(ctx, p.Index); err != nil {
 		return err
 	}
+	if err := n.forgetFailover(); err != nil {
+		return err
+	}
 	n.lease.confirmedAt.Store(int64(p.sentAt))
 	if n.id.needsRecheck.Swap(false) {
 		n.transport.Recheck()
@@ -189,9 +196,18 @@ func (n *Node) stateIsRecent() bool {
 // leaseOf returns the duration of the lease that poll q may grant.
 func leaseOf(q pollRequest) time.Duration { return time.Duration(q.Bound) * time.Millisecond }
 
-// maxClockDrift returns how far a member's clock may fall behind this node's clock during a lease of the given
-// duration.
-func maxClockDrift(bound time.Duration) time.Duration { return bound/500 + 10*time.Millisecond }
+// lag returns the time since the leader last confirmed that this node is current, or 0 if it never has.
+func (n *Node) lag() time.Duration {
+	if sent := n.lease.confirmedAt.Load(); sent != 0 {
+		return n.clock.Boot() - time.Duration(sent)
+	}
+	return 0
+}
+
+// noteCommonBound notes the setting revocation_bound, and returns its longest value that a lease may still have.
+func (n *Node) noteCommonBound() time.Duration {
+	return n.longBound.note(n.unlessSealed(n.cfg.RevocationBound), n.clock.Boot())
+}
 
 // longestBound remembers the longest recent revocation bound, for as long as a lease taken under it may last.
 type longestBound struct {

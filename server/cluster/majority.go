@@ -110,7 +110,7 @@ func (n *Node) checkRemovable(ctx context.Context, g *leadership, s raft.Server)
 		}
 	}
 	all, counted := n.remainingVoters(g, s)
-	for _, c := range planChanges(all, g.memberCache.All(n.fsm.View())) {
+	for _, c := range planChanges(all, n.memberCache.All(n.fsm.View())) {
 		counted = slices.DeleteFunc(counted, func(v raft.Server) bool { return v.ID == c.server.ID })
 	}
 	return n.askMajority(ctx, g, all, counted, "without node "+string(s.Address))
@@ -158,4 +158,15 @@ func (n *Node) followsLeader(ctx context.Context, g *leadership, s raft.Server) 
 	}
 	answer, err := rpc.Call[termAnswer](ctx, n.transport, string(s.Address), methodTerm, empty{})
 	return err == nil && answer.NodeID == string(s.ID) && answer.Term <= g.term
+}
+
+// IsMajority reports whether has is true of the names of most voters.
+func (n *Node) IsMajority(has func(name string) bool) bool {
+	voters, count := n.raft.Voters(), 0
+	for _, s := range voters {
+		if has(string(s.Address)) {
+			count++
+		}
+	}
+	return count > len(voters)/2
 }

@@ -33,6 +33,8 @@ type Member struct {
 	Trouble      string `cbor:"12,keyasint,omitempty"` // why the member is not healthy
 	Demoted      bool   `cbor:"13,keyasint,omitempty"` // an operator removed its vote
 	Replica      bool   `cbor:"14,keyasint,omitempty"` // configured to have no vote
+	Site         string `cbor:"15,keyasint,omitempty"`
+	Standby      bool   `cbor:"16,keyasint,omitempty"` // a switchover or failover gave the votes to others
 }
 
 // Members asks the leader for the members, sorted by name. If no leader responds, it returns this node's own list, in
@@ -68,6 +70,7 @@ func (n *Node) membersSeen(g *leadership) []Member {
 			Version:      record.Version,
 			FeatureLevel: record.FeatureLevel, Voter: s.Suffrage == raft.Voter, Leader: string(s.Address) == leader,
 			Demoted: record.Demoted, Replica: record.Replica,
+			Site: record.Site, Standby: record.Vote == membership.VoteTaken,
 		}
 		switch {
 		case m.ID == n.nodeID:
@@ -98,6 +101,9 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 	if err != nil {
 		return err
 	}
+	if applicant.Site != "" && !transport.ValidName(applicant.Site) {
+		return rpc.Errorf(rpc.KindInvalid, "the node's site has no valid name")
+	}
 	if !transport.ValidName(applicant.Name) {
 		return rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", applicant.Name)
 	}
@@ -105,7 +111,7 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 		return n.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
 	}
 	defer g.joinSem.Release(1)
-	if !n.countedNames(g)[applicant.Name] {
+	if !n.countedNames()[applicant.Name] {
 		if err := g.newcomerLock.Acquire(ctx, 1); err != nil {
 			return n.contextError(rpc.KindNoQuorum, "other nodes are joining; try again")
 		}
@@ -159,7 +165,7 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if err := membership.Admit(v, old, next.NodeID, next.KeyHash); err != nil {
 		return membership.Node{}, err
 	}
-	if placed := n.countedNames(g); !placed[next.Name] && len(placed) >= MaxMembers {
+	if placed := n.countedNames(); !placed[next.Name] && len(placed) >= MaxMembers {
 		return membership.Node{}, n.errFull(next.Name, placed)
 	}
 	if next.Replica && !level.Taken(v, level.Replicas) { // A leader of release 1 would give the replica a vote.
@@ -179,6 +185,12 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 		old.Retire(now)
 	}
 	next.Retired, next.Demoted = old.Retired, old.Demoted
+	if !level.Taken(v, level.Sites) {
+		next.Site = ""
+	}
+	if next.Replica == old.Replica { // Otherwise the operator's latest word is the changed setting.
+		next.Vote = old.Vote
+	}
 	return next, nil
 }
 
@@ -206,12 +218,12 @@ func (n *Node) errFull(name string, placed map[string]bool) error {
 
 // countedNames returns the node names that count towards MaxMembers. A name with a live record counts even if it is not
 // in Raft's configuration.
-func (n *Node) countedNames(g *leadership) map[string]bool {
+func (n *Node) countedNames() map[string]bool {
 	names := map[string]bool{}
 	for _, s := range n.raft.Servers() {
 		names[string(s.Address)] = true
 	}
-	for name, n := range g.memberCache.All(n.fsm.View()) {
+	for name, n := range n.memberCache.All(n.fsm.View()) {
 		if n.NodeID != "" && !n.Removed {
 			names[name] = true
 		}
@@ -324,6 +336,7 @@ func planChanges(servers []raft.Server, records map[string]membership.Node) (cha
 		case !known:
 		case n.Removed || n.NodeID != "" && n.NodeID != string(s.ID):
 			changes = append(changes, configChange{s, remove})
+		case n.Vote == membership.VoteTaken && !n.Demoted: // See standbyDemotions.
 		case n.Voteless() && s.Suffrage == raft.Voter:
 			changes = append(changes, configChange{s, demote})
 		}
@@ -394,7 +407,8 @@ func (n *Node) reconcile(g *leadership) {
 
 // pendingChanges lists the configuration changes that are needed and are safe to make now.
 func (n *Node) pendingChanges(g *leadership) []configChange {
-	removals := slices.DeleteFunc(planChanges(n.raft.Servers(), g.memberCache.All(n.fsm.View())),
+	records := n.memberCache.All(n.fsm.View())
+	removals := slices.DeleteFunc(append(planChanges(n.raft.Servers(), records), n.standbyDemotions(records)...),
 		func(c configChange) bool {
 			return !n.looksRemovable(g, c.server)
 		})
@@ -405,7 +419,7 @@ const maxPromotionLag = 1000 // how many commands a non-voter may lag behind and
 
 // promotions lists the non-voters that have been in contact for Timing.PromotionDelay and have caught up.
 func (n *Node) promotions(g *leadership) (changes []configChange) {
-	now, applied, records := n.clock.Boot(), n.fsm.View().Index(), g.memberCache.All(n.fsm.View())
+	now, applied, records := n.clock.Boot(), n.fsm.View().Index(), n.memberCache.All(n.fsm.View())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range n.raft.Servers() {
@@ -414,7 +428,8 @@ func (n *Node) promotions(g *leadership) (changes []configChange) {
 			now-c.lastPollAt > n.timing.Contact {
 			continue
 		}
-		if now-c.firstPollAt >= n.timing.PromotionDelay && c.report.Applied+maxPromotionLag >= applied {
+		awaited := records[string(s.Address)].Vote == membership.VoteGiven // An operator is waiting for this vote.
+		if (awaited || now-c.firstPollAt >= n.timing.PromotionDelay) && c.report.Applied+maxPromotionLag >= applied {
 			changes = append(changes, configChange{server: s})
 		}
 	}
@@ -530,14 +545,8 @@ func (n *Node) watchMembers() {
 		if removed != nil {
 			n.stopServing(removed.Error())
 		}
-		// Detect changes by the sum of the revisions. The maximum would not do, because a changed record does not
-		// necessarily get the highest revision.
-		var revisions uint64
-		v.Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
-			revisions += rec.Revision
-			return true
-		})
-		if revisions != seen {
+		n.memberCache.All(v) // Otherwise the cache would keep an old state in memory.
+		if revisions := membership.Revisions(v); revisions != seen {
 			seen = revisions
 			n.transport.Recheck()
 		}

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/propose"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -41,10 +43,16 @@ type Node struct {
 	// set while this node is the leader and has applied all previously acknowledged entries
 	leadership      atomic.Pointer[leadership]
 	readIndexRounds *rpc.Shared[uint64]     // runs readIndexRound for concurrent callers
-	awaitRounds     *rpc.Shared[uint64]     // see awaitTogether
 	polls           *rpc.Shared[pollResult] // this node's polls of the leader
 	pendingConfirms atomic.Int64            // number of Confirm calls in progress
 	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxPendingConfirms
+
+	allMembers, presentMembers *audience // whom AwaitAll and AwaitPresent wait for
+	memberCache                membership.Cache
+
+	failoverLock *semaphore.Weighted         // held while this node pledges to a failover, or begins one
+	replays      *rpc.Shared[*fsm.View]      // runs replayLog for concurrent callers
+	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
 
 	lease            leaseKeeper
 	quarantineReason atomic.Pointer[string] // why this node is quarantined; never cleared once set
@@ -98,7 +106,8 @@ func Open(cfg Config) (*Node, error) {
 	n.lease.pollNow = make(chan struct{}, 1)
 	n.readIndexRounds = rpc.NewShared(n.ctx, rpc.Pace{}, n.readIndexRound)
 	n.polls = rpc.NewShared(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)
-	n.awaitRounds = rpc.NewShared(n.ctx, rpc.Pace{}, n.awaitRound)
+	n.allMembers, n.presentMembers = n.newAudience(methodAwait), n.newAudience(methodAwaitPresent)
+	n.failoverLock, n.replays = semaphore.NewWeighted(1), rpc.NewShared(n.ctx, rpc.Pace{}, n.replayLog)
 	n.proposer = propose.New(n.ctx, n.proposerConfig())
 	err := n.activateRecovery()
 	if err != nil {

@@ -142,7 +142,7 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 	now := n.clock.Boot()
 	// Ignore the lease duration that a sealed node reports, because it cannot read the setting. It takes no lease until
 	// it is unsealed and has read the setting.
-	if !q.Sealed {
+	if !q.Sealed && !q.SiteBound {
 		n.longBound.note(leaseOf(q), now)
 	}
 	g.recordPoll(p.NodeID, q, now, n.timing.Contact)

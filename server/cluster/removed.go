@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
@@ -123,13 +124,16 @@ func (n *Node) sendRemovalNotice(ctx context.Context, h leaseHolder) bool {
 		n.id.removals.add(h.id, -1)
 		n.transport.Recheck()
 	}()
-	for {
+	for began := time.Now(); ; {
 		answer, err := rpc.Call[openedAnswer](ctx, n.transport, h.name, methodRemovalNotice,
 			removalNotice{NodeID: h.id})
 		if err == nil || rpc.UnknownMethod(err) {
 			return err == nil && answer.NodeID == h.id
 		}
-		if !transport.Pause(ctx, rpc.RetryGap) {
+		if h.leftBehind && rpc.KindOf(err) == rpc.KindQuarantined { // The node has seen the epoch in this node's hello.
+			return true
+		}
+		if !transport.Pause(ctx, max(rpc.RetryGap, min(time.Since(began), n.timing.Confirm))) {
 			return false
 		}
 	}

@@ -34,7 +34,7 @@ func (n *Node) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, 
 		o = &keyOffer{key, n.clock.Boot()}
 		n.offeredKey.Store(o)
 	}
-	return max(0, o.committedAt+n.timing.Contact+maxClockDrift(n.timing.Contact)-n.clock.Boot()), nil
+	return max(0, o.committedAt+n.timing.Contact+membership.MaxClockDrift(n.timing.Contact)-n.clock.Boot()), nil
 }
 
 // Renewed records that this node now presents the certificate whose key it offered.

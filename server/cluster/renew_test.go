@@ -131,7 +131,7 @@ func TestOfferTakesTheContactTime(t *testing.T) {
 		n.opened.sealed.Store(true) // Being sealed does not prevent a renewal.
 		key := [32]byte{1}
 		wait, err := n.r.OfferKey(context.Background(), key)
-		if full := n.timing.Contact; err != nil || wait < full/2 || wait > full+maxClockDrift(full) {
+		if full := n.timing.Contact; err != nil || wait < full/2 || wait > full+membership.MaxClockDrift(full) {
 			t.Fatalf("%s, %v", wait, err)
 		}
 		c.pass(wait)

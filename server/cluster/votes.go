@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -47,7 +48,7 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 	if !ok || record.Removed {
 		return 0, errNoMember(q.Name)
 	}
-	if record.Replica && q.Vote {
+	if record.Replica && q.Vote && record.Vote == membership.VoteAsConfigured {
 		return 0, rpc.Errorf(rpc.KindRefused, "node %s is a replica: restart it without the setting replica to give it a vote", q.Name)
 	}
 	event := "node.promoted"
@@ -58,7 +59,10 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 		}
 	}
 	index := v.Index()
-	if record.Demoted == q.Vote {
+	if standby := q.Vote && record.Vote == membership.VoteTaken; standby || record.Demoted == q.Vote {
+		if standby {
+			record.Vote = membership.VoteGiven
+		}
 		record.Demoted = !q.Vote
 		if index, err = n.writeNodeRecord(ctx, v, record, revision, event); err != nil {
 			return 0, err

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -16,10 +14,36 @@ import (
 // AwaitAll blocks until every member has loaded index into its catalog, is sealed, or can no longer hold a valid lease.
 // If ctx ends first, it returns the names of the members still awaited, and no error.
 func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error) {
+	return n.allMembers.await(ctx, index)
+}
+
+// AwaitPresent is like AwaitAll, but does not wait for the nodes of a site that are absent, and so promises nothing.
+func (n *Node) AwaitPresent(ctx context.Context, index uint64) {
+	whom := n.allMembers
+	if n.HasSites() {
+		whom = n.presentMembers
+	}
+	_, _ = whom.await(ctx, index)
+}
+
+// audience is the set of nodes that a caller waits for: all that may hold a lease, or only those that are present.
+type audience struct {
+	*Node
+	method string              // methodAwait or methodAwaitPresent
+	rounds *rpc.Shared[uint64] // see awaitTogether
+}
+
+func (n *Node) newAudience(method string) *audience {
+	a := &audience{Node: n, method: method}
+	a.rounds = rpc.NewShared(n.ctx, rpc.Pace{}, a.awaitRound)
+	return a
+}
+
+func (n *audience) await(ctx context.Context, index uint64) (awaiting []string, err error) {
 	if n.awaitTogether(ctx, index) {
 		return nil, nil
 	}
-	awaiting, err = atLeader(ctx, n, methodAwait, index, n.awaitAll)
+	awaiting, err = atLeader(ctx, n.Node, n.method, index, n.awaitAll)
 	switch {
 	case err == nil:
 		return awaiting, nil
@@ -33,30 +57,35 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 
 // sharedAwaitTime limits a round of waiting that callers share. After it, each caller waits alone, so that it gets the
 // names of the members that are behind by its own deadline.
-const sharedAwaitTime = 100 * time.Millisecond
+func (n *Node) sharedAwaitTime() time.Duration {
+	if n.HasSites() { // A round takes up to three round trips.
+		return 500 * time.Millisecond
+	}
+	return 100 * time.Millisecond
+}
 
 // awaitTogether reports whether a round of waiting that concurrent callers share has covered index. Each write of a
 // secret waits for all members, and a call to each member for each write would cost more than the write itself.
-func (n *Node) awaitTogether(ctx context.Context, index uint64) bool {
+func (n *audience) awaitTogether(ctx context.Context, index uint64) bool {
 	if index > n.fsm.View().Index() { // A round covers only what this node has applied.
 		return false
 	}
-	limit := 2 * sharedAwaitTime // The round in progress comes first.
+	limit := 2 * n.sharedAwaitTime() // The round in progress comes first.
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/4)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	covered, err := n.awaitRounds.Ask(ctx)
+	covered, err := n.rounds.Ask(ctx)
 	return err == nil && covered >= index
 }
 
 // awaitRound waits for all members to reach this node's index. It returns that index, or 0 if they did not in time.
-func (n *Node) awaitRound(ctx context.Context) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, sharedAwaitTime)
+func (n *audience) awaitRound(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.sharedAwaitTime())
 	defer cancel()
 	index := n.fsm.View().Index()
-	awaiting, err := atLeader(ctx, n, methodAwait, index, n.awaitAll)
+	awaiting, err := atLeader(ctx, n.Node, n.method, index, n.awaitAll)
 	if err != nil || len(awaiting) > 0 {
 		return 0, err
 	}
@@ -78,29 +107,21 @@ func sortedUnique(names []string) []string {
 	return slices.Compact(names)
 }
 
-// serveAwait carries out AwaitAll for a follower. It stops waiting shortly before the follower's deadline, so that the
+// serve carries out AwaitAll for a follower. It stops waiting shortly before the follower's deadline, so that the
 // names of the members still awaited reach the follower in time.
-func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
+func (n *audience) serve(ctx context.Context, index uint64) ([]string, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, left-min(left/5, 50*time.Millisecond))
+		ctx, cancel = context.WithTimeout(ctx, left-min(left/5, n.sharedAwaitTime()/2))
 		defer cancel()
 	}
 	return n.awaitAll(ctx, index)
 }
 
-// leaseHolder is a current or former member that may still hold a lease and serve from an old view.
-type leaseHolder struct {
-	id, name string
-	leaseEnd time.Duration // Clock.Boot by which any lease that the node holds has expired
-	// The node was removed or replaced. It gets a removal notice, and will load no further changes.
-	removed bool
-}
-
 // awaitAll carries out AwaitAll on the leader. It waits only for leases that were granted before the call. To get a
 // later lease, from any leader, a node must first load index into its catalog.
-func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
+func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 	g, err := n.currentLeadership()
 	if err != nil {
 		return nil, err
@@ -119,7 +140,7 @@ func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 	)
 	for _, h := range n.leaseHolders(g) {
 		wg.Go(func() {
-			if !n.awaitHolder(ctx, h, index) {
+			if !n.awaitHolder(ctx, g, h, index) {
 				mu.Lock()
 				awaiting = append(awaiting, h.name)
 				mu.Unlock()
@@ -133,53 +154,13 @@ func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 	return sortedUnique(awaiting), nil
 }
 
-// leaseHolders lists the members, and the former members that left within the longest lease. If this leader has not
-// heard from a node, it assumes a full lease from the start of its own leadership.
-func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
-	bound := max(n.cfg.LongestRevocationBound(), n.longBound.note(n.ownBound(), n.clock.Boot()))
-	full := bound + maxClockDrift(bound)
-	seen := map[string]bool{}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	add := func(id, name string, gone bool) {
-		if id == "" || seen[id] {
-			return
-		}
-		seen[id] = true
-		h := leaseHolder{id: id, name: name, leaseEnd: g.electedAt + full, removed: gone}
-		// If the member has polled this leader, use the lease recorded then. Polling also cuts any lease from an
-		// earlier leader to the same duration.
-		if c := g.members[id]; c != nil {
-			h.leaseEnd = c.leaseEnd
-		}
-		all = append(all, h)
-	}
-	for _, s := range n.raft.Servers() {
-		add(string(s.ID), string(s.Address), false)
-	}
-	v := n.fsm.View()
-	recent := v.LogTime() - (full + time.Minute).Milliseconds()
-	for name, n := range membership.All(v) {
-		if rec, _ := v.Get(fsm.KindNode, fsm.ID(name)); n.Removed && rec.Stamp >= recent {
-			add(n.NodeID, name, true)
-		}
-		for _, old := range n.Retired {
-			if old.At >= recent {
-				add(old.ID, name, true)
-			}
-		}
-	}
-	for id, c := range g.members { // Include nodes removed during this leadership, whatever the records say.
-		if c.leaseEnd > n.clock.Boot() {
-			add(id, "an earlier member", true)
-		}
-	}
-	return all
-}
-
 // awaitHolder returns true once h has loaded index, is sealed, or is past its lease. It returns false if ctx ends
 // first.
-func (n *Node) awaitHolder(ctx context.Context, h leaseHolder, index uint64) bool {
+func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder, index uint64) bool {
+	excused := func() bool { return n.method == methodAwaitPresent && n.isAbsent(g, h) }
+	if excused() {
+		return true
+	}
 	asked := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -190,11 +171,11 @@ func (n *Node) awaitHolder(ctx context.Context, h leaseHolder, index uint64) boo
 	}()
 	for {
 		left := h.leaseEnd - n.clock.Boot()
-		if left <= 0 {
+		if left <= 0 || excused() {
 			return true
 		}
 		// Wait in short steps, because the boot clock keeps running during suspend and a timer does not.
-		timer := time.NewTimer(min(left, time.Second))
+		timer := time.NewTimer(min(left, n.timing.LeaderTick))
 		select {
 		case <-asked:
 			timer.Stop()
@@ -240,6 +221,7 @@ func (n *Node) awaitOpenedLocally(ctx context.Context, index uint64) (openedAnsw
 		}
 		err := n.cfg.Opened.WaitOpened(ctx, index)
 		if err == nil {
+			n.extendLease(ctx)
 			return openedAnswer{NodeID: n.nodeID}, nil
 		}
 		if ctx.Err() != nil {

@@ -115,7 +115,7 @@ var ErrRestored = errors.New("the cluster was restored from a backup")
 // scratch.
 func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, error) {
 	err := ErrRestored
-	if batch.View.Epoch() == s.view.Load().Epoch() {
+	if batch.View.RestoreEpoch() == s.view.Load().RestoreEpoch() {
 		err = s.followKeys(batch.View)
 	}
 	if err != nil {

@@ -165,7 +165,7 @@ func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 	return a, nil
 }
 
-// SealToken encrypts a token with seal.Barrier.SealToken and binds it to v.Epoch. A restore from a backup changes the
+// SealToken encrypts a token with seal.Barrier.SealToken and binds it to v.RestoreEpoch. A restore changes that
 // epoch, and so invalidates all earlier tokens. The restored state may know nothing of those tokens.
 func (v *View) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
 	return v.session.barrier.SealToken(purpose, v.appendEpoch(aad), plaintext)
@@ -177,8 +177,8 @@ func (v *View) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
 }
 
 func (v *View) appendEpoch(aad []byte) []byte {
-	if v.Epoch() == fsm.FirstEpoch {
+	if v.RestoreEpoch() == fsm.FirstEpoch {
 		return aad
 	}
-	return binary.BigEndian.AppendUint64(slices.Clip(aad), v.Epoch())
+	return binary.BigEndian.AppendUint64(slices.Clip(aad), v.RestoreEpoch())
 }

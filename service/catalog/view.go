@@ -52,6 +52,9 @@ func (v *View) State() *fsm.View { return v.state }
 // comparable only between views with the same epoch.
 func (v *View) Epoch() uint64 { return v.state.Epoch() }
 
+// RestoreEpoch is like Epoch, but a failover does not change it. See fsm.View.
+func (v *View) RestoreEpoch() uint64 { return v.state.RestoreEpoch() }
+
 // Held reports whether rotations and deletions are paused after a restore. They resume when an operator runs 'lockstep
 // operator snapshot release'.
 func (v *View) Held() bool { return v.state.Held() }

@@ -26,20 +26,24 @@ func (r *Request) awaitMembers(ctx context.Context) []string {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
+	if r.Call.Wait != WaitAll {
+		r.gate.Node.AwaitPresent(ctx, r.index)
+		return nil
+	}
 	awaiting, err := r.awaitAll(ctx)
-	if r.Call.Wait != WaitAll || err == nil && len(awaiting) == 0 {
+	if err == nil && len(awaiting) == 0 {
 		return nil
 	}
 	return append([]string{}, awaiting...)
 }
 
 // awaitAll waits until every member has applied the request's change or ctx ends, and returns the members that are
-// still behind. With WaitAll it retries after an error, such as the lack of a leader.
+// still behind. It retries after an error, such as the lack of a leader.
 func (r *Request) awaitAll(ctx context.Context) ([]string, error) {
 	const pause = 100 * time.Millisecond
 	for {
 		awaiting, err := r.gate.Node.AwaitAll(ctx, r.index)
-		if err == nil || r.Call.Wait != WaitAll || ctx.Err() != nil {
+		if err == nil || ctx.Err() != nil {
 			return awaiting, err
 		}
 		select {

@@ -31,6 +31,10 @@ type Node interface {
 	// AwaitAll blocks until every member has reached the index in its catalog, has sealed itself, or can no longer hold
 	// a lease. If ctx ends first, it returns the members that are still awaited and no error.
 	AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error)
+	// AwaitPresent is like AwaitAll, but does not wait for the nodes of a site that are out of contact.
+	AwaitPresent(ctx context.Context, index uint64)
+	// CutOff reports whether this node has a site and serves without contact to the leader, and for how much longer.
+	CutOff() (leaseLeft time.Duration, cutOff bool)
 	// Clock returns the node's reading of the voters' median clock, in ms.
 	Clock() int64
 	// Due reports whether time t, in ms, has safely passed: a majority of the voters agree that it has, and there was
@@ -55,6 +59,12 @@ type Cluster interface {
 	// TransferLeadership transfers leadership to the named member, or to the most suitable other member if name is "".
 	// It returns the new leader.
 	TransferLeadership(ctx context.Context, name string) (leader string, err error)
+	// Sites describes the sites as the leader sees them, or as this node does if no leader responds.
+	Sites(ctx context.Context) *kms.SitesAnswer
+	// SetSiteBound sets the revocation bound of a site, or removes it if bound is 0. Switchover records that the votes
+	// belong to a site, and the leader then moves them. Both return the index at which the change was applied.
+	SetSiteBound(ctx context.Context, site string, bound time.Duration) (index uint64, err error)
+	Switchover(ctx context.Context, site string) (index uint64, err error)
 	// Level reports the cluster's format level and the progress of an upgrade between releases.
 	Level(ctx context.Context) *kms.LevelAnswer
 	// TakeLevel moves the cluster to the newest format level that every member supports. HoldLevel stops or resumes

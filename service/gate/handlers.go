@@ -61,11 +61,12 @@ type Handler struct {
 	Authorize func(*Request) error
 	act       func(context.Context, *Request) (answer any, index uint64, err error)
 
-	urgent   bool // see Urgent
-	lasting  bool // see Lasting
-	fresh    bool // see Fresh
-	grows    bool // see Grows
-	itemized bool // see Itemized
+	urgent      bool // see Urgent
+	lasting     bool // see Lasting
+	whileCutOff bool // see WhileCutOff
+	fresh       bool // see Fresh
+	grows       bool // see Grows
+	itemized    bool // see Itemized
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
@@ -96,6 +97,9 @@ func Urgent(u *Handler) { u.urgent = true }
 // Lasting marks an operation whose response stays usable after the state changes, such as the credentials of a session.
 // The gate always catches up with the leader before it serves such an operation, even if Call.AllowStale is set.
 func Lasting(u *Handler) { u.lasting = true }
+
+// WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.
+func WhileCutOff(u *Handler) { u.whileCutOff = true }
 
 // Fresh marks a change whose handler has side effects, such as fetching key shares. The gate catches up with the leader
 // before it runs such a handler. Other changes are first tried on whatever state the node has.

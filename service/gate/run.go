@@ -30,7 +30,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 		}
 		return r.runChange(ctx)
 	case r.handler.urgent:
-	case r.Op.Crypto, r.Call.AllowStale && !r.handler.lasting:
+	case r.Op.Crypto, r.Call.AllowStale && !r.handler.lasting, r.handler.whileCutOff && r.isCutOff():
 		r.leased = true
 		if err = r.gate.Node.Lease(); err == nil {
 			r.refreshView() // A valid lease proves only that the latest view is recent enough, so switch to it.
@@ -45,6 +45,11 @@ func (r *Request) run(ctx context.Context) (any, error) {
 		return r.decide(ctx, r.handler.Read)
 	}
 	return r.runAdmin(ctx)
+}
+
+func (r *Request) isCutOff() bool {
+	_, cutOff := r.gate.Node.CutOff()
+	return cutOff
 }
 
 // refreshView switches the request to the latest view.

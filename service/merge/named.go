@@ -83,7 +83,7 @@ const (
 // kind.
 func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
 	known := state.DeletionsKnownSince(kind)
-	if state.Began() != state.Epoch() { // A restore has discarded the tombstones of earlier deletions.
+	if state.Began() != state.RestoreEpoch() { // A restore has discarded the tombstones of earlier deletions.
 		known = max(known, state.RestoredAt())
 	}
 	return known

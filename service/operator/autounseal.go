@@ -54,7 +54,8 @@ func replayAutoUnseal(r *gate.Request, _ *gate.Records) (any, error) {
 func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
 	a := &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{}}
 	for _, w := range c.Wrappers {
-		a.Keys = append(a.Keys, ceremony.AutoUnsealKey{Name: w.Name, CreatedAt: kms.Time(w.Made), Void: w.Epoch != r.View.Epoch()})
+		a.Keys = append(a.Keys, ceremony.AutoUnsealKey{Name: w.Name, CreatedAt: kms.Time(w.Made),
+			Void: w.Epoch != r.View.RestoreEpoch()})
 	}
 	return a
 }
@@ -111,7 +112,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	if isOwnKey(r, made.Name) {
 		return nil, kms.Errorf(kms.CodeValidation, "%s is a key of this very cluster, which cannot use it before it is unsealed: name one of another cluster in auto_unseal.", made.Name)
 	}
-	made.Made, made.Epoch = r.LogNow(), r.View.Epoch()
+	made.Made, made.Epoch = r.LogNow(), r.View.RestoreEpoch()
 	others := slices.DeleteFunc(slices.Clone(present.Wrappers), func(w seal.Wrapper) bool { return w.Name == made.Name })
 	return putAutoUnsealKeys(r, "auto_unseal.added", append(others, *made))
 }

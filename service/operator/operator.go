@@ -24,6 +24,7 @@ func Bind(t *gate.Table) {
 	l := newLookupQueues()
 	bindClusterHandlers(t.Handlers)
 	bindSettingHandlers(t.Handlers)
+	bindSiteHandlers(t)
 	bindAnchorHandlers(t.Handlers)
 	bindRekeyHandlers(t.Handlers)
 	bindAutoUnsealHandlers(t.Handlers)

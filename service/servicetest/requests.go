@@ -270,6 +270,13 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpDemoteMember: {prepare: takeNewestLevel, Request: func(*Subject) any {
 		return &kms.MemberRequest{Name: "node-9"}
 	}},
+	kms.OpListSites: {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpSetSiteBound: {prepare: takeNewestLevel, Request: func(*Subject) any {
+		return &kms.SetSiteBoundRequest{Site: "b", Bound: "3d"}
+	}},
+	kms.OpSwitchoverSite: {prepare: takeNewestLevel, Request: func(*Subject) any {
+		return &kms.SwitchoverSiteRequest{Site: "b"}
+	}},
 	kms.OpTransferLeadership: {prepare: takeNewestLevel, Request: func(*Subject) any {
 		return &kms.TransferLeadershipRequest{Name: "node-9"}
 	}},

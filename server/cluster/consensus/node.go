@@ -65,6 +65,10 @@ type Node struct {
 	fsm *fsm.FSM
 	log *slog.Logger
 
+	started        time.Time
+	incoming       chan raft.RPC // the requests that Raft consumes
+	followersHeard sync.Map      // by raft.ServerID: Config.Boot of the last response to a heartbeat
+
 	signals          pipelineSignals
 	progress         *progressStore
 	running          chan struct{}          // closed once Raft has been created
@@ -93,6 +97,7 @@ type Node struct {
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, ctx: ctx, id: cfg.Dir.NodeID(), fsm: cfg.FSM, log: cfg.Logger,
+		started: time.Now(), incoming: make(chan raft.RPC),
 		firstReportsDone: make(chan struct{}), running: make(chan struct{}),
 		backlog: backlog{threshold: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
 	}

@@ -23,7 +23,7 @@ type raftTransport struct {
 }
 
 func newRaftTransport(n *Node, t *raft.NetworkTransport) raftTransport {
-	w := raftTransport{NetworkTransport: t, n: n, calls: make(chan raft.RPC),
+	w := raftTransport{NetworkTransport: t, n: n, calls: n.incoming,
 		followers: newFollowerWaiter(n.ctx, n.leadsFollower)}
 	w.heartbeats = &heartbeatScheduler{gap: HeartbeatGap(n.cfg.Raft.HeartbeatTimeout)}
 	go w.filterIncoming()
@@ -54,6 +54,7 @@ func (w raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress
 	if err != nil {
 		return err
 	}
+	w.n.followersHeard.Store(id, w.n.cfg.Boot())
 	if mismatch := !a.Success && a.NoRetryBackoff; mismatch {
 		a.Success = w.n.followerHasLog(follower, *q, a.LastLog, q.PrevLogEntry+uint64(len(q.Entries)))
 	}

@@ -18,7 +18,8 @@ import (
 // node must know its peers.
 //
 //	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
-//	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms}, ...], 13: demoted, 14: replica}
+//	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms, 3: site, 4: fenced}, ...],
+//	 13: demoted, 14: replica, 15: site, 16: vote, 17: left behind, 18: fenced}
 type Node struct {
 	Schema       uint8         `cbor:"0,keyasint"`
 	Name         string        `cbor:"1,keyasint"`
@@ -33,12 +34,19 @@ type Node struct {
 	Retired      []retiredNode `cbor:"10,keyasint,omitempty"` // earlier nodes of this name, oldest first
 	Demoted      bool          `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
 	Replica      bool          `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
+	Site         string        `cbor:"15,keyasint,omitempty"`
+	Vote         Vote          `cbor:"16,keyasint,omitempty"`
+	LeftBehind   bool          `cbor:"17,keyasint,omitempty"` // a failover went on without this node
+	Fenced       bool          `cbor:"18,keyasint,omitempty"` // knows that it was removed or left behind
 }
 
 // retiredNode identifies a node that was replaced by another node with the same name and a new node id.
 type retiredNode struct {
 	ID string `cbor:"1,keyasint"`
 	At int64  `cbor:"2,keyasint"` // time of the replacement, in Unix ms
+
+	Site   string `cbor:"3,keyasint,omitempty"`
+	Fenced bool   `cbor:"4,keyasint,omitempty"` // is known to have stopped serving
 }
 
 const maxRetired = 16
@@ -48,7 +56,7 @@ func (n *Node) Retire(at int64) {
 	if n.NodeID == "" || n.IsRetired(n.NodeID) {
 		return
 	}
-	n.Retired = append(slices.Clone(n.Retired), retiredNode{ID: n.NodeID, At: at})
+	n.Retired = append(slices.Clone(n.Retired), retiredNode{ID: n.NodeID, At: at, Site: n.Site, Fenced: n.Fenced})
 	if over := len(n.Retired) - maxRetired; over > 0 {
 		n.Retired = n.Retired[over:]
 	}
@@ -59,14 +67,19 @@ func (n *Node) IsRetired(id string) bool {
 	return slices.ContainsFunc(n.Retired, func(r retiredNode) bool { return r.ID == id })
 }
 
-// Same reports whether two records describe a member identically. It ignores Retired and Demoted.
+// Same reports whether two records describe a member identically. It ignores Retired, Demoted, Vote and Fenced.
 func (n Node) Same(m Node) bool {
+	if n.Site != m.Site || n.LeftBehind != m.LeftBehind {
+		return false
+	}
 	return n.NodeID == m.NodeID && bytes.Equal(n.KeyHash, m.KeyHash) && n.APIAddr == m.APIAddr && n.PeerAddr == m.PeerAddr &&
 		n.Version == m.Version && n.FeatureLevel == m.FeatureLevel && n.Removed == m.Removed && n.Allowed == m.Allowed && n.Replica == m.Replica
 }
 
 // Voteless reports whether the node is meant to have no vote.
-func (n Node) Voteless() bool { return n.Demoted || n.Replica }
+func (n Node) Voteless() bool {
+	return n.Demoted || n.Vote == VoteTaken || n.Replica && n.Vote != VoteGiven
+}
 
 func decodeNode(body []byte) (Node, error) {
 	n, err := rpc.Decode[Node](body)
@@ -87,22 +100,39 @@ func Find(v *fsm.View, name string) (n Node, revision uint64, ok bool) {
 	return n, rec.Revision, err == nil
 }
 
-// Cache caches the result of All for the most recent view. The zero value is ready to use.
+// Cache caches the result of All until a record of kind node changes. The zero value is ready to use.
 type Cache struct{ last atomic.Pointer[cachedNodes] }
 
 type cachedNodes struct {
-	view  *fsm.View
-	nodes map[string]Node
+	view      *fsm.View
+	revisions uint64
+	nodes     map[string]Node
 }
 
 // All is a cached version of the function All. The caller must not modify the result.
 func (c *Cache) All(v *fsm.View) map[string]Node {
 	last := c.last.Load()
-	if last == nil || last.view != v {
-		last = &cachedNodes{v, All(v)}
-		c.last.Store(last)
+	if last != nil && last.view == v {
+		return last.nodes
 	}
-	return last.nodes
+	next := &cachedNodes{view: v, revisions: Revisions(v)}
+	if last != nil && last.revisions == next.revisions {
+		next.nodes = last.nodes
+	} else {
+		next.nodes = All(v)
+	}
+	c.last.Store(next)
+	return next.nodes
+}
+
+// Revisions returns a number that changes with every record of kind node. It is the sum of their revisions. The maximum
+// would not do, because a changed record does not necessarily get the highest revision.
+func Revisions(v *fsm.View) (sum uint64) {
+	v.Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
+		sum += rec.Revision
+		return true
+	})
+	return sum
 }
 
 // All returns every node record by name.

@@ -1,0 +1,218 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// A failover has three steps (DESIGN.md, "Sites"). The node that the operator asks surveys all others. Each survivor
+// pledges to follow a new epoch. The survivor with the furthest log then begins that epoch.
+
+// pledgeRequest asks a survivor to take part in a failover, provided that it is still as the survey found it.
+type pledgeRequest struct {
+	Epoch  uint64             `cbor:"1,keyasint"`
+	NodeID string             `cbor:"2,keyasint"`
+	Began  uint64             `cbor:"3,keyasint"`
+	Log    consensus.Position `cbor:"4,keyasint"`
+}
+
+type failoverRequest struct {
+	Epoch     uint64        `cbor:"1,keyasint"`
+	Term      uint64        `cbor:"2,keyasint"` // the latest term that a survivor has seen
+	Survivors []raft.Server `cbor:"3,keyasint"`
+	Voters    []string      `cbor:"4,keyasint"`
+}
+
+// Failover makes nodes of a site the voters of a new epoch, while there is no leader. It returns once that epoch has a
+// leader. The function authorize checks the caller's key shares against the body of a seal configuration.
+func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, authorize func(sealConfig []byte) error) (
+	*ceremony.FailoverAnswer, error) {
+	v, err := n.LoggedState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(authorize(sealConfigOf(v)), n.CheckQuarantine(), checkSite(v, q.Site)); err != nil {
+		return nil, err
+	}
+	all, refusal := n.surveyUntilQuiet(ctx, v)
+	if refusal = cmp.Or(refusal, checkMajorityLost(survivorsOf(all))); refusal != nil {
+		if !q.Drill || rpc.KindOf(refusal) != rpc.KindRefused {
+			return nil, refusal
+		}
+		all = slices.DeleteFunc(all, func(r surveyReport) bool { return r.Site != q.Site })
+	}
+	survivors := survivorsOf(all)
+	if err := checkSurvivors(q, all, survivors); err != nil {
+		return nil, err
+	}
+	if err := authorize(survivors[0].SealConfig); err != nil { // This node may have missed a rekey.
+		return nil, err
+	}
+	a := describeFailover(q.Site, survivors, membership.All(v))
+	if e, ok := errors.AsType[*rpc.Error](refusal); ok {
+		a.Refusal = e.Msg
+	}
+	if q.Drill {
+		return a, nil
+	}
+	if a.Epoch, err = n.failOver(ctx, survivors, a.Voters); err != nil {
+		return nil, err
+	}
+	a.Done = true
+	return a, nil
+}
+
+// checkSurvivors returns an error if the site has no survivor, or if one that the operator counts on is missing.
+func checkSurvivors(q *ceremony.FailoverRequest, all, survivors []surveyReport) error {
+	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Site == q.Site }) {
+		var found []string
+		for _, r := range all {
+			found = append(found, r.Name+" ("+cmp.Or(r.Unfit, "site "+r.Site)+")")
+		}
+		return rpc.Errorf(rpc.KindRefused, "no node of site %s can take over; name the site that has survived. "+
+			"These nodes respond: %s", q.Site, cmp.Or(strings.Join(sortedUnique(found), ", "), "none of that site"))
+	}
+	for _, name := range q.Survivors {
+		if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Name == name }) {
+			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, and would be left behind. Nothing was "+
+				"changed; run the command again", kms.Printable(name))
+		}
+	}
+	return nil
+}
+
+func describeFailover(site string, survivors []surveyReport, records map[string]membership.Node) *ceremony.FailoverAnswer {
+	from := survivors[0]
+	a := &ceremony.FailoverAnswer{Site: site, From: from.Name, LastIndex: from.Log.LastIndex, LeftBehind: []string{}}
+	var complete int64
+	for _, r := range survivors {
+		a.Survivors = append(a.Survivors, r.Name)
+		a.HeardIndex, complete = max(a.HeardIndex, a.LastIndex, r.Log.Heard), max(complete, r.CompleteAt)
+		if r.Site == site {
+			a.Voters = append(a.Voters, r.Name)
+		}
+		if r.Sealed {
+			a.Sealed = append(a.Sealed, r.Name)
+		}
+	}
+	for _, s := range from.Servers {
+		if !slices.Contains(a.Survivors, string(s.Address)) {
+			a.LeftBehind = append(a.LeftBehind, string(s.Address))
+		}
+	}
+	a.Voters, a.CompleteAt = chooseVoters(a.Voters, records), kms.Time(complete)
+	a.Survivors, a.Sealed, a.LeftBehind = sortedUnique(a.Survivors), sortedUnique(a.Sealed), sortedUnique(a.LeftBehind)
+	return a
+}
+
+// failOver collects the survivors' pledges, has the first of them begin the epoch, and waits for its leader.
+func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []string) (epoch uint64, err error) {
+	q := failoverRequest{Voters: voters}
+	for _, r := range survivors {
+		q.Epoch, q.Term = max(q.Epoch, r.Began, r.Epoch), max(q.Term, r.Log.Term)
+		q.Survivors = append(q.Survivors, raft.Server{ID: raft.ServerID(r.NodeID), Address: raft.ServerAddress(r.Name)})
+	}
+	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.NodeID == n.nodeID }) {
+		return 0, rpc.Errorf(rpc.KindNoMember, "this node cannot take part in a failover; ask node %s", survivors[0].Name)
+	}
+	q.Epoch = fsm.NextEpoch(n.clock.Wall().UnixMilli(), rand.Uint32(), q.Epoch+uint64(rand.Uint32N(1<<16)))
+	for i, err := range forEach(survivors, func(r surveyReport) error {
+		pledge := pledgeRequest{Epoch: q.Epoch, NodeID: r.NodeID, Began: r.Began, Log: r.Log}
+		_, err := callOrRun(ctx, n, r.Name, methodPledge, pledge, n.servePledge)
+		return err
+	}) {
+		if err != nil {
+			return 0, rpc.Errorf(rpc.KindNoQuorum, "node %s did not agree to the failover (%v). This command changed "+
+				"nothing; run it again", survivors[i].Name, err)
+		}
+	}
+	// A success closes the connection that carries the call, so only a response with an error says anything.
+	_, err = callOrRun(ctx, n, survivors[0].Name, methodFailover, q, n.serveFailover)
+	if rpc.KindOf(err) == rpc.KindRefused {
+		return 0, rpc.Errorf(rpc.KindRefused, "a leader was heard, or another failover came first. This command "+
+			"changed nothing; see 'lockstep operator site status'")
+	}
+	for n.fsm.View().Began() != q.Epoch || n.Confirm(ctx) != nil {
+		if !transport.Pause(ctx, rpc.RetryGap) {
+			return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "the failover may have begun at node %s, but there is no "+
+				"leader yet; it is safe to run the command again", survivors[0].Name)
+		}
+	}
+	return q.Epoch, nil
+}
+
+// servePledge agrees to a failover. A pledge has no effect until another node announces the epoch.
+func (n *Node) servePledge(ctx context.Context, q pledgeRequest) (empty, error) {
+	if err := n.failoverLock.Acquire(ctx, 1); err != nil {
+		return empty{}, err
+	}
+	defer n.failoverLock.Release(1)
+	began, _ := n.id.cfg.Dir.Epochs()
+	if q.NodeID != n.nodeID || q.Began != began || q.Log.LastIndex != n.raft.Position().LastIndex ||
+		!n.isQuiet(n.raft.LeaderSilence()) {
+		return empty{}, rpc.Errorf(rpc.KindRefused, "it has heard a leader, or of another failover")
+	}
+	return empty{}, n.id.cfg.Dir.Pledge(q.Epoch)
+}
+
+// serveFailover begins the epoch on the survivor with the furthest log. Once it has entered the epoch, it goes on
+// without its caller.
+func (n *Node) serveFailover(ctx context.Context, q failoverRequest) (empty, error) {
+	if err := n.failoverLock.Acquire(ctx, 1); err != nil {
+		return empty{}, err
+	}
+	defer n.failoverLock.Release(1)
+	if !n.isQuiet(n.raft.LeaderSilence()) {
+		return empty{}, errLeaderLives(n.name, n.raft.LeaderName())
+	}
+	if entered, err := n.enterPledged(q.Epoch); !entered {
+		return empty{}, cmp.Or[error](err, rpc.Errorf(rpc.KindRefused, "another failover came first"))
+	}
+	var ids []string
+	for _, s := range q.Survivors {
+		ids = append(ids, string(s.ID))
+	}
+	err := n.raft.Continue(n.ctx, q.Term, q.Survivors, func(v *fsm.View) ([]byte, error) {
+		if v.Epoch() >= q.Epoch {
+			return nil, errors.New("the log ended with a restore")
+		}
+		return fsm.EncodeBatch(v.LogTime(), []fsm.Txn{*membership.Failover(v, q.Epoch, q.Voters, ids)})
+	})
+	if err != nil {
+		n.log.Error("the failover was not finished; run the command again", "error", err)
+	}
+	return empty{}, err
+}
+
+// enterPledged moves this node into the epoch of a failover, if it has pledged to take part. All its peers then have to
+// connect again. That tells the other survivors of the epoch, and shuts out every other node.
+func (n *Node) enterPledged(epoch uint64) (bool, error) {
+	entered, err := n.id.cfg.Dir.EnterPledged(epoch)
+	if entered {
+		n.transport.Reconnect()
+		n.log.Warn("this node takes part in a failover", "epoch", epoch)
+		n.emit(Event{Name: EventFailover})
+	}
+	return entered, err
+}
+
+// forgetFailover is called when a leader has confirmed this node. Its log may now grow beyond that of a failover to
+// which it has agreed, so it must not follow that one any more.
+func (n *Node) forgetFailover() error {
+	n.replayed.Store(nil)
+	return n.id.cfg.Dir.DropPledges()
+}

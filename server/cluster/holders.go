@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// leaseHolder is a current or former member that may still hold a lease and serve from an old view.
+type leaseHolder struct {
+	id, name, site string
+	leaseEnd       time.Duration // Clock.Boot by which any lease that the node holds has expired
+	// The node was removed, replaced or left behind. It gets a removal notice, and will load no further changes.
+	removed    bool
+	leftBehind bool // A failover went on without the node.
+}
+
+// endless is the end of the lease of a node that a failover has left behind. Such nodes may have a leader of their own,
+// which renews their leases.
+const endless = time.Duration(math.MaxInt64)
+
+// leaseHolders lists the members, and the former members that may still serve. If this leader has not heard from a
+// node, it assumes a full lease from the start of its own leadership.
+func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
+	v, boot, now := n.fsm.View(), n.clock.Boot(), n.Clock()
+	records, common := n.memberCache.All(v), max(n.cfg.LongestRevocationBound(), n.noteCommonBound())
+	longest := func(site string) time.Duration { return max(common, membership.LongestSiteBound(v, site, now)) }
+	seen := map[string]bool{"": true}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	// add lists a node whose lease ends by limit at the latest.
+	add := func(h leaseHolder, limit time.Duration) {
+		bound := longest(h.site)
+		h.leaseEnd = min(limit, g.electedAt+bound+membership.MaxClockDrift(bound))
+		if h.leftBehind {
+			h.leaseEnd = limit
+		} else if c := g.members[h.id]; c != nil {
+			// The member has polled this leader, so use the lease recorded then. Polling also cuts any lease from an
+			// earlier leader to the same duration.
+			h.leaseEnd = c.leaseEnd
+		}
+		if !seen[h.id] && (!h.removed || h.leaseEnd > boot) {
+			all = append(all, h)
+		}
+		seen[h.id] = true
+	}
+	for _, s := range n.raft.Servers() {
+		add(leaseHolder{id: string(s.ID), name: string(s.Address), site: records[string(s.Address)].Site}, endless)
+	}
+	after := func(left int64, site string) time.Duration {
+		return boot + membership.LeaseLeft(v, left, longest(site), min(now, v.LogTime()))
+	}
+	for name, r := range records {
+		h := leaseHolder{id: r.NodeID, name: name, site: r.Site, removed: true, leftBehind: r.LeftBehind}
+		switch {
+		case r.Fenced:
+			seen[r.NodeID] = true
+		case r.Removed:
+			rec, _ := v.Get(fsm.KindNode, fsm.ID(name))
+			h.leftBehind = false // The operator says that the machine is gone.
+			add(h, after(rec.Stamp, r.Site))
+		case r.LeftBehind:
+			add(h, endless)
+		}
+		for _, old := range r.Retired {
+			seen[old.ID] = seen[old.ID] || old.Fenced
+			add(leaseHolder{id: old.ID, name: name, site: old.Site, removed: true}, after(old.At, old.Site))
+		}
+	}
+	for id := range g.members { // Include nodes removed during this leadership, whatever the records say.
+		if !seen[id] {
+			add(leaseHolder{id: id, name: "an earlier member", removed: true}, endless)
+		}
+	}
+	return all
+}
+
+// isAbsent reports whether h is a node of a site that will not confirm a change soon: it has missed its heartbeats, or
+// has fallen behind. The lease of such a node may last for days.
+func (n *Node) isAbsent(g *leadership, h leaseHolder) bool {
+	if h.id == n.nodeID || h.site == "" && !h.leftBehind {
+		return false
+	}
+	now := n.clock.Boot()
+	if h.removed || now-max(g.electedAt, n.raft.FollowerHeard(h.id)) > 2*n.timing.HeartbeatTimeout {
+		return true
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	current := g.electedAt
+	if c := g.members[h.id]; c != nil {
+		current = c.currentAt
+	}
+	return now-current > n.timing.Contact
+}
+
+// fenceFormerMembers tells the former members of sites that they are out, and records which of them have stopped
+// serving. Otherwise wait=all would wait for days, or for ever, once such a node is switched off.
+func (n *Node) fenceFormerMembers(g *leadership) {
+	if !n.HasSites() || !g.fencing.CompareAndSwap(false, true) {
+		return
+	}
+	n.tasks.Go(func() {
+		defer g.fencing.Store(false)
+		former := slices.DeleteFunc(n.leaseHolders(g), func(h leaseHolder) bool {
+			return !h.removed || !n.isAbsent(g, h)
+		})
+		ctx, cancel := context.WithTimeout(g.ctx, n.timing.Confirm)
+		defer cancel()
+		for i, stopped := range forEach(former, func(h leaseHolder) bool { return n.sendRemovalNotice(ctx, h) }) {
+			v := n.fsm.View()
+			if record, revision, _ := membership.Find(v, former[i].name); stopped && record.Fence(former[i].id) {
+				// After a failure, the next round asks again.
+				_, _ = n.writeNodeRecord(g.ctx, v, record, revision, "node.fenced")
+			}
+		}
+		transport.Pause(ctx, n.timing.Confirm)
+	})
+}

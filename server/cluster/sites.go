@@ -1,0 +1,204 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// These RPC methods need level.Sites.
+const (
+	methodSites        = "site.list"       // member to leader: Sites
+	methodSiteBound    = "site.bound"      // member to leader: SetSiteBound
+	methodSwitchover   = "site.switchover" // member to leader: Switchover
+	methodAwaitPresent = "site.await"      // member to leader: AwaitPresent
+	methodSurvey       = "site.survey"     // any node to any node: report its log, and whether it hears a leader
+	methodPledge       = "site.pledge"     // member to member: agree to take part in a failover
+	methodFailover     = "site.failover"   // member to the survivor with the furthest log: begin the epoch
+)
+
+func (n *Node) registerSites() {
+	rpc.Handle(n.transport, methodSites, membersOnly(n, n.serveSites))
+	rpc.Handle(n.transport, methodSiteBound, membersOnly(n, n.serveSiteBound))
+	rpc.Handle(n.transport, methodSwitchover, membersOnly(n, n.serveSwitchover))
+	rpc.Handle(n.transport, methodAwaitPresent, membersOnly(n, n.presentMembers.serve))
+	rpc.Handle(n.transport, methodSurvey, n.serveSurvey)
+	rpc.Handle(n.transport, methodPledge, membersOnly(n, n.servePledge))
+	rpc.Handle(n.transport, methodFailover, membersOnly(n, n.serveFailover))
+}
+
+// HasSites reports whether any present or former member has a site.
+func (n *Node) HasSites() bool {
+	for _, record := range n.memberCache.All(n.fsm.View()) {
+		if record.Site != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// Sites asks the leader to describe the sites. If no leader responds, it returns SitesSeen.
+func (n *Node) Sites(ctx context.Context) *kms.SitesAnswer {
+	if n.HasSites() && (n.stateIsRecent() || n.raft.LeaderName() != "") {
+		ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
+		defer cancel()
+		if sites, err := atLeader(ctx, n, methodSites, empty{}, n.serveSites); err == nil {
+			for _, s := range sites.Sites {
+				if s.ServesUntil != nil {
+					*s.ServesUntil = s.ServesUntil.UTC() // CBOR does not carry the zone.
+				}
+			}
+			return &sites
+		}
+	}
+	return n.SitesSeen()
+}
+
+func (n *Node) serveSites(context.Context, empty) (kms.SitesAnswer, error) {
+	g, err := n.currentLeadership()
+	if err != nil {
+		return kms.SitesAnswer{}, err
+	}
+	return *n.describeSites(g), nil
+}
+
+// SitesSeen describes the sites without a network call. Only the leader knows how the other nodes are doing.
+func (n *Node) SitesSeen() *kms.SitesAnswer { return n.describeSites(n.leadership.Load()) }
+
+// describeSites describes the sites as the leader sees them, or as this node does if g is nil.
+func (n *Node) describeSites(g *leadership) *kms.SitesAnswer {
+	a := &kms.SitesAnswer{Sites: []kms.Site{}}
+	if g != nil {
+		a.Leader = n.name
+	}
+	if !n.HasSites() {
+		return a
+	}
+	v := n.fsm.View()
+	records, sites := n.memberCache.All(v), map[string]*kms.Site{}
+	site := func(name string) *kms.Site {
+		if sites[name] == nil {
+			own := membership.SiteBound(v, name)
+			sites[name] = &kms.Site{Name: name, Nodes: []string{}, Away: true, BehindEntries: -1,
+				BehindSeconds: n.sinceKnown(g).Seconds(),
+				OwnBound:      own != 0, BoundSeconds: cmp.Or(own, n.cfg.RevocationBound()).Seconds()}
+		}
+		return sites[name]
+	}
+	for _, m := range n.membersSeen(g) {
+		record := records[m.Name]
+		a.Switching = a.Switching || record.Vote != membership.VoteAsConfigured && record.Voteless() == m.Voter
+		n.addToSite(g, site(m.Site), m, v)
+	}
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		if record := records[name]; record.LeftBehind && !record.Removed {
+			s := site(record.Site)
+			if s.LeftBehind = append(s.LeftBehind, name); !record.Fenced {
+				s.Unfenced = append(s.Unfenced, name)
+			}
+		}
+	}
+	for name, until := range n.absentLeaseEnds(g) {
+		site(name).ServesUntil = &until
+	}
+	voters := len(n.raft.Voters())
+	for _, name := range slices.Sorted(maps.Keys(sites)) {
+		if s := sites[name]; name == "" {
+			a.Unplaced = s.Nodes
+		} else {
+			s.Critical = voters-s.Voters <= voters/2
+			a.Sites = append(a.Sites, *s)
+		}
+	}
+	return a
+}
+
+// sinceKnown returns the time since the leader's election, or on other nodes since the last contact with a leader.
+func (n *Node) sinceKnown(g *leadership) time.Duration {
+	if g != nil {
+		return n.clock.Boot() - g.electedAt
+	}
+	return n.lag()
+}
+
+// addToSite counts a member toward the description of its site.
+func (n *Node) addToSite(g *leadership, s *kms.Site, m Member, v *fsm.View) {
+	s.Nodes, s.Leads = append(s.Nodes, m.Name), s.Leads || m.Leader
+	if m.Voter {
+		s.Voters++
+	}
+	if m.Healthy {
+		s.Up++
+	}
+	if g == nil {
+		s.Away = s.Away && m.ID != n.nodeID
+		return
+	}
+	present := n.inContact(g, m.ID)
+	s.Away = s.Away && !present
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if c := g.members[m.ID]; c != nil {
+		s.BehindSeconds = min(s.BehindSeconds, (n.clock.Boot() - c.currentAt).Seconds())
+	} else if m.ID != n.nodeID {
+		return
+	}
+	behind := max(0, int64(v.Index())-int64(m.Applied))
+	if s.BehindEntries < 0 || behind < s.BehindEntries {
+		s.BehindEntries = behind
+	}
+	if present && behind == 0 {
+		s.BehindSeconds = 0
+	}
+}
+
+// absentLeaseEnds returns, by site, when the last lease of a node that is out of contact ends.
+func (n *Node) absentLeaseEnds(g *leadership) map[string]time.Time {
+	if g == nil {
+		return nil
+	}
+	ends := map[string]time.Time{}
+	for _, h := range n.leaseHolders(g) {
+		if left := h.leaseEnd - n.clock.Boot(); left > 0 && h.leaseEnd != endless && n.isAbsent(g, h) {
+			if end := kms.Time(n.Clock()).Add(left + time.Second).Truncate(time.Second); end.After(ends[h.site]) {
+				ends[h.site] = end
+			}
+		}
+	}
+	return ends
+}
+
+// checkSite returns an error unless a node that was not removed has the given site.
+func checkSite(v *fsm.View, site string) error {
+	var known []string
+	for _, record := range membership.All(v) {
+		if record.Site != "" && !record.Removed {
+			known = append(known, record.Site)
+		}
+	}
+	switch {
+	case len(known) == 0:
+		return rpc.Errorf(rpc.KindNotFound, "no node has a site: that takes the setting site on each node, and level 3")
+	case !slices.Contains(known, site):
+		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", kms.Printable(site),
+			strings.Join(sortedUnique(known), ", "))
+	}
+	return nil
+}
+
+// changeSites proposes a change of the records about sites. A conflict makes the caller try again.
+func (n *Node) changeSites(ctx context.Context, t *fsm.Txn) (uint64, error) {
+	outcome, err := n.propose(ctx, t, true)
+	if err == nil && outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated {
+		err = rpc.Errorf(rpc.KindNotLeader, "the membership was changed meanwhile: %s", outcome.Detail)
+	}
+	return outcome.Index, err
+}

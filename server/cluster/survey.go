@@ -1,0 +1,196 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// surveyReport is what a node says of itself before a failover.
+type surveyReport struct {
+	Name    string             `cbor:"1,keyasint"`
+	NodeID  string             `cbor:"2,keyasint"`
+	Site    string             `cbor:"3,keyasint"`
+	Leader  string             `cbor:"4,keyasint"` // the leader that the node knows of, or ""
+	Silence time.Duration      `cbor:"5,keyasint"` // time since it heard a leader
+	Log     consensus.Position `cbor:"6,keyasint"`
+	Began   uint64             `cbor:"7,keyasint"` // the epoch of its log
+	Epoch   uint64             `cbor:"8,keyasint"` // the epoch of its state
+	Servers []raft.Server      `cbor:"9,keyasint"`
+	Unfit   string             `cbor:"10,keyasint"` // why it cannot take part, or ""
+	Doubt   consensus.Doubt    `cbor:"11,keyasint"`
+	Sealed  bool               `cbor:"12,keyasint"`
+	// CompleteAt is a time, in Unix ms, up to which the node has every acknowledged change.
+	CompleteAt int64  `cbor:"13,keyasint"`
+	SealConfig []byte `cbor:"14,keyasint"` // the body of the seal configuration; only members are sent it
+}
+
+func (r surveyReport) is(s raft.Server) bool {
+	return string(s.ID) == r.NodeID && string(s.Address) == r.Name
+}
+
+func (n *Node) serveSurvey(ctx context.Context, p transport.Peer, _ empty) (surveyReport, error) {
+	r := n.surveyReport(ctx)
+	if !n.IsMember(p) { // The caller may be a member that this node has not heard of, and must learn of a leader.
+		return surveyReport{Leader: r.Leader, Silence: r.Silence, Unfit: "it does not know node " + p.Name}, nil
+	}
+	return r, nil
+}
+
+func (n *Node) surveyReport(ctx context.Context) surveyReport {
+	v, err := n.LoggedState(ctx)
+	r := surveyReport{NodeID: n.nodeID, Site: n.id.cfg.Site, Leader: n.raft.LeaderName(),
+		Silence: n.raft.LeaderSilence(), Log: n.raft.Position(), Servers: n.raft.Servers(), Doubt: n.raft.Doubt(),
+		Sealed: n.cfg.Opened.Sealed()}
+	if err = cmp.Or(n.checkCanPropose(), n.Removed(), err); err != nil {
+		r.Unfit = err.Error()
+		return r
+	}
+	r.Began, _ = n.id.cfg.Dir.Epochs()
+	r.Epoch, r.CompleteAt, r.SealConfig = v.Epoch(), v.LogTime(), sealConfigOf(v)
+	if n.lease.confirmedAt.Load() != 0 {
+		r.CompleteAt = n.Clock() - n.lag().Milliseconds()
+	}
+	return r
+}
+
+func sealConfigOf(v *fsm.View) (body []byte) {
+	v.Ascend(fsm.KindSealConfig, "", func(_ fsm.ID, r fsm.Record) bool {
+		body = r.Body
+		return false
+	})
+	return body
+}
+
+// replayedLog is the state that resulted from replaying the log up to an index.
+type replayedLog struct {
+	index uint64
+	view  *fsm.View
+}
+
+// LoggedState returns the latest state that this node has. If the node has a site and has found no leader since its
+// start, that is the state in its log, which it has not applied.
+func (n *Node) LoggedState(ctx context.Context) (*fsm.View, error) {
+	if n.id.cfg.Site == "" || n.lease.confirmedAt.Load() != 0 || n.raft.LeaderName() != "" {
+		return n.fsm.View(), nil
+	}
+	return n.replays.Ask(ctx)
+}
+
+// replayLog keeps its result, because callers without an identity can ask for it.
+func (n *Node) replayLog(context.Context) (*fsm.View, error) {
+	index := n.raft.LastIndex()
+	if last := n.replayed.Load(); last != nil && last.index == index {
+		return last.view, nil
+	}
+	v, err := n.raft.Replay()
+	if err != nil {
+		return nil, rpc.Errorf(rpc.KindDisk, "the log cannot be read: %v", err)
+	}
+	n.replayed.Store(&replayedLog{index, v})
+	return v, nil
+}
+
+// survey returns the reports of all nodes that respond, this one included, with the furthest log first.
+func (n *Node) survey(ctx context.Context, v *fsm.View) []surveyReport {
+	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Confirm)
+	defer cancel()
+	names := []string{n.name}
+	for name, record := range membership.All(v) {
+		if !record.Removed {
+			names = append(names, name)
+		}
+	}
+	for _, p := range n.id.cfg.Peers {
+		names = append(names, p.Name)
+	}
+	all := forEach(sortedUnique(names), func(name string) surveyReport {
+		r, err := callOrRun(ctx, n, name, methodSurvey, empty{},
+			func(ctx context.Context, _ empty) (surveyReport, error) { return n.surveyReport(ctx), nil })
+		if err == nil {
+			r.Name = name
+		}
+		return r
+	})
+	all = slices.DeleteFunc(all, func(r surveyReport) bool { return r.Name == "" })
+	slices.SortStableFunc(all, func(a, b surveyReport) int {
+		return cmp.Or(cmp.Compare(b.Log.LastTerm, a.Log.LastTerm), cmp.Compare(b.Log.LastIndex, a.Log.LastIndex))
+	})
+	return all
+}
+
+// surveyUntilQuiet repeats the survey until no node has heard a leader for Timing.Contact, which outlasts an election.
+// If a node hears a leader meanwhile, it returns the last reports and a KindRefused error.
+func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyReport, error) {
+	for began := time.Now(); ; {
+		waited := time.Since(began)
+		all := n.survey(ctx, v)
+		quiet := true
+		for _, r := range all {
+			if n.isQuiet(r.Silence) {
+				continue
+			}
+			if quiet = false; r.Leader != "" && r.Silence <= waited {
+				return all, errLeaderLives(r.Name, r.Leader)
+			}
+		}
+		if quiet && ctx.Err() == nil {
+			return all, nil
+		}
+		if !transport.Pause(ctx, n.timing.Join) {
+			return nil, n.contextError(rpc.KindNoQuorum, "nodes have started or heard a leader just now; try again")
+		}
+	}
+}
+
+// isQuiet reports whether a leader has been silent for long enough to count as lost.
+func (n *Node) isQuiet(silence time.Duration) bool { return silence >= n.timing.Contact }
+
+func errLeaderLives(witness, leader string) error {
+	return rpc.Errorf(rpc.KindRefused, "node %s hears the leader %s, so the cluster needs no failover; "+
+		"'lockstep operator site switchover' moves the votes without loss", witness, leader)
+}
+
+// survivorsOf returns the reports of the nodes that can take part in a failover. The first has the furthest log.
+func survivorsOf(all []surveyReport) []surveyReport {
+	fit := slices.DeleteFunc(slices.Clone(all), func(r surveyReport) bool { return r.Unfit != "" })
+	first := slices.IndexFunc(fit, func(r surveyReport) bool { return slices.ContainsFunc(r.Servers, r.is) })
+	if first < 0 {
+		return nil
+	}
+	servers := fit[first].Servers
+	return slices.DeleteFunc(fit[first:], func(r surveyReport) bool { return !slices.ContainsFunc(servers, r.is) })
+}
+
+// checkMajorityLost returns an error if the survivors can elect a leader by themselves.
+func checkMajorityLost(survivors []surveyReport) error {
+	if len(survivors) == 0 {
+		return nil
+	}
+	var up []string
+	voters := 0
+	for _, s := range survivors[0].Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.is(s) && r.Doubt == consensus.NoDoubt }) {
+			up = append(up, string(s.Address))
+		}
+	}
+	if len(up) > voters/2 {
+		return rpc.Errorf(rpc.KindRefused, "a majority of the voters is up (%s), so the cluster needs no failover; "+
+			"if they elect no leader, check the network between them", strings.Join(sortedUnique(up), ", "))
+	}
+	return nil
+}

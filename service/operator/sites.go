@@ -1,0 +1,50 @@
+package operator
+
+import (
+	"context"
+
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+func bindSiteHandlers(t *gate.Table) {
+	t.Parsers["SiteBound"] = gate.StringParser(parseSiteBound)
+	t.Handlers[kms.OpListSites] = gate.Admin(nil, listSites, gate.WhileCutOff)
+	t.Handlers[kms.OpSetSiteBound] = gate.Admin(nil, setSiteBound)
+	t.Handlers[kms.OpSwitchoverSite] = gate.Admin(nil, switchoverSite)
+}
+
+func parseSiteBound(r *gate.Request, member, value string) error {
+	r.Note(member, kms.Printable(value))
+	_, err := kms.ParseSiteBound(value)
+	return err
+}
+
+func listSites(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	return r.Cluster.Sites(ctx), 0, nil
+}
+
+func setSiteBound(ctx context.Context, r *gate.Request, q *kms.SetSiteBoundRequest) (any, uint64, error) {
+	bound, err := kms.ParseSiteBound(q.Bound)
+	if err != nil {
+		return nil, 0, err
+	}
+	return changeSites(ctx, r, func() (uint64, error) { return r.Cluster.SetSiteBound(ctx, q.Site, bound) })
+}
+
+func switchoverSite(ctx context.Context, r *gate.Request, q *kms.SwitchoverSiteRequest) (any, uint64, error) {
+	return changeSites(ctx, r, func() (uint64, error) { return r.Cluster.Switchover(ctx, q.Site) })
+}
+
+// changeSites makes a change, and describes the sites after it.
+func changeSites(ctx context.Context, r *gate.Request, change func() (index uint64, err error)) (any, uint64, error) {
+	if err := r.View.Allow(level.Sites); err != nil {
+		return nil, 0, err
+	}
+	index, err := change()
+	if err != nil {
+		return nil, 0, err
+	}
+	return r.Cluster.Sites(ctx), index, nil
+}

@@ -1,0 +1,30 @@
+package servicetest
+
+import (
+	"context"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// AwaitPresent implements gate.Node.
+func (r gateNode) AwaitPresent(ctx context.Context, index uint64) { _, _ = r.AwaitAll(ctx, index) }
+
+// CutOff implements gate.Node.
+func (r gateNode) CutOff() (time.Duration, bool) { return 0, false }
+
+// Sites implements gate.Cluster.
+func (m fakeCluster) Sites(context.Context) *kms.SitesAnswer {
+	m.countCall(func(c *Counts) { c.ClusterOps++ })
+	return &kms.SitesAnswer{Sites: []kms.Site{}}
+}
+
+// SetSiteBound implements gate.Cluster.
+func (m fakeCluster) SetSiteBound(ctx context.Context, site string, _ time.Duration) (uint64, error) {
+	return m.AllowMember(ctx, site)
+}
+
+// Switchover implements gate.Cluster.
+func (m fakeCluster) Switchover(ctx context.Context, site string) (uint64, error) {
+	return m.AllowMember(ctx, site)
+}
