@@ -234,6 +234,7 @@ func panels(t *testing.T) map[string][]panel {
 func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+		c.Site = "a"
 		c.Backup.Schedule, c.Backup.To, c.AutoUnseal = time.Hour, t.TempDir(), "file:"+filepath.Join(t.TempDir(), "none")
 	}})
 	generateTraffic(t, c)

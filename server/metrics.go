@@ -85,7 +85,22 @@ func (n *node) metricsState() metrics.State {
 		s.Memory.Shed += n.doors.Shed()
 	}
 	n.addKeyMetrics(&s)
+	s.Site, s.CutOff = health.Site, health.CutOff
+	n.addSiteMetrics(&s)
 	return s
+}
+
+// addSiteMetrics adds the bound of this node's site, and on the leader the state of all sites.
+func (n *node) addSiteMetrics(s *metrics.State) {
+	seen := n.cluster.SitesSeen()
+	for _, site := range seen.Sites {
+		if site.Name == s.Site && site.OwnBound {
+			s.RevocationBound = time.Duration(site.BoundSeconds * float64(time.Second))
+		}
+	}
+	if s.Cluster.Leader && seen.Leader != "" {
+		s.Sites = seen.Sites
+	}
 }
 
 // auditMetrics returns the current state of the audit trail. This includes when the trail was last signed, and when a

@@ -1284,3 +1284,260 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 12m
         exp_samples: []
+  - name: LockstepSiteAway fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_away{job="lockstep",instance="a",site="b"}'
+        values: '1x6'
+      - series: 'lockstep_site_members{job="lockstep",instance="a",site="b"}'
+        values: '3x6'
+      - series: 'lockstep_site_behind_seconds{job="lockstep",instance="a",site="b"}'
+        values: '300x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteAway"}'
+            value: 1
+  # A site that was left behind has alerts of its own.
+  - name: LockstepSiteAway is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_away{job="lockstep",instance="a",site="b"}'
+        values: '1x6'
+      - series: 'lockstep_site_members{job="lockstep",instance="a",site="b"}'
+        values: '0x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
+  - name: LockstepSiteBehind fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_away{job="lockstep",instance="a",site="b"}'
+        values: '0x6'
+      - series: 'lockstep_site_behind_seconds{job="lockstep",instance="a",site="b"}'
+        values: '31x6'
+      - series: 'lockstep_site_behind_entries{job="lockstep",instance="a",site="b"}'
+        values: '1x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteBehind"}'
+            value: 1
+  - name: LockstepSiteBehind fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_away{job="lockstep",instance="a",site="b"}'
+        values: '0x6'
+      - series: 'lockstep_site_behind_seconds{job="lockstep",instance="a",site="b"}'
+        values: '1x6'
+      - series: 'lockstep_site_behind_entries{job="lockstep",instance="a",site="b"}'
+        values: '1001x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteBehind"}'
+            value: 1
+  - name: LockstepSiteBehind is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_away{job="lockstep",instance="a",site="b"}'
+        values: '0x6'
+      - series: 'lockstep_site_behind_seconds{job="lockstep",instance="a",site="b"}'
+        values: '30x6'
+      - series: 'lockstep_site_behind_entries{job="lockstep",instance="a",site="b"}'
+        values: '1000x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
+  - name: LockstepCutOff fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_cut_off{job="lockstep",instance="a"}'
+        values: '1x2'
+      - series: 'lockstep_sealed{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_lease_remaining_seconds{job="lockstep",instance="a"}'
+        values: '604000x2'
+      - series: 'lockstep_revocation_bound_seconds{job="lockstep",instance="a"}'
+        values: '604800x2'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepCutOff"}'
+            value: 1
+  - name: LockstepCutOff is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_cut_off{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_sealed{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_lease_remaining_seconds{job="lockstep",instance="a"}'
+        values: '604799x2'
+      - series: 'lockstep_revocation_bound_seconds{job="lockstep",instance="a"}'
+        values: '604800x2'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples: []
+  # Two of seven days are left, which wakes nobody.
+  - name: LockstepSiteBoundNearEnd is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_cut_off{job="lockstep",instance="a"}'
+        values: '1x2'
+      - series: 'lockstep_sealed{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_lease_remaining_seconds{job="lockstep",instance="a"}'
+        values: '172800x2'
+      - series: 'lockstep_revocation_bound_seconds{job="lockstep",instance="a"}'
+        values: '604800x2'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepCutOff"}'
+            value: 1
+  - name: LockstepSiteBoundNearEnd fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_cut_off{job="lockstep",instance="a"}'
+        values: '1x2'
+      - series: 'lockstep_sealed{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_lease_remaining_seconds{job="lockstep",instance="a"}'
+        values: '25x2'
+      - series: 'lockstep_revocation_bound_seconds{job="lockstep",instance="a"}'
+        values: '60x2'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteBoundNearEnd"}'
+            value: 1
+          - labels: '{alertname="LockstepCutOff"}'
+            value: 1
+  - name: LockstepSiteBoundNearEnd fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_cut_off{job="lockstep",instance="a"}'
+        values: '1x2'
+      - series: 'lockstep_sealed{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_lease_remaining_seconds{job="lockstep",instance="a"}'
+        values: '7200x2'
+      - series: 'lockstep_revocation_bound_seconds{job="lockstep",instance="a"}'
+        values: '604800x2'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteBoundNearEnd"}'
+            value: 1
+          - labels: '{alertname="LockstepCutOff"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepSiteBoundNearEnd
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: lockstep, instance: a}
+            exp_annotations:
+              summary: "a is cut off, and stops serving cryptography in 2h 0m 0s"
+              description: "Less than half of its site's bound is left, and less than a day. The bound cannot be extended without a leader."
+              runbook: "Bring the link back, or send the clients to another site. If the site with the votes is lost, gather the share holders, and begin with 'lockstep operator site failover SITE --drill'."
+  # The site's bound has ended.
+  - name: LockstepLeaseNearEnd fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_cut_off{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_sealed{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_lease_remaining_seconds{job="lockstep",instance="a"}'
+        values: '0x2'
+      - series: 'lockstep_revocation_bound_seconds{job="lockstep",instance="a"}'
+        values: '604800x2'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepLeaseNearEnd"}'
+            value: 1
+  - name: LockstepSiteUnfenced fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_unfenced_nodes{job="lockstep",instance="a",site="b"}'
+        values: '1x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteUnfenced"}'
+            value: 1
+  - name: LockstepSiteUnfenced is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_unfenced_nodes{job="lockstep",instance="a",site="b"}'
+        values: '0x6'
+      - series: 'lockstep_site_left_behind_nodes{job="lockstep",instance="a",site="b"}'
+        values: '3x6'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
+  - name: LockstepSiteLeftBehind fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_left_behind_nodes{job="lockstep",instance="a",site="b"}'
+        values: '3x61'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteLeftBehind"}'
+            value: 1
+  - name: LockstepSiteLeftBehind is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_left_behind_nodes{job="lockstep",instance="a",site="b"}'
+        values: '3x50 0x11'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples: []

@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no leader"
           description: "No node that answers knows of a leader. Changes are refused, and cryptography stops when the leases end (lockstep_lease_remaining_seconds)."
-          runbook: "Bring nodes or the network between them back: a majority of the voters must reach each other. 'lockstep operator status' names those that do not answer."
+          runbook: "Bring nodes or the network between them back: a majority of the voters must reach each other. 'lockstep operator status' names those that do not answer. If a site with the majority is lost, begin with 'lockstep operator site failover SITE --drill'."
       - alert: LockstepQuorumAtRisk
         expr: max by (job) (lockstep_voters_healthy) < floor(max by (job) (lockstep_voters) / 2) + 2 and on (job) max by (job) (lockstep_voters) >= 3
         for: 5m
@@ -69,7 +69,7 @@ groups:
           description: "A node has seen about {{ $value | humanize }} changes in 15 minutes. Each stops changes for about a second."
           runbook: "Look for a slow disk (lockstep_log_append_duration_seconds), a busy machine and a network that loses packets (lockstep_raft_last_contact_seconds). Far apart nodes want a longer raft.heartbeat_timeout."
       - alert: LockstepLeaseNearEnd
-        expr: lockstep_lease_remaining_seconds < 0.5 * lockstep_revocation_bound_seconds and on (job, instance) lockstep_sealed == 0
+        expr: lockstep_lease_remaining_seconds < 0.5 * lockstep_revocation_bound_seconds and on (job, instance) lockstep_sealed == 0 unless on (job, instance) lockstep_cut_off == 1
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -106,7 +106,7 @@ groups:
         annotations:
           summary: "The state of {{ $labels.instance }} differs from the others'"
           description: "The node is quarantined, or the nodes' states differ and none has a majority, so that nobody writes."
-          runbook: "Quarantined: stop it, move its data directory away, start it. No majority: keep every data directory, run 'lockstep operator fsck' on copies, restore."
+          runbook: "Quarantined: stop it, move its data directory away and keep it, start it; after a failover, also run 'lockstep operator snapshot merge DIR'. No majority: keep every data directory, run 'lockstep operator fsck' on copies, restore."
       - alert: LockstepRecordsUnreadable
         expr: lockstep_unreadable_records > 0
         for: 1m
@@ -123,6 +123,56 @@ groups:
           summary: "{{ $value }} records stay sealed under keys that a rekey has replaced"
           description: "No record has been sealed anew for an hour, as {{ $labels.instance }} sees it. Old keys stay in use until all are."
           runbook: "The leader's log says why: look for 'sealing records anew'. 'lockstep operator rekey status' shows how many are left."
+  - name: lockstep-sites
+    rules:
+      - alert: LockstepSiteAway
+        expr: max by (job, site) (lockstep_site_away) == 1 unless on (job, site) lockstep_site_members == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.site }} of {{ $labels.job }} is away"
+          description: "The leader hears none of its nodes. If they run, they serve until the bound of their site ends, and revocations do not reach them."
+          runbook: "Bring the link or the nodes back; the site catches up by itself. Do not remove its nodes. 'lockstep operator site status' says how long it may serve."
+      - alert: LockstepSiteBehind
+        expr: max by (job, site) (lockstep_site_behind_seconds > 30 or lockstep_site_behind_entries > 1000) unless on (job, site) lockstep_site_away == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.site }} of {{ $labels.job }} is behind"
+          description: "It is in contact, but over 30 seconds or 1,000 entries behind. A failover now would lack these changes."
+          runbook: "Look at the link and at the site's disks. 'lockstep operator site status' says how far it is behind."
+      - alert: LockstepCutOff
+        expr: lockstep_cut_off == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is cut off"
+          description: "The node hears no leader. It serves cryptography from the state that it has until its lease ends, and takes no changes."
+          runbook: "Do not restart it: that ends its lease. If only the link is down, wait for it. If the site with the votes is lost, begin with 'lockstep operator site failover SITE --drill'."
+      - alert: LockstepSiteBoundNearEnd
+        expr: lockstep_lease_remaining_seconds < clamp_max(0.5 * lockstep_revocation_bound_seconds, 86400) and on (job, instance) lockstep_cut_off == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is cut off, and stops serving cryptography in {{ $value | humanizeDuration }}"
+          description: "Less than half of its site's bound is left, and less than a day. The bound cannot be extended without a leader."
+          runbook: "Bring the link back, or send the clients to another site. If the site with the votes is lost, gather the share holders, and begin with 'lockstep operator site failover SITE --drill'."
+      - alert: LockstepSiteUnfenced
+        expr: max by (job, site) (lockstep_site_unfenced_nodes) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Site {{ $labels.site }} of {{ $labels.job }} may not know of the failover"
+          description: "If its nodes run, they may serve and take changes of their own. Revocations do not bind there."
+          runbook: "Keep these nodes off, or let them reach the others, and keep clients away. 'lockstep operator site status' names them. Keep their data directories."
+      - alert: LockstepSiteLeftBehind
+        expr: max by (job, site) (lockstep_site_left_behind_nodes) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.site }} of {{ $labels.job }} has nodes that a failover left behind"
+          description: "They get no changes and cannot take over. They may have keys that the cluster lacks."
+          runbook: "Stop each, move its data directory aside and keep it, and run 'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it."
   - name: lockstep-audit
     rules:
       - alert: LockstepAuditBlocked

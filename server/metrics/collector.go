@@ -44,7 +44,8 @@ type metricDef struct {
 }
 
 // stateMetrics lists every metric that is read at a scrape. It is immutable.
-var stateMetrics = concat(nodeMetrics, clusterMetrics, storageMetrics, backupMetrics, workMetrics, auditMetrics)
+var stateMetrics = concat(nodeMetrics, clusterMetrics, storageMetrics, backupMetrics, workMetrics, auditMetrics,
+	siteMetrics)
 
 func concat(parts ...[]metricDef) (all []metricDef) {
 	for _, p := range parts {
@@ -143,7 +144,9 @@ var nodeMetrics = []metricDef{
 	gauge("lease_remaining_seconds",
 		"Time until this node's lease expires unless it is renewed; 0 without a lease or while sealed.",
 		seconds(func(s *State) time.Duration { return s.LeaseLeft })),
-	gauge("revocation_bound_seconds", "The setting revocation_bound as this node knows it: how long a lease lasts.", seconds(func(s *State) time.Duration { return s.RevocationBound })),
+	gauge("revocation_bound_seconds",
+		"How long this node's lease lasts: the bound of its site, or else the setting revocation_bound.",
+		seconds(func(s *State) time.Duration { return s.RevocationBound })),
 	gauge("lag_seconds", "Age of this node's view of the state, as last confirmed by the leader.", seconds(func(s *State) time.Duration { return s.Lag })),
 	gauge("applied_index", "Raft index of the last command that this node has applied.", number(func(s *State) uint64 { return s.Applied })),
 	gauge("opened_index", "Raft index up to which this node has decrypted the state; 0 while it is sealed.",

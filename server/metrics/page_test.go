@@ -19,6 +19,7 @@ var pageTables = []struct {
 	{"audit", []string{"audit_"}},
 	{"queues", []string{"queue_", "scheduler_"}},
 	{"cluster", []string{"gossip_", "leader", "members", "raft_", "voters"}},
+	{"sites", []string{"cut_off", "site_"}},
 	{"storage", []string{"bolt_", "disk_", "log_"}},
 	{"backups", []string{"backup_"}},
 	{"node", []string{""}},

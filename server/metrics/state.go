@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -24,6 +25,10 @@ type State struct {
 	Lag             time.Duration // time since the leader last confirmed that this node is up to date
 
 	Applied, Opened uint64 // last index applied by the state machine, and by the catalog (0 while sealed)
+
+	Site   string // "" if this node has none
+	CutOff bool
+	Sites  []kms.Site // nil except on the leader
 
 	Cluster   Cluster
 	Raft      Raft
