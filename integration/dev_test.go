@@ -51,11 +51,12 @@ func (l *lockedBuffer) String() string {
 }
 
 // startDev runs the command a user types and waits for the env file.
-func startDev(t *testing.T, base int, dir, envFile string) *dev {
+func startDev(t *testing.T, base int, dir, envFile string, flags ...string) *dev {
 	t.Helper()
 	d := &dev{t: t, out: &lockedBuffer{}, done: make(chan struct{}), envFile: envFile}
 	d.cmd = exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--data", dir, "--env-file",
 		envFile)
+	d.cmd.Args = append(d.cmd.Args, flags...)
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)

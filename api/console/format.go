@@ -16,6 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -28,7 +29,9 @@ var templateFuncs = template.FuncMap{
 	"prose": splitCommands, "quote": shellQuote,
 	"relative": formatRelative, "seconds": formatSeconds, "short": arnResource, "words": humanize,
 	"folders": foldersOf, "secretPageOf": secretPageOf, "after": strings.TrimPrefix, "hasSuffix": strings.HasSuffix,
-	"size": formatSize,
+	"size":   formatSize,
+	"behind": status.Behind, "siteNodes": status.SiteNodes, "siteState": status.SiteState,
+	"siteTolerance": status.SiteTolerance, "siteUp": status.SiteUp, "span": status.Span,
 	"list": func(items ...any) []any { return items },
 	"next": func(n int) int { return n + 1 },
 }
@@ -102,6 +105,8 @@ func formatSeconds(s float64) string {
 		return fmt.Sprintf("%.1f ms", s*1000)
 	case s < 1:
 		return fmt.Sprintf("%.0f ms", s*1000)
+	case s > time.Hour.Seconds():
+		return status.Span(s)
 	}
 	return fmt.Sprintf("%.1f s", s)
 }

@@ -33,7 +33,8 @@ var Advice = map[string]string{
 		"stays off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
 	"site_away":   "bring the link or its nodes back, and it catches up by itself. Revocations do not reach it meanwhile",
 	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
-	"unfenced":    "stop these nodes, or let them reach the others, and keep clients away: revocations do not bind there",
+	"unfenced": "keep these nodes off and clients away, because revocations do not bind there. This ends when they " +
+		"reach the others. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
 	"left_behind": "stop each such node, move its data directory aside and keep it, and bring over what only it has: " +
 		"'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it",
 	"unplaced":  "give each node the setting site, and restart one at a time",

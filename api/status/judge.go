@@ -58,8 +58,8 @@ func (r *Report) Judge(now time.Time) {
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}
-		if h.Warning != "" {
-			r.Warn("told", "%s: %s", h.Name, h.Warning)
+		if warning := otherWarnings(h); warning != "" {
+			r.Warn("told", "%s: %s", h.Name, warning)
 			if strings.Contains(h.Warning, "certificate has expired") ||
 				strings.Contains(h.Warning, "certificate ends") {
 				r.replaceLastAdvice("certificate")

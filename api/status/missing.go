@@ -37,6 +37,9 @@ func (r *Report) mostNodesUnreachable() bool {
 // judgeUnreachable warns about an address that does not respond. It advises removing the node only if there is a leader
 // and most addresses respond. In any other case, removal may be impossible, and the node may hold the newest state.
 func (r *Report) judgeUnreachable(n *Reported) {
+	if r.isAway(n.Addr) { // A Watch has names for addresses.
+		return
+	}
 	r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
 	switch {
 	case strings.Contains(n.Error, "certificate has expired"):

@@ -72,6 +72,13 @@ func (r *Report) judgeCutOff() {
 
 func isCutOff(h *wire.HealthAnswer) bool { return h.CutOff && h.CanServeCrypto }
 
+// otherWarnings returns a node's warnings without the one that judgeCutOff repeats.
+func otherWarnings(h *wire.HealthAnswer) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(h.Warning, "; "), func(warning string) bool {
+		return isCutOff(h) && strings.HasPrefix(warning, "this node is cut off")
+	}), "; ")
+}
+
 // isQuarantinedAtSite reports whether a node looks as it does after a failover has left it behind.
 func isQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.Reason == "quarantined" }
 
@@ -117,7 +124,7 @@ func Behind(s kms.Site) string {
 	case s.BehindEntries >= 0:
 		return fmt.Sprintf("%d %s, %s", s.BehindEntries, text.Plural(s.BehindEntries, "entry", "entries"),
 			Span(s.BehindSeconds))
-	case s.BehindSeconds > 0:
+	case s.BehindSeconds > 0 && !s.Away: // This is the site of a node that is cut off.
 		return Span(s.BehindSeconds)
 	}
 	return "unknown"
@@ -140,9 +147,14 @@ func SiteState(all *kms.SitesAnswer, s kms.Site) string {
 	return "follows"
 }
 
+// SiteNodes lists the members of a site and the nodes that were left behind there.
+func SiteNodes(s kms.Site) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Nodes, s.LeftBehind))))
+}
+
 // SiteUp says how many of a site's nodes are up. Only a leader knows that.
 func SiteUp(all *kms.SitesAnswer, s kms.Site) string {
-	nodes := len(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Nodes, s.LeftBehind)))))
+	nodes := len(SiteNodes(s))
 	if all.Leader == "" {
 		return fmt.Sprintf("? of %d", nodes)
 	}

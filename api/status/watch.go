@@ -56,7 +56,7 @@ func (w *Watch) Report() ([]byte, error) {
 
 // Judge evaluates the status of the cluster from the members' encoded reports. For a member without a readable report,
 // it uses the entry in members, which holds what the leader knows about that member.
-func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer {
+func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]byte) *kms.ClusterStatusAnswer {
 	now, byName := w.now(), map[string]*nodeReport{}
 	for _, raw := range reports {
 		if own := new(nodeReport); cbor.Unmarshal(raw, own) == nil {
@@ -64,6 +64,9 @@ func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatus
 		}
 	}
 	r, a := &Report{Findings: []kms.Finding{}}, &kms.ClusterStatusAnswer{Minutes: lastHour(byName, now)}
+	if sites != nil && len(sites.Sites) > 0 {
+		r.Sites, a.Sites = sites, sites
+	}
 	for _, m := range members {
 		n := &Reported{Node: Node{Addr: m.Name}}
 		switch own := byName[m.Name]; {
@@ -71,6 +74,10 @@ func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatus
 			n.Health = &own.Health
 			n.Sample, _ = Parse(own.Metrics, now) // If the metrics do not parse, only the health is evaluated.
 			m.Sealed, m.AppliedIndex, m.Reason = own.Health.Sealed, own.Health.AppliedIndex, cmp.Or(own.Health.Reason, m.Reason)
+			if own.Health.CutOff { // No leader vouches for it.
+				m.Healthy = own.Health.CanServeCrypto
+				m.Reason = "cut off; serves for " + Span(own.Health.ServesForSeconds)
+			}
 		case m.Healthy && (m.Sealed || m.Version != w.health().Version):
 			// A sealed member, or a member with another version, cannot read the request for its report. The missing
 			// report therefore does not mean that the member is down.

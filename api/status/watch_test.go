@@ -29,7 +29,7 @@ func TestWatchWarnsOfTwoVoters(t *testing.T) {
 			}
 			reports = append(reports, report)
 		}
-		if got := checks(w.Judge(voters(names...), reports).Findings); got != want {
+		if got := checks(w.Judge(voters(names...), nil, reports).Findings); got != want {
 			t.Errorf("%d voters: %q, want %q", len(names), got, want)
 		}
 	}
@@ -61,7 +61,7 @@ lockstep_unreadable_records 1
 		ofB, _ := b.Report()
 		members := voters("a", "b", "sealed", "silent")
 		members[2].Sealed = true
-		return a.Judge(members, [][]byte{ofA, ofB, []byte("nonsense")})
+		return a.Judge(members, nil, [][]byte{ofA, ofB, []byte("nonsense")})
 	}
 	judge(0, 10)
 	s := judge(time.Minute, 4)

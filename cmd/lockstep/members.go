@@ -192,6 +192,11 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	// only has to be healthy and unsealed.
 	replica := hasMember(answer, old, func(m kms.Member) bool { return (m.Replica || m.Standby) && !m.Voter })
 	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
+		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica && m.Site != "" }) {
+			return fmt.Errorf("%s is a replica, so %s stays. If both are at one site, run "+
+				"'lockstep operator demote %[2]s' and 'lockstep operator site switchover SITE', then repeat this",
+				next, old)
+		}
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica }) {
 			return fmt.Errorf("%s is a replica and cannot take over a vote, so %s stays; restart it without the setting replica", next, old)
 		}

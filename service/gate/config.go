@@ -104,7 +104,7 @@ type Watch interface {
 	// Report returns this node's health report, which any node can pass to Judge.
 	Report() ([]byte, error)
 	// Judge computes the cluster's status from the reports of the members that sent one.
-	Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer
+	Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]byte) *kms.ClusterStatusAnswer
 }
 
 // Observer receives the service's events for metrics. It is called during every request, so its methods must be very

@@ -36,8 +36,8 @@ func Bind(t *gate.Table) {
 }
 
 func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpReadMembers] = gate.Admin(nil, readMembers)
-	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus)
+	all[kms.OpReadMembers] = gate.Admin(nil, readMembers, gate.WhileCutOff)
+	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus, gate.WhileCutOff)
 	all[kms.OpAllowMember] = gate.Admin(nil, allowMember)
 	all[kms.OpRemoveMember] = gate.Admin(nil, removeMember)
 	all[kms.OpPromoteMember] = gate.Admin(nil, promoteMember)

@@ -35,5 +35,5 @@ func clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uin
 	if err != nil {
 		return nil, 0, err
 	}
-	return r.Watch().Judge(members, reports), 0, nil
+	return r.Watch().Judge(members, r.Cluster.Sites(ctx), reports), 0, nil
 }

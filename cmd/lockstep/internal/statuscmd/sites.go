@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/status"
@@ -128,7 +129,7 @@ func PrintSites(w io.Writer, all *kms.SitesAnswer) {
 	cli.Row(w, "SITE", "STATE", "UP", "VOTES", "BEHIND", "BOUND", "NODES")
 	for _, s := range all.Sites {
 		cli.Row(w, s.Name, status.SiteState(all, s), status.SiteUp(all, s), s.Voters, status.Behind(s),
-			status.Span(s.BoundSeconds), cli.JoinWords(s.Nodes))
+			status.Span(s.BoundSeconds), cli.JoinWords(status.SiteNodes(s)))
 	}
 	fmt.Fprintln(w, status.SiteTolerance(all))
 }
@@ -149,5 +150,46 @@ func SiteRows(w io.Writer, hasSites bool) func(cells ...any) {
 			cells = slices.Delete(cells, 1, 2)
 		}
 		cli.Row(w, cells...)
+	}
+}
+
+// siteActivity is what 'lockstep top' shows of a site. The fields are those of kms.Site, with counts for the lists.
+type siteActivity struct {
+	Name          string  `json:"name"`
+	Up            int     `json:"up"`
+	Critical      bool    `json:"critical"`
+	BehindEntries int64   `json:"behind_entries"`
+	BehindSeconds float64 `json:"behind_seconds"`
+	LeftBehind    int     `json:"left_behind_nodes"`
+	Unfenced      int     `json:"unfenced_nodes"`
+}
+
+// sitesOf returns the sites in a leader's metrics, and nil for any other node.
+func sitesOf(s *status.Sample) (all []siteActivity) {
+	s.Each("lockstep_site_members_healthy", func(m *dto.Metric) {
+		name := status.Label(m, "site")
+		of := func(metric string) float64 {
+			if v, ok := s.Value("lockstep_site_"+metric, "site", name); ok {
+				return v
+			}
+			return -1
+		}
+		all = append(all, siteActivity{Name: name, Up: int(status.Number(m)), Critical: of("critical") == 1,
+			BehindEntries: int64(of("behind_entries")), BehindSeconds: of("behind_seconds"),
+			LeftBehind: int(of("left_behind_nodes")), Unfenced: int(of("unfenced_nodes"))})
+	})
+	return all
+}
+
+func printSiteActivity(w io.Writer, all []siteActivity) {
+	if len(all) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	cli.Row(w, "SITE", "UP", "BEHIND", "MAJORITY NEEDS IT", "LEFT BEHIND", "UNFENCED")
+	for _, s := range all {
+		behind := status.Behind(kms.Site{BehindEntries: s.BehindEntries, BehindSeconds: s.BehindSeconds,
+			Away: s.Up == 0})
+		cli.Row(w, s.Name, s.Up, behind, s.Critical, s.LeftBehind, s.Unfenced)
 	}
 }

@@ -123,12 +123,14 @@ type activity struct {
 	Time       time.Time           `json:"time"`
 	Nodes      []nodeActivity      `json:"nodes"`
 	Operations []operationActivity `json:"operations"` // the most frequent operations
+	Sites      []siteActivity      `json:"sites,omitempty"`
 }
 
 // nodeActivity is a node's state and its per-second rates between two readings. Unknown values are nil.
 type nodeActivity struct {
 	Addr     string   `json:"addr"`
 	Name     string   `json:"name"`
+	Site     string   `json:"site,omitempty"`
 	State    string   `json:"state"`
 	Requests *float64 `json:"requests_per_second"`
 	Errors   *float64 `json:"errors_per_second"`
@@ -165,6 +167,9 @@ func activityBetween(before, now []reading) activity {
 			a.Time = s.At
 		}
 		a.Nodes = append(a.Nodes, nodeActivityBetween(before[i], now[i]))
+		if sites := sitesOf(now[i].sample); sites != nil {
+			a.Sites = sites
+		}
 	}
 	a.Operations = busiestOperations(before, now)
 	return a
@@ -178,6 +183,7 @@ func nodeActivityBetween(before, now reading) nodeActivity {
 		return d
 	}
 	s.Each("lockstep_build_info", func(m *dto.Metric) { d.Name = status.Label(m, "node") })
+	s.Each("lockstep_site_info", func(m *dto.Metric) { d.Site = status.Label(m, "site") })
 	d.State = stateOf(s)
 	known := func(name string, labels ...string) *float64 {
 		if v, ok := s.Value(name, labels...); ok {
@@ -221,12 +227,16 @@ func stateOf(s *status.Sample) string {
 	switch {
 	case !is("lockstep_initialized"):
 		return "not initialized"
+	case is("lockstep_quarantined") && is("lockstep_site_info"):
+		return "quarantined"
 	case is("lockstep_sealed"):
 		return "sealed"
 	case is("lockstep_audit_blocked"):
 		return "audit blocked"
 	case !is("lockstep_can_serve_crypto"):
 		return "not serving"
+	case is("lockstep_cut_off"):
+		return "cut off"
 	case is("lockstep_leader"):
 		return "leads"
 	}
@@ -298,18 +308,26 @@ func (c *commands) show(a activity) error {
 
 func (a activity) printTable(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", a.Time.UTC().Format(time.RFC3339))
-	cli.Row(w, "NODE", "STATE", "REQ/S", "ERR/S", "FAIL/S", "P50", "P99", "CPU", "INSIDE", "LAG", "LEASE", "AUDIT QUEUE")
-	cli.Spare(w, "INSIDE", "P50", "LEASE", "CPU", "AUDIT QUEUE")
+	hasSites := slices.ContainsFunc(a.Nodes, func(n nodeActivity) bool { return n.Site != "" })
+	row := SiteRows(w, hasSites)
+	row("NODE", "SITE", "STATE", "REQ/S", "ERR/S", "FAIL/S", "P50", "P99", "CPU", "INSIDE", "LAG", "LEASE",
+		"AUDIT QUEUE")
+	if hasSites { // The lease says how long a node that is cut off still serves.
+		cli.Spare(w, "INSIDE", "P50", "CPU", "AUDIT QUEUE")
+	} else {
+		cli.Spare(w, "INSIDE", "P50", "LEASE", "CPU", "AUDIT QUEUE")
+	}
 	for _, n := range a.Nodes {
 		if n.Error != "" {
-			cli.Row(w, n.Addr, n.State, "-", "-", "-", "-", "-", "-", "-", "-", "-", n.Error)
+			row(n.Addr, "-", n.State, "-", "-", "-", "-", "-", "-", "-", "-", "-", n.Error)
 			continue
 		}
-		cli.Row(w, n.Name, n.State, formatOptional(n.Requests, "%.1f"), formatOptional(n.Errors, "%.1f"),
+		row(n.Name, n.Site, n.State, formatOptional(n.Requests, "%.1f"), formatOptional(n.Errors, "%.1f"),
 			formatOptional(n.Failures, "%.1f"), formatLatency(n.P50), formatLatency(n.P99),
-			formatOptional(n.CPU, "%.2f"), formatOptional(n.Inside, "%.0f"), formatOptional(n.Lag, "%.1fs"),
-			formatOptional(n.Lease, "%.1fs"), formatOptional(n.Audit, "%.0f"))
+			formatOptional(n.CPU, "%.2f"), formatOptional(n.Inside, "%.0f"), formatOptionalSeconds(n.Lag),
+			formatOptionalSeconds(n.Lease), formatOptional(n.Audit, "%.0f"))
 	}
+	printSiteActivity(w, a.Sites)
 	if len(a.Operations) == 0 {
 		return
 	}
@@ -325,6 +343,13 @@ func formatOptional(v *float64, format string) string {
 		return "-"
 	}
 	return fmt.Sprintf(format, *v)
+}
+
+func formatOptionalSeconds(s *float64) string {
+	if s == nil {
+		return "-"
+	}
+	return formatSeconds(*s)
 }
 
 func formatLatency(s *float64) string {

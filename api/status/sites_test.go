@@ -1,0 +1,72 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+func TestFindingsAboutSites(t *testing.T) {
+	type nodes = []*wire.HealthAnswer
+	now, until, y := time.Unix(0, 0), time.Unix(7200, 0), []string{"y"}
+	leader := &wire.HealthAnswer{Name: "x", Site: "a", Initialized: true, Leader: true, CanWrite: true}
+	// A replica never stands for election, so it may go on naming its last leader.
+	cut := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, CanServeCrypto: true, CutOff: true,
+		ServesForSeconds: 604000, Reason: "no_quorum", LeaderName: "x", Warning: "this node is cut off from the leader"}
+	ended := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, Reason: "no_lease"}
+	old := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, Sealed: true, Reason: "quarantined"}
+	with := func(b kms.Site) *kms.SitesAnswer {
+		b.Name = "b"
+		return &kms.SitesAnswer{Leader: "x", Sites: []kms.Site{{Name: "a", Critical: true}, b}}
+	}
+	for name, tt := range map[string]struct {
+		nodes        nodes
+		sites        *kms.SitesAnswer
+		checks, want string
+	}{
+		"healthy":       {nodes{leader}, with(kms.Site{BehindEntries: 3, BehindSeconds: 1}), "", ""},
+		"behind":        {nodes{leader}, with(kms.Site{BehindEntries: 1, BehindSeconds: 90}), "site_behind", "1m30s"},
+		"one node down": {nodes{leader, nil}, with(kms.Site{}), "unreachable", "operator remove"},
+		"away": {nodes{leader, nil}, with(kms.Site{Away: true, ServesUntil: &until}),
+			"unreachable site_away", "another 2h"},
+		"no identity": {nodes{leader, nil}, nil, "unreachable", "keep their data"},
+		"cut off":     {nodes{cut, nil}, nil, "unreachable cut_off no_quorum no_leader", "another 6d23h"},
+		"both sides":  {nodes{leader, cut}, nil, "cut_off", "Do not restart"},
+		"bound ended": {nodes{ended}, nil, "no_lease no_leader", "site failover"},
+		"only one site": {nodes{ended}, &kms.SitesAnswer{Sites: []kms.Site{{Name: "b"}}},
+			"no_lease no_leader", "operator recover"},
+		"unfenced": {nodes{leader, nil}, with(kms.Site{LeftBehind: y, Unfenced: y}),
+			"unreachable unfenced left_behind", "operator remove"},
+		"returned":        {nodes{leader, old}, with(kms.Site{LeftBehind: y}), "left_behind", "snapshot merge"},
+		"at the old site": {nodes{old}, nil, "quarantined", "snapshot merge"},
+		"unfinished": {nodes{leader}, &kms.SitesAnswer{Unplaced: y, Switching: true},
+			"unplaced switching", "y has no site"},
+	} {
+		r := &Report{Sites: tt.sites}
+		for _, h := range tt.nodes {
+			r.Nodes = append(r.Nodes, &Reported{Node: Node{Health: h}})
+		}
+		r.Judge(now)
+		got := fmt.Sprint(r.Findings)
+		if checks(r.Findings) != tt.checks || !strings.Contains(got, tt.want) {
+			t.Errorf("%s: want %q and %q in %s", name, tt.checks, tt.want, got)
+		}
+		for _, harmful := range []string{"operator remove", "operator recover"} {
+			if harmful != tt.want && strings.Contains(got, harmful) {
+				t.Errorf("%s: %s", name, got)
+			}
+		}
+	}
+}
+
+func TestVotesAfterASwitchoverAreNoProblem(t *testing.T) {
+	r, members := &Report{}, voters("x", "y", "z")
+	members[0].Replica, members[0].Site = true, "b"
+	if r.JudgeMembers(append(members, kms.Member{Name: "w", Site: "a", Standby: true})); len(r.Findings) > 0 {
+		t.Error(r.Findings)
+	}
+}
