@@ -344,6 +344,15 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			_, err := cl.TransferLeadership(ctx, &kms.TransferLeadershipRequest{})
 			return err
 		},
+		kms.OpListSites: func(ctx context.Context, cl *client.Client) error { _, err := cl.ListSites(ctx); return err },
+		kms.OpSetSiteBound: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.SetSiteBound(ctx, &kms.SetSiteBoundRequest{Site: "b", Bound: "7d"})
+			return err
+		},
+		kms.OpSwitchoverSite: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.SwitchoverSite(ctx, &kms.SwitchoverSiteRequest{Site: "b"})
+			return err
+		},
 		kms.OpTakeLevel: func(ctx context.Context, cl *client.Client) error { _, err := cl.TakeLevel(ctx); return err },
 		kms.OpHoldLevel: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.HoldLevel(ctx, &kms.HoldLevelRequest{})

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -49,6 +50,9 @@ func (n *node) failover(ctx context.Context, q *ceremony.FailoverRequest) (*cere
 		return nil, kms.Errorf(kms.CodeValidation, "A failover takes at most %d key shares and %d survivors.",
 			seal.MaxShares, cluster.MaxMembers)
 	}
+	if slices.ContainsFunc(q.Survivors, func(name string) bool { return !nodeNamePattern.MatchString(name) }) {
+		return nil, kms.Errorf(kms.CodeValidation, "The survivors must be names of nodes.")
+	}
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	given, spend, err := n.redeemTicket(ctx, q.KeyShares, ceremony.FailoverTerms(q.Site, q.Drill))
@@ -59,12 +63,13 @@ func (n *node) failover(ctx context.Context, q *ceremony.FailoverRequest) (*cere
 	if err != nil {
 		return nil, err
 	}
-	a, err := n.cluster.Failover(ctx, q, func(config []byte) error { return n.proveShares(config, given) })
+	a, err := n.cluster.Failover(ctx, &cluster.FailoverRequest{Site: q.Site, Drill: q.Drill, Survivors: q.Survivors},
+		func(config []byte) error { return n.proveShares(config, given) })
 	if err != nil {
 		return nil, failoverError(err)
 	}
 	spend()
-	return a, nil
+	return (*ceremony.FailoverAnswer)(a), nil
 }
 
 func checkSiteName(site string) error {

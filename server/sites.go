@@ -6,10 +6,22 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // Sites implements gate.Cluster.
-func (n *node) Sites(ctx context.Context) *kms.SitesAnswer { return n.cluster.Sites(ctx) }
+func (n *node) Sites(ctx context.Context) *kms.SitesAnswer { return sitesAnswer(n.cluster.Sites(ctx)) }
+
+func sitesAnswer(seen *cluster.Sites) *kms.SitesAnswer {
+	a := &kms.SitesAnswer{Sites: []kms.Site{}, Leader: seen.Leader, Unplaced: seen.Unplaced, Switching: seen.Switching}
+	for _, s := range seen.Sites {
+		if s.ServesUntil != nil {
+			s.ServesUntil = new(s.ServesUntil.UTC())
+		}
+		a.Sites = append(a.Sites, kms.Site(s))
+	}
+	return a
+}
 
 // SetSiteBound implements gate.Cluster.
 func (n *node) SetSiteBound(ctx context.Context, site string, bound time.Duration) (uint64, error) {

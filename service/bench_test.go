@@ -3,6 +3,7 @@ package service_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
@@ -120,3 +121,6 @@ func BenchmarkCreateKey(b *testing.B) {
 		n.CreateKey(c.Root)
 	}
 }
+
+func (leaseOnlyNode) AwaitPresent(context.Context, uint64) {}
+func (leaseOnlyNode) CutOff() (time.Duration, bool)        { return 0, false }

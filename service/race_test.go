@@ -380,6 +380,6 @@ func TestRetryIsAuthorizedAgain(t *testing.T) {
 // adminOps lists the changes that the cluster layer makes itself. Repeating them changes nothing more, so they ignore
 // idempotency keys.
 var adminOps = []*kms.Operation{kms.OpSeal, kms.OpAllowMember, kms.OpRemoveMember, kms.OpPromoteMember,
-	kms.OpDemoteMember, kms.OpTransferLeadership,
+	kms.OpDemoteMember, kms.OpTransferLeadership, kms.OpSetSiteBound, kms.OpSwitchoverSite,
 	kms.OpTakeLevel, kms.OpHoldLevel,
 	kms.OpMergeSnapshot, kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpReleaseRestored, kms.OpRelease}

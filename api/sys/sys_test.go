@@ -64,6 +64,10 @@ func (f *fake) Refuse(_ context.Context, who Caller, name string, err error) err
 	return err
 }
 
+func (f *fake) Failover(_ context.Context, _ Caller, q *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error) {
+	return &ceremony.FailoverAnswer{Site: q.Site}, nil
+}
+
 func (f *fake) RootAccessKey(_ context.Context, _ Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error) {
 	if len(shares) != 2 || shares[1] != "two" {
 		return nil, kms.Errorf(kms.CodeValidation, "Shares are missing.")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -258,7 +259,7 @@ func TestAwaitAllOpensBeforeItCounts(t *testing.T) {
 		defer cancel()
 		result := make(chan []string, 1)
 		go func() {
-			awaiting, _ := leader.r.awaitAll(ctx, out.Index)
+			awaiting, _ := leader.r.allMembers.awaitAll(ctx, out.Index)
 			result <- awaiting
 		}()
 		c.until("the leader has applied it", func() bool { return leader.opened.f.View().Index() >= out.Index })

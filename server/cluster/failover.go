@@ -7,12 +7,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
@@ -22,6 +21,25 @@ import (
 // A failover has three steps (DESIGN.md, "Sites"). The node that the operator asks surveys all others. Each survivor
 // pledges to follow a new epoch. The survivor with the furthest log then begins that epoch.
 
+// FailoverRequest is an operator's request for a failover.
+type FailoverRequest struct {
+	Site      string
+	Drill     bool
+	Survivors []string // nodes that must take part
+}
+
+// FailoverAnswer describes a failover. It converts to ceremony.FailoverAnswer, which explains the fields.
+type FailoverAnswer struct {
+	Site                                  string
+	Done                                  bool
+	Refusal                               string
+	Survivors, Voters, LeftBehind, Sealed []string
+	From                                  string
+	LastIndex, HeardIndex                 uint64
+	CompleteAt                            time.Time
+	Epoch                                 uint64
+}
+
 // pledgeRequest asks a survivor to take part in a failover, provided that it is still as the survey found it.
 type pledgeRequest struct {
 	Epoch  uint64             `cbor:"1,keyasint"`
@@ -30,7 +48,8 @@ type pledgeRequest struct {
 	Log    consensus.Position `cbor:"4,keyasint"`
 }
 
-type failoverRequest struct {
+// epochRequest asks the survivor with the furthest log to begin the epoch.
+type epochRequest struct {
 	Epoch     uint64        `cbor:"1,keyasint"`
 	Term      uint64        `cbor:"2,keyasint"` // the latest term that a survivor has seen
 	Survivors []raft.Server `cbor:"3,keyasint"`
@@ -39,8 +58,8 @@ type failoverRequest struct {
 
 // Failover makes nodes of a site the voters of a new epoch, while there is no leader. It returns once that epoch has a
 // leader. The function authorize checks the caller's key shares against the body of a seal configuration.
-func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, authorize func(sealConfig []byte) error) (
-	*ceremony.FailoverAnswer, error) {
+func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(sealConfig []byte) error) (
+	*FailoverAnswer, error) {
 	v, err := n.LoggedState(ctx)
 	if err != nil {
 		return nil, err
@@ -77,7 +96,7 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, author
 }
 
 // checkSurvivors returns an error if the site has no survivor, or if one that the operator counts on is missing.
-func checkSurvivors(q *ceremony.FailoverRequest, all, survivors []surveyReport) error {
+func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
 	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Site == q.Site }) {
 		var found []string
 		for _, r := range all {
@@ -89,15 +108,15 @@ func checkSurvivors(q *ceremony.FailoverRequest, all, survivors []surveyReport) 
 	for _, name := range q.Survivors {
 		if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Name == name }) {
 			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, and would be left behind. Nothing was "+
-				"changed; run the command again", kms.Printable(name))
+				"changed; run the command again", name)
 		}
 	}
 	return nil
 }
 
-func describeFailover(site string, survivors []surveyReport, records map[string]membership.Node) *ceremony.FailoverAnswer {
+func describeFailover(site string, survivors []surveyReport, records map[string]membership.Node) *FailoverAnswer {
 	from := survivors[0]
-	a := &ceremony.FailoverAnswer{Site: site, From: from.Name, LastIndex: from.Log.LastIndex, LeftBehind: []string{}}
+	a := &FailoverAnswer{Site: site, From: from.Name, LastIndex: from.Log.LastIndex, LeftBehind: []string{}}
 	var complete int64
 	for _, r := range survivors {
 		a.Survivors = append(a.Survivors, r.Name)
@@ -114,14 +133,14 @@ func describeFailover(site string, survivors []surveyReport, records map[string]
 			a.LeftBehind = append(a.LeftBehind, string(s.Address))
 		}
 	}
-	a.Voters, a.CompleteAt = chooseVoters(a.Voters, records), kms.Time(complete)
+	a.Voters, a.CompleteAt = chooseVoters(a.Voters, records), time.UnixMilli(complete).UTC()
 	a.Survivors, a.Sealed, a.LeftBehind = sortedUnique(a.Survivors), sortedUnique(a.Sealed), sortedUnique(a.LeftBehind)
 	return a
 }
 
 // failOver collects the survivors' pledges, has the first of them begin the epoch, and waits for its leader.
 func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []string) (epoch uint64, err error) {
-	q := failoverRequest{Voters: voters}
+	q := epochRequest{Voters: voters}
 	for _, r := range survivors {
 		q.Epoch, q.Term = max(q.Epoch, r.Began, r.Epoch), max(q.Term, r.Log.Term)
 		q.Survivors = append(q.Survivors, raft.Server{ID: raft.ServerID(r.NodeID), Address: raft.ServerAddress(r.Name)})
@@ -152,6 +171,11 @@ func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []
 				"leader yet; it is safe to run the command again", survivors[0].Name)
 		}
 	}
+	// The leader promotes the other voters. Until then, a change is acknowledged by one disk alone.
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Contact)
+	defer cancel()
+	for n.SitesSeen().Switching && transport.Pause(ctx, rpc.RetryGap) {
+	}
 	return q.Epoch, nil
 }
 
@@ -171,7 +195,7 @@ func (n *Node) servePledge(ctx context.Context, q pledgeRequest) (empty, error) 
 
 // serveFailover begins the epoch on the survivor with the furthest log. Once it has entered the epoch, it goes on
 // without its caller.
-func (n *Node) serveFailover(ctx context.Context, q failoverRequest) (empty, error) {
+func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error) {
 	if err := n.failoverLock.Acquire(ctx, 1); err != nil {
 		return empty{}, err
 	}

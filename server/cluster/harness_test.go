@@ -99,6 +99,7 @@ type testNode struct {
 	ticks  int           // watchdog ticks after which a write counts as hung
 
 	replica bool
+	site    string
 
 	data      *storage.Dir
 	transport *transport.Transport
@@ -275,7 +276,8 @@ func (n *testNode) open() error {
 	n.opened = &testOpened{f: state}
 	id := NewIdentity(IdentityConfig{
 		Name: n.name, APIAddr: "http://" + n.name, PeerAddr: n.addr, Version: "test", Peers: n.peers, Replica: n.replica,
-		Dir: n.data, FSM: state, Level: n.level, KeyHash: sha256.Sum256(leaf.RawSubjectPublicKeyInfo),
+		Site: n.site,
+		Dir:  n.data, FSM: state, Level: n.level, KeyHash: sha256.Sum256(leaf.RawSubjectPublicKeyInfo),
 	})
 	n.transport, err = transport.New(transport.Config{
 		Listen: n.addr, Listener: n.c.world.listen(n.addr), Cert: cert, CA: n.c.ca.Pool(), Name: n.name,

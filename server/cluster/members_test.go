@@ -73,9 +73,9 @@ func TestWipedFirstNodeFormsNothing(t *testing.T) {
 		c.until("node1 sees that node2 has state", func() bool {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
-			return first.askStatus(ctx)["node2"].HasState
+			return first.askStatus()["node2"].HasState
 		})
-		if err := first.formOrJoin(context.Background()); err == nil || first.raft.LastIndex() != 0 {
+		if err := first.formOrJoin(); err == nil || first.raft.LastIndex() != 0 {
 			t.Fatalf("a second cluster was formed: %v", err)
 		}
 		c.start("node3")
@@ -239,7 +239,7 @@ func TestOtherListsFormNothing(t *testing.T) {
 		c.until("the difference is noticed", func() bool {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
-			return rpc.KindOf(c.nodes["node1"].r.formOrJoin(ctx)) == rpc.KindRefused
+			return rpc.KindOf(c.nodes["node1"].r.formOrJoin()) == rpc.KindRefused
 		})
 		for _, n := range c.nodes {
 			if n.r.raft.LastIndex() != 0 {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
@@ -47,7 +46,7 @@ func (n *Node) siteBound() time.Duration {
 	if cached == nil || cached.view != v {
 		cached = &cachedSiteBound{view: v}
 		if record, _, _ := membership.Find(v, n.name); record.NodeID == n.nodeID && record.Site == site {
-			cached.bound = min(membership.SiteBound(v, site), kms.MaxSiteBound)
+			cached.bound = membership.SiteBound(v, site)
 		}
 		n.lease.siteBound.Store(cached)
 	}

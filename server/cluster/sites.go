@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
@@ -24,6 +23,32 @@ const (
 	methodPledge       = "site.pledge"     // member to member: agree to take part in a failover
 	methodFailover     = "site.failover"   // member to the survivor with the furthest log: begin the epoch
 )
+
+// Sites describes the sites of the cluster. See kms.SitesAnswer for the meaning of the fields.
+type Sites struct {
+	Sites     []Site   `cbor:"1,keyasint"`
+	Leader    string   `cbor:"2,keyasint"`
+	Unplaced  []string `cbor:"3,keyasint"`
+	Switching bool     `cbor:"4,keyasint"`
+}
+
+// Site describes one site. It converts to kms.Site, which explains the fields.
+type Site struct {
+	Name          string     `cbor:"1,keyasint"`
+	Nodes         []string   `cbor:"2,keyasint"`
+	Up            int        `cbor:"3,keyasint"`
+	Voters        int        `cbor:"4,keyasint"`
+	Leads         bool       `cbor:"5,keyasint"`
+	Critical      bool       `cbor:"6,keyasint"`
+	Away          bool       `cbor:"7,keyasint"`
+	BehindEntries int64      `cbor:"8,keyasint"`
+	BehindSeconds float64    `cbor:"9,keyasint"`
+	BoundSeconds  float64    `cbor:"10,keyasint"`
+	OwnBound      bool       `cbor:"11,keyasint"`
+	ServesUntil   *time.Time `cbor:"12,keyasint"`
+	LeftBehind    []string   `cbor:"13,keyasint"`
+	Unfenced      []string   `cbor:"14,keyasint"`
+}
 
 func (n *Node) registerSites() {
 	rpc.Handle(n.transport, methodSites, membersOnly(n, n.serveSites))
@@ -46,36 +71,31 @@ func (n *Node) HasSites() bool {
 }
 
 // Sites asks the leader to describe the sites. If no leader responds, it returns SitesSeen.
-func (n *Node) Sites(ctx context.Context) *kms.SitesAnswer {
+func (n *Node) Sites(ctx context.Context) *Sites {
 	if n.HasSites() && (n.stateIsRecent() || n.raft.LeaderName() != "") {
 		ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 		defer cancel()
 		if sites, err := atLeader(ctx, n, methodSites, empty{}, n.serveSites); err == nil {
-			for _, s := range sites.Sites {
-				if s.ServesUntil != nil {
-					*s.ServesUntil = s.ServesUntil.UTC() // CBOR does not carry the zone.
-				}
-			}
 			return &sites
 		}
 	}
 	return n.SitesSeen()
 }
 
-func (n *Node) serveSites(context.Context, empty) (kms.SitesAnswer, error) {
+func (n *Node) serveSites(context.Context, empty) (Sites, error) {
 	g, err := n.currentLeadership()
 	if err != nil {
-		return kms.SitesAnswer{}, err
+		return Sites{}, err
 	}
 	return *n.describeSites(g), nil
 }
 
 // SitesSeen describes the sites without a network call. Only the leader knows how the other nodes are doing.
-func (n *Node) SitesSeen() *kms.SitesAnswer { return n.describeSites(n.leadership.Load()) }
+func (n *Node) SitesSeen() *Sites { return n.describeSites(n.leadership.Load()) }
 
 // describeSites describes the sites as the leader sees them, or as this node does if g is nil.
-func (n *Node) describeSites(g *leadership) *kms.SitesAnswer {
-	a := &kms.SitesAnswer{Sites: []kms.Site{}}
+func (n *Node) describeSites(g *leadership) *Sites {
+	a := &Sites{Sites: []Site{}}
 	if g != nil {
 		a.Leader = n.name
 	}
@@ -83,11 +103,11 @@ func (n *Node) describeSites(g *leadership) *kms.SitesAnswer {
 		return a
 	}
 	v := n.fsm.View()
-	records, sites := n.memberCache.All(v), map[string]*kms.Site{}
-	site := func(name string) *kms.Site {
+	records, sites := n.memberCache.All(v), map[string]*Site{}
+	site := func(name string) *Site {
 		if sites[name] == nil {
 			own := membership.SiteBound(v, name)
-			sites[name] = &kms.Site{Name: name, Nodes: []string{}, Away: true, BehindEntries: -1,
+			sites[name] = &Site{Name: name, Nodes: []string{}, Away: true, BehindEntries: -1,
 				BehindSeconds: n.sinceKnown(g).Seconds(),
 				OwnBound:      own != 0, BoundSeconds: cmp.Or(own, n.cfg.RevocationBound()).Seconds()}
 		}
@@ -130,7 +150,7 @@ func (n *Node) sinceKnown(g *leadership) time.Duration {
 }
 
 // addToSite counts a member toward the description of its site.
-func (n *Node) addToSite(g *leadership, s *kms.Site, m Member, v *fsm.View) {
+func (n *Node) addToSite(g *leadership, s *Site, m Member, v *fsm.View) {
 	s.Nodes, s.Leads = append(s.Nodes, m.Name), s.Leads || m.Leader
 	if m.Voter {
 		s.Voters++
@@ -168,7 +188,7 @@ func (n *Node) absentLeaseEnds(g *leadership) map[string]time.Time {
 	ends := map[string]time.Time{}
 	for _, h := range n.leaseHolders(g) {
 		if left := h.leaseEnd - n.clock.Boot(); left > 0 && h.leaseEnd != endless && n.isAbsent(g, h) {
-			if end := kms.Time(n.Clock()).Add(left + time.Second).Truncate(time.Second); end.After(ends[h.site]) {
+			if end := time.UnixMilli(n.Clock()).Add(left + time.Second).Truncate(time.Second); end.After(ends[h.site]) {
 				ends[h.site] = end
 			}
 		}
@@ -188,7 +208,7 @@ func checkSite(v *fsm.View, site string) error {
 	case len(known) == 0:
 		return rpc.Errorf(rpc.KindNotFound, "no node has a site: that takes the setting site on each node, and level 3")
 	case !slices.Contains(known, site):
-		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", kms.Printable(site),
+		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", site,
 			strings.Join(sortedUnique(known), ", "))
 	}
 	return nil

@@ -1,0 +1,221 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// failoverCommand is one run of 'operator site failover'.
+type failoverCommand struct {
+	shareCollector
+	site       string
+	drill, yes bool
+}
+
+func (a commands) siteFailover() *cobra.Command {
+	f := &failoverCommand{}
+	f.shareCollector = shareCollector{commands: a, skipConfirmation: &f.yes}
+	cmd := &cobra.Command{
+		Use: "failover SITE [SHARE...]", Short: "Let a site take over when the voters are lost",
+		Args: cli.Between(1, 33, "SITE"),
+		Long: `Makes the nodes of SITE, the site that has survived, the voters. It needs a threshold of the key shares
+and the address of one of those nodes, but no leader and no identity. No node is stopped or sealed.
+
+First make sure that the other site is down. If it is only cut off, it goes on serving and changing its own copy
+until the link is back. The command refuses while any node that it can reach hears a leader.
+
+Changes that had not arrived are missing afterwards, revocations included. The command says from when, and asks.
+Nodes that take no part are left behind: keep their data directories for 'lockstep operator snapshot merge'.
+
+--drill checks the shares and shows what would happen, also while all is well.`,
+		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.site = args[0]; cli.HasShare(f.site) {
+				return cli.UsageErrorf("SITE comes before the shares: name the site that takes over")
+			}
+			return f.run(cmd.Context(), args[1:])
+		},
+	}
+	cmd.Flags().BoolVar(&f.drill, "drill", false, "check the shares and show what would happen; change nothing")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+	f.addFlags(cli.Calls(cmd, "FailoverSite", "SealStatus", "Health"))
+	cmd.Long = strings.Replace(cmd.Long, "at any\nnode", "at the same\nnode", 1)
+	return cmd
+}
+
+func (f *failoverCommand) run(ctx context.Context, shares []string) error {
+	c, err := f.connectToSurvivor(ctx)
+	if err != nil {
+		return err
+	}
+	q := ceremony.FailoverRequest{Site: f.site, Drill: true}
+	if q.KeyShares, err = f.readThreshold(ctx, c, shares); err != nil {
+		return err
+	}
+	if f.CanAsk() {
+		fmt.Fprintln(f.Err, "Asking all nodes whether they hear a leader...")
+	}
+	plan, err := c.FailoverSite(ctx, q)
+	if err != nil {
+		return err
+	}
+	if plan.Refusal == "" {
+		plan.Refusal = f.leaderInSight(ctx)
+	}
+	if f.drill {
+		return f.Print(plan, func(w io.Writer) { f.printDrill(w, plan) })
+	}
+	if plan.Refusal != "" {
+		return errors.New(plan.Refusal)
+	}
+	if err := f.confirm(plan); err != nil {
+		return err
+	}
+	q.Drill, q.Survivors = false, plan.Survivors
+	done, err := c.FailoverSite(ctx, q)
+	if responseLost(err) {
+		return fmt.Errorf("the failover may have begun, and repeating the command is safe: %w", err)
+	} else if err != nil {
+		return err
+	}
+	return f.Print(done, func(w io.Writer) { f.printDone(w, done) })
+}
+
+// probedNode is a node that has responded to a health check.
+type probedNode struct {
+	*wire.HealthAnswer
+	client *client.Client
+}
+
+// probe returns the nodes that respond, sorted by name. It asks all at once, because a lost site's addresses may hang.
+func (f *failoverCommand) probe(ctx context.Context) ([]probedNode, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	addrs := f.Addrs()
+	nodes, errs := make([]probedNode, len(addrs)), make([]error, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		if nodes[i].client, errs[i] = f.ConnectTo([]string{addr}); errs[i] == nil {
+			wg.Go(func() { nodes[i].HealthAnswer, errs[i] = nodes[i].client.Health(ctx) })
+		}
+	}
+	wg.Wait()
+	nodes = slices.DeleteFunc(nodes, func(n probedNode) bool { return n.HealthAnswer == nil })
+	slices.SortFunc(nodes, func(a, b probedNode) int { return strings.Compare(a.Name, b.Name) })
+	if len(nodes) == 0 {
+		return nil, fmt.Errorf("no node responds; give the address of a node of site %s with --addr: %w", f.site,
+			errors.Join(errs...))
+	}
+	return nodes, nil
+}
+
+// connectToSurvivor prefers a sound node of the site. Any other node can still say why a failover is not possible.
+func (f *failoverCommand) connectToSurvivor(ctx context.Context) (*client.Client, error) {
+	nodes, err := f.probe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(nodes, func(n probedNode) bool {
+		return n.Site == f.site && n.Initialized &&
+			!slices.Contains([]string{"quarantined", "disk", "stopping", string(kms.CodeAuditBlocked)}, n.Reason)
+	})
+	return nodes[max(i, 0)].client, nil
+}
+
+// leaderInSight returns a refusal if this machine reaches a node that has a leader, although the survivors reach none.
+func (f *failoverCommand) leaderInSight(ctx context.Context) string {
+	nodes, _ := f.probe(ctx) // If no node responds, the failover itself fails.
+	for _, n := range nodes {
+		if n.LeaderName != "" {
+			return fmt.Sprintf("node %s hears the leader %s, so site %s is only cut off; wait for the link, or stop "+
+				"the nodes of the other site first", n.Name, n.LeaderName, f.site)
+		}
+	}
+	return ""
+}
+
+// readThreshold returns the key shares, or the ticket that stands for them.
+func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, args []string) (
+	[]kms.SensitiveString, error) {
+	q := ceremony.CollectRequest{Ceremony: ceremony.KindFailover, Site: f.site, Drill: f.drill}
+	shares, err := f.shares(ctx, c, args, q, thresholdFunc(ctx, c))
+	if _, prompts := f.terminal(); err != nil || !prompts || f.collect || len(args) > 0 || len(shares) > 1 {
+		return shares, err
+	}
+	// A node that has heard no leader since its start tells the threshold only to the holder of a share.
+	q.KeyShares, q.Preview = shares, true
+	seen, err := c.CollectKeyShares(ctx, q)
+	if err != nil || seen.Threshold == 1 {
+		return shares, err
+	}
+	more, err := f.readKeyShares(nil, seen.Threshold-1)
+	return append(shares, more...), err
+}
+
+func (f *failoverCommand) confirm(plan *ceremony.FailoverAnswer) error {
+	if f.yes {
+		return nil
+	}
+	if err := f.Print(plan, func(w io.Writer) { printFailover(w, plan) }); err != nil {
+		return err
+	}
+	if !f.CanAsk() {
+		return errors.New("nothing was changed: make sure that the nodes left behind are down, and add --yes")
+	}
+	typed, err := f.Ask("\nMake sure that the nodes left behind are down.\nType " + f.site + " to take over: ")
+	if err == nil && typed != f.site {
+		err = errors.New("nothing was changed")
+	}
+	return err
+}
+
+func printFailover(w io.Writer, a *ceremony.FailoverAnswer) {
+	cli.Pairs(w, "SITE", a.Site, "SURVIVORS", strings.Join(a.Survivors, ", "), "VOTERS", strings.Join(a.Voters, ", "),
+		"LEFT BEHIND", cmp.Or(strings.Join(a.LeftBehind, ", "), "no node"),
+		"FURTHEST LOG", fmt.Sprintf("%s, up to index %d", a.From, a.LastIndex))
+	missing := "changes after " + a.CompleteAt.Format(time.RFC3339) + ", revocations included"
+	if a.HeardIndex > a.LastIndex {
+		missing += fmt.Sprintf("; the cluster had reached at least index %d", a.HeardIndex)
+	}
+	cli.Row(w, "MAY BE MISSING", missing)
+	cli.NonZeroPairs(w, "SEALED", strings.Join(a.Sealed, ", "))
+}
+
+func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {
+	printFailover(w, a)
+	if a.Refusal != "" {
+		cli.Row(w, "REFUSED NOW", cli.Advice(w, a.Refusal))
+	}
+	fmt.Fprint(w, "\nThis was a drill: the shares are right, and nothing was changed.\n")
+}
+
+func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
+	fmt.Fprintf(w, "Site %s has taken over.\n\n", a.Site)
+	printFailover(w, a)
+	next := []string{"repeat the revocations that may be missing",
+		"review the held deletions: 'lockstep operator snapshot release'",
+		"keep the data directories of the nodes left behind, and merge them: 'lockstep operator snapshot merge DIR'"}
+	if len(a.Sealed) > 0 {
+		next = slices.Insert(next, 0, "unseal the nodes: 'lockstep operator unseal --cluster'")
+	}
+	label := "NEXT"
+	for _, step := range next {
+		cli.Row(w, label, cli.Advice(w, step))
+		label = "THEN"
+	}
+}

@@ -1,0 +1,191 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+func (c *simCluster) failover(at string, q FailoverRequest) (*FailoverAnswer, error) {
+	ctx, cancel := context.WithTimeout(c.t.Context(), 14*time.Second)
+	defer cancel()
+	return c.nodes[at].r.Failover(ctx, &q, func([]byte) error { return nil })
+}
+
+func (c *simCluster) mustFailOver(at, site string) *FailoverAnswer {
+	c.t.Helper()
+	a, err := c.failover(at, FailoverRequest{Site: site})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.waitVotes(a.Voters...)
+	return a
+}
+
+// writeUntilAt writes a record, and waits until the named node has it.
+func (c *simCluster) writeUntilAt(name, id string) {
+	c.t.Helper()
+	c.leader().put(id)
+	c.acked = append(c.acked, id)
+	c.until(name+" has it", func() bool { return c.nodes[name].missing(c.acked) == nil })
+}
+
+func TestFailoverAndBack(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.part(siteA, []string{"node4", "node5"})
+		c.writeUntilAt("node6", "furthest")
+		c.part(siteA, siteB)
+		old := c.leader()
+		old.put("only at a")
+		a := c.mustFailOver("node4", "b")
+		if a.From != "node6" || !slices.Equal(a.Voters, siteB) || !slices.Equal(a.LeftBehind, siteA) {
+			c.t.Errorf("the failover says %+v", a)
+		}
+		next := c.nodes["node4"]
+		v := next.opened.f.View()
+		if v.Epoch() != a.Epoch || v.RestoreEpoch() != fsm.FirstEpoch || v.Clock().Recovered == 0 {
+			c.t.Errorf("epochs %d and %d, clock %+v", v.Epoch(), v.RestoreEpoch(), v.Clock())
+		}
+		c.pass(48 * time.Hour)
+		c.wantAwaited(next, siteA...) // They renew each other's leases.
+
+		c.heal()
+		c.until("site a is fenced", func() bool { return next.r.Sites(c.t.Context()).Sites[0].Unfenced == nil })
+		for _, name := range siteA {
+			wantKind(c.t, c.nodes[name].r.Lease(), rpc.KindQuarantined)
+		}
+		if old.missing([]string{"only at a"}) != nil {
+			c.t.Error("the old site has lost what only it had")
+		}
+		c.swap(".old", "", siteA...)
+		c.wantAwaited(next)
+		if err := c.healAndCheck(); err != nil {
+			c.t.Fatal(err)
+		}
+		for _, name := range siteA {
+			if began, _ := c.nodes[name].data.Epochs(); began != a.Epoch {
+				c.t.Errorf("%s joined in epoch %d", name, began)
+			}
+		}
+		c.bind()
+		c.waitVotes(siteB...)
+		c.kill(siteB...)
+		c.mustFailOver("node1", "a")
+		if err := c.settling(); err != nil {
+			c.t.Fatal(err)
+		}
+	})
+}
+
+func TestFailoverIsRefused(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		refused := func(q FailoverRequest, kind rpc.Kind) {
+			c.t.Helper()
+			_, err := c.failover("node4", q)
+			wantKind(c.t, err, kind)
+		}
+		refused(FailoverRequest{Site: "b"}, rpc.KindRefused)
+		a, err := c.failover("node4", FailoverRequest{Site: "b", Drill: true})
+		if err != nil || a.Done || a.Refusal == "" || !slices.Equal(a.LeftBehind, siteA) {
+			c.t.Errorf("a drill says %+v, %v", a, err)
+		}
+		c.part(siteA, []string{"node4", "node5"}) // Only node6 hears the leader.
+		refused(FailoverRequest{Site: "b"}, rpc.KindRefused)
+		c.heal()
+		c.part(siteA, siteA) // The voters are up, but cannot elect.
+		c.until("no leader", func() bool { return c.leaders() == nil && c.nodes["node6"].r.Status().LeaderName == "" })
+		refused(FailoverRequest{Site: "b"}, rpc.KindRefused)
+		c.kill("node1", "node2", "node3", "node6")
+		refused(FailoverRequest{Site: "a"}, rpc.KindRefused)
+		refused(FailoverRequest{Site: "c"}, rpc.KindNotFound)
+		refused(FailoverRequest{Site: "b", Survivors: siteB}, rpc.KindRefused)
+		wrong := errors.New("wrong shares")
+		_, err = c.nodes["node4"].r.Failover(c.t.Context(), &FailoverRequest{Site: "b"},
+			func([]byte) error { return wrong })
+		if err != wrong {
+			c.t.Error(err)
+		}
+		if a, err = c.failover("node4", FailoverRequest{Site: "b", Drill: true}); err != nil || a.Refusal != "" {
+			c.t.Errorf("a drill says %+v, %v", a, err)
+		}
+		if err := c.healAndCheck(); err != nil || c.leader().opened.f.View().Epoch() != fsm.FirstEpoch {
+			c.t.Fatalf("the cluster was changed: %v", err)
+		}
+	})
+}
+
+func TestFailoverOfRestartedNodes(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.part(siteA, siteB)
+		c.writeUntilAt("node1", "furthest")
+		c.kill(names(6)...)
+		c.heal()
+		c.run("node1", "node4", "node5", "node6")
+		if a := c.mustFailOver("node5", "b"); a.From != "node1" {
+			c.t.Errorf("the failover says %+v", a)
+		}
+		if err := c.settling(); err != nil {
+			c.t.Fatal(err)
+		}
+	})
+}
+
+func TestFailoversAtTheSameTime(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.kill(siteA...)
+		errs := forEach(siteB, func(name string) error {
+			_, err := c.failover(name, FailoverRequest{Site: "b"})
+			return err
+		})
+		if failed := slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(failed) != 2 {
+			c.t.Errorf("of three, these failed: %v", failed)
+		}
+		c.waitVotes(siteB...)
+	})
+}
+
+// pledge has site b agree to a failover, and returns its epoch.
+func (c *simCluster) pledge() uint64 {
+	epoch := fsm.NextEpoch(time.Now().UnixMilli(), 1, fsm.FirstEpoch)
+	for _, name := range siteB {
+		if err := c.nodes[name].data.Pledge(epoch); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	return epoch
+}
+
+func TestFailoverInterruptedAfterItsEpochBegan(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.writeUntilAt("node4", "key")
+		c.kill(siteA...)
+		c.until("no leader", func() bool { return c.nodes["node4"].r.Status().LeaderName == "" })
+		if entered, err := c.nodes["node4"].data.EnterPledged(c.pledge()); !entered {
+			c.t.Fatal(err)
+		}
+		c.kill(siteB...)
+		c.run(siteB...)
+		if a := c.mustFailOver("node5", "b"); !slices.Equal(a.Survivors, siteB) {
+			c.t.Errorf("the failover says %+v", a)
+		}
+		if err := c.settling(); err != nil {
+			c.t.Fatal(err)
+		}
+	})
+}
+
+func TestPledgeEndsWhenALeaderReturns(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		epoch, n := c.pledge(), c.nodes["node4"]
+		now := n.clock.Boot()
+		c.until("a poll", func() bool { return n.r.lease.confirmedAt.Load() > int64(now) })
+		if entered, _ := n.r.enterPledged(epoch); entered {
+			c.t.Error("a node that has gone on with its leader follows an old failover")
+		}
+	})
+}
