@@ -92,7 +92,7 @@ func (n *node) metricsState() metrics.State {
 
 // addSiteMetrics adds the bound of this node's site, and on the leader the state of all sites.
 func (n *node) addSiteMetrics(s *metrics.State) {
-	seen := n.cluster.SitesSeen()
+	seen := sitesAnswer(n.cluster.SitesSeen())
 	for _, site := range seen.Sites {
 		if site.Name == s.Site && site.OwnBound {
 			s.RevocationBound = time.Duration(site.BoundSeconds * float64(time.Second))

@@ -40,7 +40,12 @@ func (a commands) operatorMembers() *cobra.Command {
 					slices.ContainsFunc(answer.Members, func(m kms.Member) bool { return m.Site != "" }))
 				row("NAME", "SITE", "ADDRESS", "VOTER", "LEADER", "SEALED", "HEALTHY", "INDEX", "VERSION", "REASON")
 				cli.Spare(w, "INDEX", "VERSION")
+				led := slices.ContainsFunc(answer.Members, func(m kms.Member) bool { return m.Leader && m.Healthy })
 				for _, m := range answer.Members {
+					var sealed, healthy any = m.Sealed, m.Healthy
+					if !led && m.Site != "" && !m.Healthy && m.Reason == "" { // Only a leader hears from the others.
+						sealed, healthy = "?", "?"
+					}
 					if m.Reason == "" && m.Standby {
 						m.Reason = "standby"
 					}
@@ -50,7 +55,7 @@ func (a commands) operatorMembers() *cobra.Command {
 					if m.Reason == "" && m.Demoted {
 						m.Reason = "demoted"
 					}
-					row(m.Name, m.Site, m.APIAddr, m.Voter, m.Leader, m.Sealed, m.Healthy, m.AppliedIndex, m.Version,
+					row(m.Name, m.Site, m.APIAddr, m.Voter, m.Leader, sealed, healthy, m.AppliedIndex, m.Version,
 						cli.Advice(w, m.Reason))
 				}
 			})

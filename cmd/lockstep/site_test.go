@@ -19,6 +19,16 @@ func twoSites(leading string, switching bool) *kms.SitesAnswer {
 	return answer
 }
 
+func TestMembersAtASiteThatIsCutOff(t *testing.T) {
+	n := &node{members: &kms.MembersAnswer{Members: []kms.Member{
+		{Name: "x", Site: "b", Healthy: true, Standby: true}, {Name: "y", Site: "b", Voter: true, Replica: true}}}}
+	_, stdout, _ := lockstep(t, serve(t, n), "", "operator", "members")
+	const want = "x b - no no no yes 0 - standby y b - yes no ? ? 0 - -"
+	if !strings.HasSuffix(strings.Join(strings.Fields(stdout), " "), want) {
+		t.Error(stdout)
+	}
+}
+
 func TestSiteCommands(t *testing.T) {
 	refuse := func(op *kms.Operation, code kms.Code) *node {
 		return &node{refuse: map[*kms.Operation]error{op: kms.Errorf(code, "No.")}}

@@ -10,6 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -28,26 +29,36 @@ while it is cut off. It says which site the majority depends on, and what needs 
 It also works at a site that is cut off, until the bound ends. After that, use 'lockstep status'.`,
 		Example: "  lockstep operator site status\n  lockstep operator site status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), siteHealthTimeout)
-			defer cancel()
-			nodes, err := QueryNodes(ctx, a)
-			if err != nil {
-				return err
-			}
 			r := new(status.Report)
-			for _, n := range nodes {
-				r.Nodes = append(r.Nodes, &status.Reported{Node: n})
+			if err := fetchHealth(cmd.Context(), a, r); err != nil {
+				return err
 			}
 			if err := fetchSites(cmd.Context(), a, r); cli.IsTransient(err) {
 				return fmt.Errorf("no node can list the sites; 'lockstep doctor' says what to do: %w", err)
 			} else if err != nil {
 				return err
 			}
+			isCutOff := func(n *status.Reported) bool { return n.Health != nil && n.Health.CutOff }
+			if r.Sites.Leader == "" && !slices.ContainsFunc(r.Nodes, isCutOff) { // The leader was lost just now.
+				if err := fetchHealth(cmd.Context(), a, r); err != nil {
+					return err
+				}
+			}
 			r.JudgeSites(time.Now())
 			return a.Print(r.Sites, func(w io.Writer) { printSiteStatus(w, r) })
 		},
 	}
 	return cli.Calls(cmd, "Health", "SealStatus", "ListSites")
+}
+
+// fetchHealth sets r.Nodes, without their metrics.
+func fetchHealth(ctx context.Context, a *cli.App, r *status.Report) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, siteHealthTimeout)
+	defer cancel()
+	r.Nodes, err = queryAll(a, func(to *client.Client, addr string) *status.Reported {
+		return &status.Reported{Node: queryNode(ctx, to, addr)}
+	})
+	return err
 }
 
 func printSiteStatus(w io.Writer, r *status.Report) {
