@@ -190,7 +190,8 @@ func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 		}
 	}
 	b := FaultTolerance(members, "")
-	if b.MayFail <= 0 {
+	// A site that is cut off cannot tell whether the voters still take changes.
+	if b.MayFail <= 0 && (r.Sites == nil || r.Sites.Leader != "") {
 		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
 		if b.MayFail < 0 { // The usual advice is to add nodes, which is impossible without a majority.
 			r.replaceLastAdvice("needed")

@@ -42,7 +42,7 @@ func (r *Report) isAway(name string) bool {
 // must not be removed: it returns with the link, or has changes that no other node has.
 func (r *Report) mayMissSite() bool {
 	return r.HasSites() && (r.Sites == nil ||
-		slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return s.Away || len(s.LeftBehind) > 0 }))
+		slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return s.Up == 0 || len(s.LeftBehind) > 0 }))
 }
 
 // spansSites reports whether the cluster may have a second site. With only one, no site can take over.
@@ -141,6 +141,8 @@ func SiteState(all *kms.SitesAnswer, s kms.Site) string {
 		return "away"
 	case all.Leader == "":
 		return "cut off"
+	case s.Up == 0:
+		return "not well"
 	case s.Leads:
 		return "leads"
 	}

@@ -21,7 +21,7 @@ func TestFindingsAboutSites(t *testing.T) {
 	old := &wire.HealthAnswer{Name: "y", Site: "b", Initialized: true, Sealed: true, Reason: "quarantined"}
 	with := func(b kms.Site) *kms.SitesAnswer {
 		b.Name = "b"
-		return &kms.SitesAnswer{Leader: "x", Sites: []kms.Site{{Name: "a", Critical: true}, b}}
+		return &kms.SitesAnswer{Leader: "x", Sites: []kms.Site{{Name: "a", Up: 3, Critical: true}, b}}
 	}
 	for name, tt := range map[string]struct {
 		nodes        nodes
@@ -30,7 +30,8 @@ func TestFindingsAboutSites(t *testing.T) {
 	}{
 		"healthy":       {nodes{leader}, with(kms.Site{BehindEntries: 3, BehindSeconds: 1}), "", ""},
 		"behind":        {nodes{leader}, with(kms.Site{BehindEntries: 1, BehindSeconds: 90}), "site_behind", "1m30s"},
-		"one node down": {nodes{leader, nil}, with(kms.Site{}), "unreachable", "operator remove"},
+		"one node down": {nodes{leader, nil}, with(kms.Site{Up: 2}), "unreachable", "operator remove"},
+		"just lost":     {nodes{leader, nil}, with(kms.Site{}), "unreachable", "keep their data"},
 		"away": {nodes{leader, nil}, with(kms.Site{Away: true, ServesUntil: &until}),
 			"unreachable site_away", "another 2h"},
 		"no identity": {nodes{leader, nil}, nil, "unreachable", "keep their data"},
@@ -60,6 +61,13 @@ func TestFindingsAboutSites(t *testing.T) {
 				t.Errorf("%s: %s", name, got)
 			}
 		}
+	}
+}
+
+func TestASiteThatIsCutOffDoesNotJudgeTheVoters(t *testing.T) {
+	r := &Report{Sites: &kms.SitesAnswer{}}
+	if r.JudgeMembers([]kms.Member{{Name: "x", Site: "a", Voter: true}}); len(r.Findings) > 0 {
+		t.Error(r.Findings)
 	}
 }
 

@@ -40,6 +40,9 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 				"need the node's metrics_token (--metrics-token, LOCKSTEP_METRICS_TOKEN)")
 		}
 	}
+	if r.Sites != nil && r.Members > len(r.Nodes) {
+		d.Hidden = append(d.Hidden, "disks, memory and certificates of the members that --addr does not name")
+	}
 	addrs := a.Addrs()
 	if r.HasSites() {
 		if !r.Writes { // Each further check would wait for a leader in vain.
