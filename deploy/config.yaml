@@ -78,6 +78,9 @@ audit:
 # A replica serves everything and has no vote.
 #replica: false
 
+# The data center or zone of this node, if the cluster spans several.
+#site: ""
+
 # The console, at /ui/ of the API's address.
 #console: true
 

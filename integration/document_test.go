@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // The OpenAPI document matches a node that is uninitialized, sealed or serving. The test covers the system routes, and
@@ -91,5 +92,6 @@ func TestDocumentIsTrueOfNodes(t *testing.T) {
 	c.Unseal()
 	everywhere(200)
 	ask("POST", "/v1/sys/root-access-key", "", wire.RootAccessKeyRequest{KeyShares: made.Shares[:3]}, 200)
+	ask("POST", "/v1/sys/failover", "", ceremony.FailoverRequest{Site: "b", KeyShares: made.Shares[:3]}, 404)
 	ask("GET", "/metrics", "", nil, 200)
 }

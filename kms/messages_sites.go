@@ -52,14 +52,14 @@ type (
 
 	// SetSiteBoundRequest sets how long the nodes of a site serve while they are cut off.
 	SetSiteBoundRequest struct {
-		Site string `json:"-" path:"site" is:"required,noted,NodeName"` // the name of the site
+		Site string `json:"-" path:"site" is:"required,noted,SiteName"` // the name of the site
 		// Bound is a duration from 1s to 7d, or "default" for the value of the setting revocation_bound.
 		Bound string `json:"bound" is:"required,SiteBound"`
 	}
 
 	// SwitchoverSiteRequest moves the votes and the leadership to a site.
 	SwitchoverSiteRequest struct {
-		Site string `json:"-" path:"site" is:"required,noted,NodeName"` // the name of the site
+		Site string `json:"-" path:"site" is:"required,noted,SiteName"` // the name of the site
 	}
 )
 

@@ -283,6 +283,7 @@ var pathHelp = map[string]string{
 	"key":        "A key id, key ARN, alias/NAME or alias ARN, percent-encoded.",
 	"namealias/": "The alias, as NAME or alias/NAME, percent-encoded.",
 	"name":       "The name of the user, group, role, node, setting or account alias that the path refers to.",
+	"site":       "The name of the site.",
 	"account":    "The 12-digit id of the account.",
 	"id":         "The id of the access key.",
 	"policy":     "The ARN of the managed policy, percent-encoded.",

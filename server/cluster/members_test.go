@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -71,8 +70,6 @@ func TestWipedFirstNodeFormsNothing(t *testing.T) {
 		c.start("node1", "node2")
 		first := c.nodes["node1"].r
 		c.until("node1 sees that node2 has state", func() bool {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			defer cancel()
 			return first.askStatus()["node2"].HasState
 		})
 		if err := first.formOrJoin(); err == nil || first.raft.LastIndex() != 0 {
@@ -237,8 +234,6 @@ func TestOtherListsFormNothing(t *testing.T) {
 		odd.peers = append(slices.Clone(c.peers), Peer{Name: "node9", Addr: "127.0.0.1:1"})
 		c.start()
 		c.until("the difference is noticed", func() bool {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			defer cancel()
 			return rpc.KindOf(c.nodes["node1"].r.formOrJoin()) == rpc.KindRefused
 		})
 		for _, n := range c.nodes {

@@ -1,0 +1,183 @@
+//go:build long
+
+package integration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server"
+)
+
+const sitesPage = "../docs/operations/sites.md"
+
+// startTwoSites starts three voters at site a and three replicas at site b, which can unseal themselves.
+func startTwoSites(t *testing.T, processes bool) (r *rekeying, a, b []*testcluster.Node) {
+	file := filepath.Join(t.TempDir(), "unseal.key")
+	r = &rekeying{t: t, c: testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: processes,
+		Config: func(i int, c *server.Config) {
+			if c.Site, c.AutoUnseal = "a", "file:"+file; i >= 3 {
+				c.Site, c.Replica = "b", true
+			}
+		}})}
+	r.mustRun("lockstep operator auto-unseal key-file "+file, nil)
+	r.mustRun("lockstep operator auto-unseal add", r.c.Shares)
+	waitSites(r.c, r.c.Nodes[0], func(a, b kms.Site) bool { return a.Up == 3 && b.Up == 3 })
+	return r, r.c.Nodes[:3], r.c.Nodes[3:]
+}
+
+func waitSites(c *testcluster.Cluster, at *testcluster.Node, ok func(a, b kms.Site) bool) {
+	c.TB.Helper()
+	c.Eventually(time.Minute, "the sites", func(ctx context.Context) error {
+		seen, err := at.Client().ListSites(ctx)
+		if err == nil && (len(seen.Sites) != 2 || !ok(seen.Sites[0], seen.Sites[1])) {
+			err = fmt.Errorf("%+v", seen)
+		}
+		return err
+	})
+}
+
+// keepCalling repeats a call until the returned function is called. No call may fail.
+func keepCalling(t *testing.T, call func() error) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ok := true; ok; ok = tick.Wait(ctx, 20*time.Millisecond) {
+			if err := call(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	stop = func() { cancel(); wg.Wait() }
+	t.Cleanup(stop)
+	return stop
+}
+
+func (r *rekeying) mustRefuse(line string, shares []string, want string) {
+	r.t.Helper()
+	if said, err := r.run(line, shares); err == nil || !strings.Contains(said, want) {
+		r.t.Fatalf("%s: %v: %s", line, err, said)
+	}
+}
+
+// TestSitesByThePage runs every command of docs/operations/sites.md. The link fails before the first site does, so
+// that it has a key that the second lacks.
+func TestSitesByThePage(t *testing.T) {
+	t.Parallel()
+	r, a, b := startTwoSites(t, false)
+	c, ctx := r.c, context.WithoutCancel(t.Context())
+	run := func(lines ...string) {
+		t.Helper()
+		for _, line := range lines {
+			t.Logf("$ %s\n%s", line, r.mustRun(line, c.Shares[:3]))
+		}
+	}
+	run(pageBlock(t, sitesPage, "with the share holders:")...)
+	key, doomed := createKey(t, c.Client(), "both have it"), createKey(t, c.Client(), "pending")
+	run("lockstep key schedule-deletion " + doomed + " --wait all")
+	session, err := c.Client().GetSessionToken(ctx, &kms.GetSessionTokenRequest{})
+	check(t, err)
+	for _, n := range b[:2] {
+		app := n.ClientWith(client.Config{SessionToken: string(session.SessionToken), Attempts: 1})
+		defer keepCalling(t, func() error { return roundTrip(ctx, key, app, app) })()
+	}
+
+	back := pageBlock(t, sitesPage, "move the votes back:")
+	stop := keepCalling(t, func() error {
+		_, err := a[0].Client().CreateKey(ctx, &kms.CreateKeyRequest{})
+		return err
+	})
+	run(pageBlock(t, sitesPage, "## A planned switch")[0], back[1])
+	stop()
+
+	takeOver := pageBlock(t, sitesPage, "## Taking over")
+	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "hears the leader")
+	for _, near := range a {
+		for _, far := range b {
+			c.Net.Cut(near, far)
+		}
+	}
+	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "only cut off")
+	check(t, a[2].Stop())
+	a[2].Start()
+	a[2].WaitServing() // It unseals itself, although half of the members are away.
+	late := createKey(t, a[0].Client(), "only site a has it")
+	lost, err := a[0].Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: late, Plaintext: []byte("late")})
+	check(t, err)
+	for _, n := range a {
+		check(t, n.Stop())
+	}
+	r.mustRefuse(takeOver[0]+" --yes", c.Shares[:2], "2 of the 3")
+	r.mustRefuse(takeOver[0], c.Shares, "add --yes")
+	run(takeOver[0] + " --yes")
+	createKey(t, b[0].Client(), "changes are possible")
+	if h, err := b[0].Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "held (1)") {
+		t.Errorf("the deletion is not held: %+v, %v", h, err)
+	}
+	run(takeOver[1])
+	check(t, b[2].Stop())
+	b[2].Start()
+	b[2].WaitServing()
+
+	c.Net.Heal()
+	for _, n := range a {
+		n.Start()
+	}
+	waitSites(c, b[0], func(a, _ kms.Site) bool { return len(a.LeftBehind) == 3 && len(a.Unfenced) == 0 })
+	for _, n := range a {
+		if h, err := n.Client().Health(ctx); err != nil || h.CanServeCrypto || h.Reason != "quarantined" {
+			t.Errorf("%s says %+v, %v", n.Name, h, err)
+		}
+		check(t, errors.Join(n.Stop(), os.Rename(n.DataDir(), n.DataDir()+".kept")))
+	}
+	for _, n := range a {
+		run(strings.Replace(pageBlock(t, sitesPage, "## The way back")[0], "/kept/a1", n.DataDir()+".kept", 1))
+	}
+	for _, n := range a {
+		n.Start()
+	}
+	waitSites(c, b[0], func(a, _ kms.Site) bool { return a.Up == 3 && a.Voters == 0 })
+	run(back[0], back[1], "lockstep key enable "+late+" --wait all --timeout 20s")
+	for _, n := range c.Nodes {
+		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{Ciphertext: lost.Ciphertext})
+		check(t, err)
+	}
+}
+
+// The power fails at both sites, and returns only at the second. Each holder submits one share.
+func TestFailoverOfSealedProcesses(t *testing.T) {
+	t.Parallel()
+	r, _, b := startTwoSites(t, true)
+	key := createKey(t, r.c.Client(), "both have it")
+	r.mustRun("lockstep key enable "+key+" --wait all", nil)
+	r.c.Kill()
+	for _, n := range b {
+		n.Start()
+		r.c.Eventually(time.Minute, "it is up", func(ctx context.Context) error {
+			_, err := n.Client().Health(ctx)
+			return err
+		})
+	}
+	for i, want := range []string{"1 of 3", "2 of 3", "has taken over"} {
+		said := r.mustRun("lockstep operator site failover b --collect --yes", r.c.Shares[i:i+1])
+		if !strings.Contains(said, want) {
+			t.Fatal(said)
+		}
+	}
+	for _, n := range b {
+		n.WaitServing()
+		check(t, roundTrip(background(t), key, n.Client(), n.Client()))
+	}
+}
