@@ -333,8 +333,8 @@ func TestCompletionReadsEveryPageOfAliases(t *testing.T) {
 // Every command that prints a result can print it as JSON. The commandTest rows check the JSON output of operations.
 func TestEveryAnswerIsJSONForPrograms(t *testing.T) {
 	// These commands run a server or write files.
-	silent := []string{"lockstep server", "lockstep dev", "lockstep dev restart", "lockstep dev unseal",
-		"lockstep help", "lockstep man"}
+	silent := []string{"lockstep server", "lockstep dev", "lockstep dev kill", "lockstep dev restart",
+		"lockstep dev unseal", "lockstep help", "lockstep man"}
 	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
 		if cmd.InheritedFlags().Lookup("output") == nil && cmd.Flags().Lookup("output") == nil &&

@@ -116,8 +116,8 @@ func (a commands) awaitSwitchover(ctx context.Context, c *client.Client, site st
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for printed := ""; seen.Switching || !siteNamed(seen, site).Leads; {
-		if line := switchoverProgress(seen); line != printed {
-			fmt.Fprintln(a.Err, cli.Cell(line))
+		if line := switchoverProgress(seen); line != printed && !a.WantsJSON() {
+			fmt.Fprintln(a.Out, cli.Cell(line))
 			printed = line
 		}
 		if !transport.Pause(ctx, switchoverPollInterval) {

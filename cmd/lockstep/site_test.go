@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func twoSites(leading string, switching bool) *kms.SitesAnswer {
@@ -53,4 +56,9 @@ func TestSiteCommands(t *testing.T) {
 			t.Errorf("%s: %d %q %q", name, code, stdout, stderr)
 		}
 	}
+}
+
+// Failover implements sys.Node. Real nodes test the failover, in package integration.
+func (n *node) Failover(context.Context, sys.Caller, *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error) {
+	return nil, kms.Errorf(kms.CodeNotFound, "No node has a site.")
 }

@@ -181,8 +181,9 @@ func TestUnknownIsLeftOut(t *testing.T) {
 func TestTable(t *testing.T) {
 	now := time.Now()
 	s := State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
-		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute), Anchor: now.Add(time.Minute)},
-		Site:  "a", Sites: []kms.Site{{Name: "a"}},
+		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute),
+			Anchor: now.Add(time.Minute)},
+		Site: "a", Sites: []kms.Site{{Name: "a"}},
 		Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
 	for i := range stateMetrics {
