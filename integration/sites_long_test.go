@@ -103,7 +103,7 @@ func TestSitesByThePage(t *testing.T) {
 	stop()
 
 	takeOver := pageBlock(t, sitesPage, "## Taking over")
-	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "hears the leader")
+	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "needs no failover")
 	for _, near := range a {
 		for _, far := range b {
 			c.Net.Cut(near, far)
@@ -151,7 +151,7 @@ func TestSitesByThePage(t *testing.T) {
 	waitSites(c, b[0], func(a, _ kms.Site) bool { return a.Up == 3 && a.Voters == 0 })
 	run(back[0], back[1], "lockstep key enable "+late+" --wait all --timeout 20s")
 	for _, n := range c.Nodes {
-		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{Ciphertext: lost.Ciphertext})
+		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: lost.CiphertextBlob})
 		check(t, err)
 	}
 }

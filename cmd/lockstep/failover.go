@@ -142,8 +142,8 @@ func (f *failoverCommand) leaderInSight(ctx context.Context) string {
 	nodes, _ := f.probe(ctx) // If no node responds, the failover itself fails.
 	for _, n := range nodes {
 		if n.LeaderName != "" {
-			return fmt.Sprintf("node %s hears the leader %s, so site %s is only cut off; wait for the link, or stop "+
-				"the nodes of the other site first", n.Name, n.LeaderName, f.site)
+			return fmt.Sprintf("this machine reaches %s, whose leader is %s, so site %s is only cut off; "+
+				"wait for the link, or stop the nodes of the other site first", n.Name, n.LeaderName, f.site)
 		}
 	}
 	return ""

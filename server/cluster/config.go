@@ -77,7 +77,7 @@ type Timing struct {
 	SnapshotInterval                time.Duration // 30 s
 
 	// Propose is how long a proposal waits for a leader, and how long it keeps trying to learn its outcome after a
-	// failure. The default is 2 s.
+	// failure. The default is 2 s, or 4 s on a node with a site.
 	Propose time.Duration
 	Confirm time.Duration // timeout of Confirm: 1 s
 	PollGap time.Duration // time between the calls to the leader when many callers of Confirm share them: 5 ms

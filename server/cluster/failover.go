@@ -174,7 +174,7 @@ func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []
 	// The leader promotes the other voters. Until then, a change is acknowledged by one disk alone.
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Contact)
 	defer cancel()
-	for n.SitesSeen().Switching && transport.Pause(ctx, rpc.RetryGap) {
+	for n.switching() && transport.Pause(ctx, rpc.RetryGap) {
 	}
 	return q.Epoch, nil
 }

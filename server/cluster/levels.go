@@ -253,7 +253,11 @@ func (n *Node) maybeRaiseLevel(g *leadership) {
 		defer g.raisingLevel.Store(false)
 		if err := n.takeLevel(g.ctx, g, false); err != nil && g.ctx.Err() == nil {
 			n.log.Warn("the cluster could not move to the next format level", "error", err)
-			transport.Pause(g.ctx, n.timing.Contact)
+			pause := n.timing.Contact
+			if fresh { // A replica that has just joined does not respond yet, and init waits only briefly for the level.
+				pause = n.timing.Join
+			}
+			transport.Pause(g.ctx, pause)
 		}
 	})
 }

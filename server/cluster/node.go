@@ -98,6 +98,9 @@ func Open(cfg Config) (*Node, error) {
 		cfg.RaftLogger = cfg.Logger
 	}
 	own := cfg.Identity.cfg
+	if own.Site != "" && cfg.Timing.Propose == 0 { // An election between sites takes longer.
+		cfg.Timing.Propose = 4 * time.Second
+	}
 	n := &Node{
 		cfg: cfg, id: cfg.Identity, name: own.Name, nodeID: own.Dir.NodeID(), timing: cfg.Timing.withDefaults(),
 		clock: cfg.Clock, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,

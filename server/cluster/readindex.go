@@ -158,7 +158,7 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 const maxPendingConfirms = 4096 // limit on concurrent Confirm calls
 
 // Confirm returns nil once this node shows every change that was acknowledged anywhere before the call. If that cannot
-// be confirmed within Timing.Confirm, it returns KindCannotConfirm.
+// be confirmed within confirmTimeout, it returns KindCannotConfirm.
 func (n *Node) Confirm(ctx context.Context) error {
 	if err := n.CheckQuarantine(); err != nil {
 		return err
@@ -169,7 +169,7 @@ func (n *Node) Confirm(ctx context.Context) error {
 		return rpc.Errorf(rpc.KindCannotConfirm, "too many requests wait for a confirmation")
 	}
 	defer n.pendingConfirms.Add(-1)
-	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
+	ctx, cancel := context.WithTimeout(ctx, n.confirmTimeout())
 	defer cancel()
 	last := error(n.noLeaderError())
 	for {

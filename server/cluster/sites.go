@@ -95,7 +95,7 @@ func (n *Node) SitesSeen() *Sites { return n.describeSites(n.leadership.Load()) 
 
 // describeSites describes the sites as the leader sees them, or as this node does if g is nil.
 func (n *Node) describeSites(g *leadership) *Sites {
-	a := &Sites{Sites: []Site{}}
+	a := &Sites{Sites: []Site{}, Switching: n.switching()}
 	if g != nil {
 		a.Leader = n.name
 	}
@@ -114,8 +114,6 @@ func (n *Node) describeSites(g *leadership) *Sites {
 		return sites[name]
 	}
 	for _, m := range n.membersSeen(g) {
-		record := records[m.Name]
-		a.Switching = a.Switching || record.Vote != membership.VoteAsConfigured && record.Voteless() == m.Voter
 		n.addToSite(g, site(m.Site), m, v)
 	}
 	for _, name := range slices.Sorted(maps.Keys(records)) {

@@ -157,8 +157,12 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 func (n *Node) isQuiet(silence time.Duration) bool { return silence >= n.timing.Contact }
 
 func errLeaderLives(witness, leader string) error {
-	return rpc.Errorf(rpc.KindRefused, "node %s hears the leader %s, so the cluster needs no failover; "+
-		"'lockstep operator site switchover' moves the votes without loss", witness, leader)
+	fact := "hears the leader " + leader
+	if witness == leader {
+		fact = "is the leader"
+	}
+	return rpc.Errorf(rpc.KindRefused, "node %s %s, so the cluster needs no failover; "+
+		"'lockstep operator site switchover' moves the votes without loss", witness, fact)
 }
 
 // survivorsOf returns the reports of the nodes that can take part in a failover. The first has the furthest log.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"time"
 	"context"
 	"slices"
 	"strings"
@@ -133,4 +134,22 @@ func (n *Node) standbyDemotions(records map[string]membership.Node) (changes []c
 		return nil
 	}
 	return append(changes, own...)
+}
+
+// switching reports whether Raft's configuration still lacks a change that a switchover or failover has recorded.
+func (n *Node) switching() bool {
+	records := n.memberCache.All(n.fsm.View())
+	return slices.ContainsFunc(n.raft.Servers(), func(s raft.Server) bool {
+		record := records[string(s.Address)]
+		return record.Vote != membership.VoteAsConfigured && record.Voteless() == (s.Suffrage == raft.Voter)
+	})
+}
+
+// confirmTimeout returns how long a read waits for the leader. During a switchover it waits as long as a change does,
+// because the handover to a distant node takes more than a dozen round trips, and no call should fail.
+func (n *Node) confirmTimeout() time.Duration {
+	if n.id.cfg.Site != "" && n.stateIsRecent() && n.switching() {
+		return n.timing.Propose
+	}
+	return n.timing.Confirm
 }
