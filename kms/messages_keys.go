@@ -103,6 +103,8 @@ type (
 		// PinnedVersion is set for an asymmetric or HMAC key that has several versions at Vault's API. It is the one
 		// version that all other APIs use.
 		PinnedVersion int `json:"pinned_version,omitzero"`
+		// WaitingVersions lists the versions that decrypt, but do not encrypt or sign until other sites have them.
+		WaitingVersions []int `json:"waiting_versions,omitempty"`
 	}
 
 	// KeyAnswer is the response of an operation that creates, reads or changes one key.
@@ -264,6 +266,10 @@ type (
 		NextRotationDate     *time.Time `json:"next_rotation_date,omitempty"`
 		// OnDemandRotations is the number of on-demand rotations so far. A key can have at most 25.
 		OnDemandRotations int `json:"on_demand_rotations"`
+		// WaitingVersions lists the versions that decrypt, but do not encrypt or sign until other sites have them.
+		WaitingVersions []int `json:"waiting_versions,omitempty"`
+		// OnDemandRotationStartDate is the time of the latest on-demand rotation whose version still waits.
+		OnDemandRotationStartDate *time.Time `json:"on_demand_rotation_start_date,omitempty"`
 	}
 
 	// ListKeyRotationsRequest requests one page of a key's rotations, or of all versions of its key material.

@@ -12,6 +12,8 @@ var Settings = map[string]struct {
 		d, err := ParseRevocationBound(value)
 		return ShortDuration(d), err
 	}},
+	SettingSiteAwayAfter:    {"1h", formSiteAwayAfter},
+	SettingAcknowledgeSites: {"1", formAcknowledgeSites},
 }
 
 // SettingRevocationBound names the setting that limits how long a node may keep honouring revoked permissions after it

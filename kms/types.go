@@ -49,13 +49,15 @@ type Material struct {
 	ID      string `cbor:"2,keyasint"` // 64 hex digits, the AWS KeyMaterialId
 	// Unix milliseconds; for imported material, the time of the latest import
 	Created  int64        `cbor:"3,keyasint"`
-	Rotated  int64        `cbor:"4,keyasint,omitempty"` // when this version became current; 0 for the first version
+	Rotated  int64        `cbor:"4,keyasint,omitempty"` // when the key was rotated to it; 0 for the first version
 	Rotation RotationType `cbor:"5,keyasint,omitempty"` // "" for the first version
 	// Missing means that imported material has since been deleted or has expired, so its record no longer exists.
 	Missing     bool       `cbor:"6,keyasint,omitempty"`
 	Expires     int64      `cbor:"7,keyasint,omitempty"` // when imported material expires; 0 means never
 	Description string     `cbor:"8,keyasint,omitempty"` // description supplied with imported material
 	Vault       *VaultForm `cbor:"9,keyasint,omitempty"` // nil unless the material was migrated from Vault
+	// WaitingSince is the time at which the version was stored, for as long as it waits for other sites; see Waits.
+	WaitingSince int64 `cbor:"10,keyasint,omitempty"`
 }
 
 // RotationType is the kind of rotation, automatic or on demand, that made a version of key material current.
@@ -152,12 +154,17 @@ func (k *Key) Manager() KeyManager {
 	return ManagerCustomer
 }
 
-// Current returns the material used for encryption, or the zero Material before the first import.
+// Current returns the material used for encryption: the newest version that does not wait, or else the first. It
+// returns the zero Material before the first import.
 func (k *Key) Current() Material {
 	if len(k.Materials) == 0 {
 		return Material{}
 	}
-	return k.Materials[len(k.Materials)-1]
+	i := len(k.Materials) - 1
+	for i > 0 && k.Materials[i].WaitingSince != 0 {
+		i--
+	}
+	return k.Materials[i]
 }
 
 // MaterialVersion returns the material with the given version. It returns false if the version is unknown or marked
@@ -176,7 +183,7 @@ func (k *Key) MaterialVersion(version uint32) (Material, bool) {
 
 // NextVersion returns the version number for the key's next material.
 func (k *Key) NextVersion() uint32 {
-	next := k.Current().Version + 1
+	next := k.Newest().Version + 1
 	if k.Announced != nil {
 		next = max(next, k.Announced.Version+1)
 	}

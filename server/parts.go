@@ -123,6 +123,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Catalog:         n.catalog,
 		Node:            gateNode{n.cluster},
 		Cluster:         n,
+		Sites:           gateSites{n},
 		Authenticator:   authenticator,
 		Audit:           auditLog,
 		Trail:           s.openAuditIndex(cfg),

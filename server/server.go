@@ -140,6 +140,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 		return nil, err
 	}
 	s.startUsageWriter()
+	s.startActivator()
 	s.closeOnShutdown("audit anchors", n.anchors.Start(anchor.Node{Name: cfg.Name, Audit: auditLog, Catalog: n.catalog,
 		Service: svc, Log: s.log,
 		CanWrite: func() bool { return n.cluster.Status().CanWrite }}))

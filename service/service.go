@@ -41,6 +41,12 @@ func New(c gate.Config) *Service {
 // nodes it does nothing. If a key fails, RunDue continues with the other keys and returns the first error.
 func (s *Service) RunDue(ctx context.Context) error { return keys.RunDue(ctx, s.Gate) }
 
+// ActivateArrived puts the key versions to use that no longer need to wait for other sites. The leader calls it
+// periodically.
+func (s *Service) ActivateArrived(ctx context.Context) error {
+	return keys.ActivateArrived(ctx, s.Gate)
+}
+
 // Held returns the number of deletions that are waiting for an operator's release. It examines at most limit keys, in
 // order of due time, and returns 0 while the node is sealed.
 func (s *Service) Held(limit int) int {

@@ -114,8 +114,9 @@ func materialActions() []*action {
 		bind(kms.OpGetKeyRotationStatus, toKeyRequest,
 			func(_ *kms.KeyRequest, a *kms.KeyRotationStatusAnswer) *rotationOutput {
 				return &rotationOutput{KeyRotationEnabled: a.KeyRotationEnabled, KeyID: a.KeyID,
-					RotationPeriodInDays: a.RotationPeriodInDays,
-					NextRotationDate:     optionalUnixMillis(a.NextRotationDate)}
+					RotationPeriodInDays:      a.RotationPeriodInDays,
+					NextRotationDate:          optionalUnixMillis(a.NextRotationDate),
+					OnDemandRotationStartDate: optionalUnixMillis(a.OnDemandRotationStartDate)}
 			}),
 		bind(kms.OpRotateKeyOnDemand, toKeyRequest, toKeyIDOutput),
 		bind(kms.OpListKeyRotations,

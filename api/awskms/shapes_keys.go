@@ -244,8 +244,8 @@ type (
 		Truncated  bool   `json:"Truncated"`
 	}
 
-	// rotationOutput is the response of GetKeyRotationStatus. OnDemandRotationStartDate is never set: AWS sets it only
-	// while a rotation is in progress, and Lockstep's rotations finish at once.
+	// rotationOutput is the response of GetKeyRotationStatus. OnDemandRotationStartDate is set only while a rotation
+	// is in progress, which here means that its version waits for other sites.
 	rotationOutput struct {
 		KeyRotationEnabled        bool       `json:"KeyRotationEnabled"`
 		KeyID                     string     `json:"KeyId,omitempty"`

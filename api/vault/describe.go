@@ -161,6 +161,9 @@ func differences(k *keys.TransitKey, t keyType) (all []string) {
 	if made := typeOfSpec(k.KeySpec).size; t.size != made && len(k.MovedVersions) < len(k.Materials) {
 		add("key_size is only the key's label: the versions that were made here have %d bytes", made)
 	}
+	if n := len(k.WaitingVersions); n > 0 {
+		add("version %d is stored, and comes into use once the other sites have it", k.WaitingVersions[n-1])
+	}
 	if k.PinnedVersion != 0 {
 		add("the REST and AWS APIs use only version %d of this key", k.PinnedVersion)
 	}

@@ -84,7 +84,11 @@ func (a commands) accountDisable() *cobra.Command {
 
 func (a commands) setting() *cobra.Command {
 	return a.ClientFlags(cli.Group("setting", "Show and change replicated settings",
-		"Settings that hold for the whole cluster. revocation_bound (1s to 1h) is how long a node that is cut off may go on honouring old rights.",
+		"Settings that hold for the whole cluster. revocation_bound (1s to 1h) is how long a node that is cut off may "+
+			"go on honouring old rights.\n\nsite_away_after (1s to 7d, default 1h) is how long a site must have been "+
+			"away before rotated key material is used without it.\n\nacknowledge_sites (1 or 2, default 1) is how "+
+			"many sites must have a new key, new material or a secret before it is acknowledged. With 2, these are "+
+			"refused while no second site is in contact.",
 		a.settingGet(), a.settingPut()))
 }
 

@@ -329,3 +329,20 @@ groups:
           summary: "{{ $labels.instance }} refuses requests: {{ $labels.queue }} is full"
           description: "More requests come than the node takes at a time; those beyond are answered 429 or 503."
           runbook: "Spread the load over the nodes, or raise limits.max_concurrent where processors are idle (docs/operations/README.md, Load)."
+  - name: lockstep-key-versions
+    rules:
+      - alert: LockstepKeyVersionsWait
+        expr: max by (job) (lockstep_key_versions_waiting) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} key versions of {{ $labels.job }} wait for a site"
+          description: "Keys were rotated, but their previous versions go on encrypting until every site has the new ones."
+          runbook: "'lockstep operator site status' names the site that is away or behind. Bring it back before site_away_after has passed (docs/reference/keys.md, Rotation with sites)."
+      - alert: LockstepKeyVersionUsedWithoutSite
+        expr: sum by (job) (increase(lockstep_key_versions_without_site_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} encrypts with key versions that a site may lack"
+          description: "A site has been away for site_away_after. Until it has caught up, it cannot decrypt the new ciphertexts of these keys, even after a failover."
+          runbook: "'lockstep audit search --event ActivateKeyMaterial' lists the keys. Bring the site back, or save a backup and keep it away from the leading site (docs/reference/keys.md, Rotation with sites)."

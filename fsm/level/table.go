@@ -32,6 +32,7 @@ var Table = []*Feature{
 	LargeValues,
 	AuthMounts,
 	RevokedSessions,
+	WaitingVersions,
 	TransitKeys,
 	Sites,
 }
@@ -144,3 +145,8 @@ var TransitKeys = &Feature{Name: "Vault's key types, rotations and HMAC keys", L
 	"kms.Key.Transit", "kms.Transit.Type", "kms.Transit.KeySize", "kms.Transit.Convergent", "kms.Key.Pinned",
 	"kms.Rotation.Seconds", "catalog.Material.HMAC"},
 	Schemas: []string{"kms.Key of an asymmetric or HMAC key with several versions"}}
+
+// WaitingVersions are key versions that do not encrypt until other sites have them, and the settings for that.
+var WaitingVersions = &Feature{Name: "Keys and secrets that wait for other sites", Level: 3, Fields: []string{
+	"kms.Material.WaitingSince"}, Values: []string{"setting site_away_after", "setting acknowledge_sites"},
+	Calls: []string{"site.arrivals", "site.stored"}}

@@ -112,6 +112,7 @@ func (n *Node) register() {
 	}))
 	rpc.Handle(n.transport, methodPropose, membersOnly(n, n.proposer.Serve))
 	rpc.Handle(n.transport, methodOpened, membersOnly(n, n.awaitOpenedLocally))
+	n.registerArrivals()
 	rpc.Handle(n.transport, methodAwait, membersOnly(n, n.serveAwait))
 	rpc.Handle(n.transport, methodMembers, membersOnly(n, n.serveMembers))
 	rpc.Handle(n.transport, methodRemovalNotice, n.serveRemovalNotice)

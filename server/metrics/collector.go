@@ -140,6 +140,8 @@ var nodeMetrics = []metricDef{
 	gauge("deletions_held",
 		"Held deletions of keys and imported material, which an operator must release; 0 while sealed.",
 		number(func(s *State) int { return s.Held })),
+	gauge("key_versions_waiting", "Key versions that do not encrypt until other sites have them; 0 while sealed.",
+		number(func(s *State) int { return s.Waiting })),
 	gauge("lease_remaining_seconds",
 		"Time until this node's lease expires unless it is renewed; 0 without a lease or while sealed.",
 		seconds(func(s *State) time.Duration { return s.LeaseLeft })),

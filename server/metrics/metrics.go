@@ -50,6 +50,7 @@ type Metrics struct {
 	auditDuration  *prometheus.HistogramVec
 	auditFailed    *prometheus.CounterVec
 	pendingRefused prometheus.Counter
+	withoutSite    prometheus.Counter
 }
 
 // Classic histogram buckets, in seconds. Every histogram is also a native histogram, and a Prometheus that requests
@@ -97,6 +98,8 @@ func New(o Options) *Metrics {
 			Help: "Batches of records that an audit sink could not write."}, []string{"sink"}),
 		pendingRefused: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_pending_deletion_requests_total",
 			Help: "Authorized requests that were refused because the key is pending deletion."}),
+		withoutSite: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_key_versions_without_site_total",
+			Help: "Key versions that this node put to use although a site that was away may lack them."}),
 	}
 	// Create the series up front, so that the first event shows as an increase.
 	for _, event := range kms.ScheduledEvents {
@@ -104,7 +107,7 @@ func New(o Options) *Metrics {
 		m.scheduled.WithLabelValues(event, outcomeError)
 	}
 	m.registry.MustRegister(m.requests.total, m.requests.duration, m.crypto.total, m.uses, m.pending, m.doorRefused,
-		m.scheduled,
+		m.scheduled, m.withoutSite,
 		m.appendDuration, m.appendEntries, m.auditDuration, m.auditFailed, m.pendingRefused,
 		&stateCollector{read: o.State, now: o.Now}, buildInfo(o), lostLines(o),
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -158,6 +161,9 @@ func (m *Metrics) Scheduled(event string, code kms.Code) {
 	}
 	m.scheduled.WithLabelValues(event, outcome).Inc()
 }
+
+// UsedWithoutSite counts key versions that were put to use although a site may lack them.
+func (m *Metrics) UsedWithoutSite(versions int) { m.withoutSite.Add(float64(versions)) }
 
 // LogAppended records that a batch of entries was appended to the Raft log.
 func (m *Metrics) LogAppended(took time.Duration, entries int) {

@@ -34,6 +34,7 @@ type State struct {
 	Scheduler []Due
 	Keys      []KeyCount
 	Held      int           // number of held deletions, which wait for an operator
+	Waiting   int           // number of key versions that wait for other sites
 	TimeAhead time.Duration // lead of the log's timestamps over the voters' clocks; 0 if at most a minute
 
 	Unreadable int // live records that cannot be decrypted; -1 while sealed

@@ -40,6 +40,7 @@ type builder struct {
 	mounts         *btree.Map[string, *mountEntry]
 	unreadable     *btree.Map[string, struct{}]
 	due            *btree.BTreeG[dueItem]
+	waiting        *btree.BTreeG[dueItem]
 	classes        map[keyClass]*keyClass
 	kinds          map[KeyKind]int     // number of keys of each kind
 	publishedKinds map[KeyKind]int     // the copy of kinds shared by views; nil once kinds has changed
@@ -72,6 +73,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		mounts:      btree.NewMap[string, *mountEntry](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),
 		due:         btree.NewBTreeGOptions(dueLess, treeOptions),
+		waiting:     btree.NewBTreeGOptions(dueLess, treeOptions),
 		classes:     map[keyClass]*keyClass{},
 		kinds:       map[KeyKind]int{},
 		grants:      map[fsm.ID]*Grant{},
@@ -249,6 +251,9 @@ func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 	if at := body.Due(); at > 0 {
 		b.due.Set(dueItem{at, item})
 	}
+	if slices.ContainsFunc(body.Materials, kms.Material.Waits) {
+		b.waiting.Set(dueItem{0, item})
+	}
 	b.count(p.class.KeyKind, 1)
 	b.setReadable(fsm.Ref{Kind: fsm.KindKey, ID: p.record}, p.policy == nil || p.policy.Document != nil)
 }
@@ -274,11 +279,12 @@ func (b *builder) dropKey(r *region, raw [16]byte) {
 	}
 }
 
-// unindexKey removes a key from b.due and b.kinds. It is called after the key has been removed from its region's tree.
+// unindexKey removes a key from the other indexes. It is called after the key has been removed from its region's tree.
 func (b *builder) unindexKey(old keyItem) {
 	if at := old.key().Due(); at > 0 {
 		b.due.Delete(dueItem{at, old})
 	}
+	b.waiting.Delete(dueItem{0, old})
 	b.count(old.packed.class.KeyKind, -1)
 }
 
@@ -423,6 +429,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		mounts:          b.mounts.Copy(),
 		unreadable:      b.unreadable.Copy(),
 		due:             b.due.Copy(),
+		waiting:         b.waiting.Copy(),
 		kinds:           b.publishedKinds,
 		revocationBound: b.revocationBound(),
 	}

@@ -30,6 +30,7 @@ type View struct {
 	secrets         *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
 	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
 	due             *btree.BTreeG[dueItem]       // keys on which the scheduler must act
+	waiting         *btree.BTreeG[dueItem]       // keys with versions that wait for sites, all at time 0
 	kinds           map[KeyKind]int              // number of keys of each kind
 	revocationBound time.Duration
 

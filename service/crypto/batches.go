@@ -136,8 +136,11 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 			continue
 		}
 		if !p.malformed {
-			var end error
-			if err, end = r.ItemOutcome(err); end != nil {
+			end := err // If the key is allowed but still being created, the gate finishes that and starts over.
+			if _, unfinished := err.(*gate.NeedsCreate); !unfinished || p.refusal != nil {
+				err, end = r.ItemOutcome(err)
+			}
+			if end != nil {
 				gate.WipeAnswer(answer)
 				for _, p := range b.groups {
 					p.servedCount = 0

@@ -138,6 +138,9 @@ func isSlow(k *catalog.Key) bool {
 // Vault door sees the rotations of a key that is not symmetric.
 func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 	if k.Spec == kms.SymmetricDefault {
+		if err := keys.CheckArrived(r, k); err != nil {
+			return nil, err
+		}
 		return r.View.Material(k, k.Current().Version)
 	}
 	version := k.PinnedVersion()

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
 	"github.com/lockstep-kms/lockstep/service/material"
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
@@ -202,6 +203,9 @@ func errMissingContext() error {
 
 // errNoVersion returns the error for a version that a request names and k lacks.
 func errNoVersion(r *gate.Request, k *catalog.Key, version int) error {
+	if err := keys.CheckNotWaiting(k, version); err != nil {
+		return err
+	}
 	switch {
 	case version < k.MinDecryption:
 		return errVersionTooOld(k)
@@ -218,6 +222,9 @@ func errNoVersion(r *gate.Request, k *catalog.Key, version int) error {
 // the key's current version. A version above the current one is rejected, even if its material has already been
 // imported for the next rotation.
 func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, *material.Key, error) {
+	if err := keys.CheckArrived(r, k); err != nil {
+		return 0, nil, err
+	}
 	latest := int(k.Current().Version)
 	version = cmp.Or(version, latest)
 	if _, ok := k.MaterialVersion(uint32(version)); !ok || version > latest {
@@ -269,7 +276,7 @@ func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, act
 		return nil, err
 	}
 	_, known := k.DecryptingMaterial(uint32(q.Ciphertext.Version))
-	if q.Ciphertext.Version > int(k.Current().Version) && (!known || len(k.Merged) == 0) {
+	if q.Ciphertext.Version > int(k.Newest().Version) && (!known || len(k.Merged) == 0) {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid ciphertext: version is too new")
 	}
 	if k.Spec != kms.SymmetricDefault {

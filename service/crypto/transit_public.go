@@ -46,7 +46,7 @@ func transitPublicKeys(r *gate.Request, q *TransitPublicKeysRequest) (any, error
 	}
 	answer := &TransitPublicKeys{KeyARN: k.ARN, Spec: k.Spec, Versions: map[uint32][]byte{}}
 	for _, entry := range k.Materials {
-		if n := int(entry.Version); n < k.MinDecryption || wanted != 0 && n != wanted {
+		if n := int(entry.Version); n < k.MinDecryption || entry.Waits() || wanted != 0 && n != wanted {
 			continue
 		}
 		m, err := r.View.Material(k, entry.Version)

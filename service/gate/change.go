@@ -90,6 +90,14 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		if leave == nil && len(txn.Writes) > 0 && r.gate.Handlers[r.Op].irreplaceable {
+			err := r.CheckSecondSite(ctx)
+			if kms.CodeOf(err) == kms.CodeUnavailable && !r.confirmed && r.confirm(ctx) == nil {
+				continue // A newer view may have another setting, or know the request as a repeated one.
+			} else if err != nil {
+				return nil, err
+			}
+		}
 		if leave == nil && len(txn.Writes) > 0 {
 			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); conflicted || r.gate.lanes.Busy(ref) {
 				waitCtx, cancel := context.WithDeadline(ctx, until)

@@ -146,6 +146,7 @@ type Config struct {
 
 	Observer Observer // may be nil
 	Watch    Watch    // for GetClusterStatus
+	Sites    Sites    // nil for a cluster that never has sites
 
 	OIDC            *oidc.Verifier // verifies web identity tokens; nil accepts none
 	LoopbackIssuers bool           // allows OIDC issuers on loopback addresses to use plain HTTP

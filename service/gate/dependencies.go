@@ -9,6 +9,7 @@ import (
 // NodeState is the read-only part of Node, which the handlers of operations may use. See Node for the methods.
 type NodeState interface {
 	Lease() error
+	Clock() int64
 	Due(t int64) bool
 	Seen(v *fsm.View) fsm.Clock
 }

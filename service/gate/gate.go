@@ -65,6 +65,9 @@ func New(c Config, t *Table) *Gate {
 	if c.Observer == nil {
 		c.Observer = nopObserver{}
 	}
+	if c.Sites == nil {
+		c.Sites = noSites{}
+	}
 	t.prepareFields()
 	return &Gate{Config: c, Table: t, rsaKeygenQueue: newRSAKeygenQueue(),
 		cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)),
@@ -106,6 +109,9 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	err := r.Call.Refused
 	if err == nil {
 		answer, err = r.run(ctx)
+	}
+	if err == nil && r.applied {
+		err = r.acknowledge(ctx, answer)
 	}
 	answer, err = r.finish(answer, err)
 	r.generatedMaterial.Wipe()

@@ -70,6 +70,9 @@ type Handler struct {
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
 
+	irreplaceable bool                         // see Table.Irreplaceable
+	afterChange   func(r *Request, answer any) // see Table.Irreplaceable
+
 	// conditions resolves the condition keys that describe the request. Tag condition keys are not included, because
 	// they come from the message's Tags field.
 	conditions  func(f *Facts, name string) (policy.Values, bool)

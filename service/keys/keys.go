@@ -40,6 +40,8 @@ func Bind(t *gate.Table) {
 	regionHandlers(t.Handlers)
 	storeHandlers(t.Handlers)
 	transitHandlers(t.Handlers)
+	t.Irreplaceable(activateAnswered, kms.OpCreateKey, kms.OpRotateKeyOnDemand, kms.OpImportKeyMaterial)
+	t.Irreplaceable(nil, kms.OpReplicateKey)
 	t.QuestionHandlers[questionUsage] = gate.NewQuestionHandler(answerUsage)
 }
 
@@ -302,6 +304,9 @@ func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 		return k, nil
 	}
 	k.Materials = []kms.Material{{Version: 1, ID: newMaterialID(), Created: now}}
+	if k.Spec == kms.SymmetricDefault && r.NeedsTwoSites() { // See CheckArrived.
+		k.Materials[0].WaitingSince = StartWaiting(r)
+	}
 	return k, nil
 }
 

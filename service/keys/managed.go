@@ -104,6 +104,7 @@ func createManagedKey(r *gate.Request, ctx context.Context, action, alias string
 		c, err := planManagedKey(r, action, alias)
 		if err == nil {
 			arn = c.Answer.(*kms.KeyAnswer).Key.ARN
+			err = r.CheckSecondSite(ctx)
 		}
 		return c, err
 	})
@@ -111,6 +112,9 @@ func createManagedKey(r *gate.Request, ctx context.Context, action, alias string
 		if blocked := r.AuditEvent(kms.OpCreateKey.Name, r.Scope, arn, err); err == nil {
 			err = blocked
 		}
+	}
+	if k, _, missing := r.LookUp(r.Scope, kms.KeyRef{Alias: alias}); err == nil && missing == nil {
+		return awaitNewKey(r, k)
 	}
 	return err
 }

@@ -156,10 +156,13 @@ func addVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.M
 	case has:
 		changed.Materials[at] = reimported(k.Materials[at], m)
 		return nil
-	case rotates && k.Current().Vault == nil:
+	case rotates && k.Newest().Vault == nil:
 		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was rotated here, and takes no newer version from Vault.")
 	case len(k.Materials) >= kms.MaxMovedVersions:
 		return kms.Errorf(kms.CodeLimitExceeded, "The key has %d versions, which is the limit for keys from Vault.", kms.MaxMovedVersions)
+	}
+	if k.Moved() && m.Version > k.Current().Version {
+		m.WaitingSince = StartWaiting(r)
 	}
 	if rotates {
 		if err := r.AllowKey(k, kms.OpRotateKeyOnDemand.Action, r.Key.Alias, nil); err != nil {

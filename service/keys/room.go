@@ -13,6 +13,7 @@ const (
 	maxKeyBytesAllRegions = 176 << 10 // the same, summed over all regions of a multi-Region key
 	versionBytes          = 110       // upper bound for one kms.Material without its description and VaultForm
 	vaultFormBytes        = 48
+	waitingBytes          = 10
 )
 
 // textBytes returns the size of a key's description and tags.
@@ -33,6 +34,9 @@ func spareBytes(k *kms.Key) int {
 	for _, m := range k.AllMaterials() {
 		if spare -= versionBytes + len(m.Description); m.Vault != nil {
 			spare -= vaultFormBytes
+		}
+		if m.Waits() {
+			spare -= waitingBytes
 		}
 	}
 	return spare - textBytes(k)

@@ -82,6 +82,12 @@ func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change,
 // regions.
 func rotationAnswer(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
 	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), OnDemandRotations: int(k.OnDemand)}
+	answer.WaitingVersions = k.WaitingVersions()
+	for _, m := range k.Materials {
+		if m.Waits() && m.Rotation == kms.RotationOnDemand {
+			answer.OnDemandRotationStartDate = kms.When(m.Rotated)
+		}
+	}
 	leaves := k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion
 	if k.Rotation == nil || leaves || k.Spec != kms.SymmetricDefault { // Other keys change only for Vault's clients.
 		return answer
@@ -144,7 +150,7 @@ func isMaterialUsable(m *kms.Material, now int64) bool {
 	return !m.Missing && (m.Expires == 0 || now < m.Expires)
 }
 
-// rotate adds new current material to a modified copy of k (the parameter changed) and to the related keys in other
+// rotate adds a new version to a modified copy of k (the parameter changed) and to the related keys in other
 // regions. It adds the writes for all of these keys to c.
 func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, related []*catalog.Key, how kms.RotationType) error {
 	if err := checkVersionFits(k, related); err != nil {
@@ -158,7 +164,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 		}
 		m = *k.Announced
 	}
-	m.Rotated, m.Rotation = now, how
+	m.Rotated, m.Rotation, m.WaitingSince = now, how, StartWaiting(r)
 	changed.Materials = append(slices.Clone(k.Materials), m)
 	changed.Announced = nil
 	if err := writeKey(r, c, changed); err != nil {
@@ -190,7 +196,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 }
 
 // allMaterial is the value of IncludeKeyMaterial that lists all of a key's material. By default, ListKeyRotations lists
-// only the material that came from a rotation.
+// only the material that came from a completed rotation.
 const allMaterial = "ALL_KEY_MATERIAL"
 
 func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error) {
@@ -215,7 +221,7 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 		return at
 	}
 	all := slices.DeleteFunc(k.AllMaterials(), func(m kms.Material) bool {
-		return position(m) <= p.After || q.IncludeKeyMaterial != allMaterial && m.Rotation == ""
+		return position(m) <= p.After || q.IncludeKeyMaterial != allMaterial && (m.Rotation == "" || m.Waits())
 	})
 	slices.SortFunc(all, func(a, b kms.Material) int { return cmp.Compare(position(a), position(b)) })
 	shown, next := paging.Cut(p, all, position)
@@ -241,6 +247,8 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 		e.KeyMaterialState = state
 	case m.ID == k.Current().ID:
 		e.KeyMaterialState = "CURRENT"
+	case m.Waits():
+		e.KeyMaterialState = "PENDING_ROTATION"
 	}
 	if k.Origin != kms.OriginExternal || rotatedAfterMove(k, m.ID) {
 		return e, nil

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -101,6 +102,7 @@ func createTransit(r *gate.Request, q *TransitCreateRequest) (*gate.Change, erro
 
 // describeVersions sets the fields of m that concern the versions of k at the Vault door.
 func describeVersions(m *kms.KeyMetadata, k *kms.Key) {
+	m.WaitingVersions = k.WaitingVersions()
 	if k.Spec != kms.SymmetricDefault && len(k.Materials) > 1 {
 		m.PinnedVersion = int(k.PinnedVersion())
 	}
@@ -122,7 +124,9 @@ func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: k.Materials,
+	// Vault's clients take the highest version that is listed for the one to use, so those that wait are left out.
+	inUse := k.Materials[:slices.Index(k.Materials, k.Current())+1]
+	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: inUse,
 		Transit: *cmp.Or(k.Transit, &kms.Transit{}), RotationPeriod: cmp.Or(primary, k).Rotation.Interval(),
 		VersionsLeft: versionsLeft(k, related),
 		Derived:      k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true",
@@ -150,6 +154,9 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	changed := k.Key
 	changed.MinDecryption = gate.OrElse(q.MinDecryptionVersion, k.MinDecryption)
 	changed.MinEncryption = gate.OrElse(q.MinEncryptionVersion, k.MinEncryption)
+	if err := CheckNotWaiting(k, max(changed.MinDecryption, changed.MinEncryption)); err != nil {
+		return nil, err
+	}
 	switch latest := int(k.Current().Version); {
 	case max(changed.MinDecryption, changed.MinEncryption) > latest:
 		return nil, kms.Errorf(kms.CodeValidation, "A minimum version cannot be above the latest version, which is %d.", latest)

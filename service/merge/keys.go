@@ -147,6 +147,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		k.MinDecryption, k.MinEncryption, k.Rotation = ours[0].MinDecryption, ours[0].MinEncryption, nil
 	} else {
 		offer.trimUnavailable(k)
+		restartWaiting(r, k)
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
 	if k.State = k.AfterCancel(); k.Managed != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
 )
 
 // One transaction writes at most this many material records, and stops adding them once it has this many bytes of
@@ -103,6 +104,7 @@ func (o *backupMaterial) restrictImports(k, had *kms.Key) {
 // asMerged converts an element of Key.Materials to the form that Key.Merged stores. Imported material gets a new ID.
 // Its original ID is a fingerprint, which would collide if the same material were imported again as another version.
 func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
+	m.WaitingSince = 0 // Merged material never encrypts.
 	if o.key.Origin == kms.OriginExternal {
 		id := o.ids.Hash("merged material", m.ID, strconv.Itoa(int(m.Version)))
 		m.ID = hex.EncodeToString(id[:])
@@ -125,6 +127,17 @@ func (o *backupMaterial) trimUnavailable(k *kms.Key) {
 	}
 	if k.Announced != nil && !o.canSupply(*k.Announced) {
 		k.Announced.Missing, k.Announced.Expires = true, 0
+	}
+}
+
+// restartWaiting lets the versions of the restored key k that waited in the backup wait for this cluster's sites.
+func restartWaiting(r *gate.Request, k *kms.Key) {
+	for i := range k.Materials {
+		if m := &k.Materials[i]; i == 0 {
+			m.WaitingSince = 0
+		} else if m.Waits() {
+			m.WaitingSince = keys.StartWaiting(r)
+		}
 	}
 }
 
@@ -163,8 +176,11 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 	arn, added := m.keyARN(k), len(p.added)
 	if o.isRotatedFrom(k) {
 		var versions []string
+		since, when := keys.StartWaiting(r), ""
 		if len(k.Materials) == 0 {
-			k.Pinned = o.key.Pinned
+			k.Pinned, since = o.key.Pinned, 0
+		} else if since != 0 {
+			when = " once every site has it"
 		}
 		k.Transit = cmp.Or(k.Transit, o.key.Transit)
 		for _, one := range o.key.Materials[len(k.Materials):] {
@@ -173,10 +189,11 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 			} else {
 				versions = append(versions, strconv.Itoa(int(one.Version)))
 			}
+			one.WaitingSince = since
 			k.Materials = append(k.Materials, one)
 		}
 		if len(versions) > 0 {
-			p.noteAdded("key", arn, "gets version %s and encrypts with the newest", strings.Join(versions, ", "))
+			p.noteAdded("key", arn, "gets version %s and encrypts with the newest%s", strings.Join(versions, ", "), when)
 		}
 	}
 	for i, theirs := range slices.Concat(o.key.Materials, o.key.Merged) {

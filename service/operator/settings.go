@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -62,6 +63,15 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 	value, err := kms.Settings[q.Name].Form(q.Value)
 	if err != nil {
 		return nil, err
+	}
+	if q.Name == kms.SettingSiteAwayAfter || q.Name == kms.SettingAcknowledgeSites {
+		if err := r.View.Allow(level.WaitingVersions); err != nil {
+			return nil, err
+		}
+	}
+	if q.Name == kms.SettingAcknowledgeSites && value == "2" && r.Sites().Count() < 2 {
+		return nil, kms.Errorf(kms.CodeInvalidState, "The cluster has no second site that could acknowledge keys and "+
+			"secrets. First add nodes with another value of the setting site.")
 	}
 	ref := r.View.IDs().Setting(q.Name)
 	c := &gate.Change{Event: "setting.changed"}

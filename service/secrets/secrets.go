@@ -47,6 +47,7 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions,
 		eachVersion("secret.versions_destroyed", destroyValue), replayEmpty)
 	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replayEmpty)
+	t.Irreplaceable(nil, kms.OpPutSecret, kms.OpImportSecret)
 }
 
 // typeSecret is the resource type of a secret in audit records.

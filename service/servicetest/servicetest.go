@@ -259,6 +259,7 @@ type Options struct {
 
 	CheckGrowth func() error // optional
 
+	Sites    gate.Sites    // optional; see Sites
 	Observer gate.Observer // optional
 	Trail    gate.Trail    // replaces the trail that searches the in-memory records
 
@@ -293,7 +294,7 @@ func (c *Cluster) Node(o Options) *Node {
 		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
-		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue,
+		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites,
 	})
 	if !o.Sealed {
 		n.Unseal()

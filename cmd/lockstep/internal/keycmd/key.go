@@ -108,6 +108,7 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 		"ORIGIN", k.Origin, "DESCRIPTION", k.Description, "CREATED", k.CreatedAt)
 	cli.NonZeroPairs(w, "ALGORITHMS", algorithms(k), "MATERIAL", k.CurrentKeyMaterialID, "MATERIAL EXPIRES", k.ValidTo,
 		"DELETED ON", k.DeletionDate, "DELETION WINDOW", formatDays(int(k.PendingDeletionWindowInDays)))
+	describeWaiting(w, k.WaitingVersions)
 	if k.MinDecryptionVersion > 0 {
 		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))
 	}

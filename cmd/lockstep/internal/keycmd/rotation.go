@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,13 @@ func describeRotation(w io.Writer, s *kms.KeyRotationStatusAnswer) {
 	cli.Pairs(w, "KEY ARN", s.KeyID, "AUTOMATIC", s.KeyRotationEnabled)
 	cli.NonZeroPairs(w, "PERIOD", formatDays(s.RotationPeriodInDays), "NEXT", s.NextRotationDate)
 	cli.Row(w, "ON DEMAND", s.OnDemandRotations)
+	describeWaiting(w, s.WaitingVersions)
+}
+
+func describeWaiting(w io.Writer, versions []int) {
+	if n := len(versions); n > 0 {
+		cli.Row(w, "WAITING", fmt.Sprintf("version %d is not in use until the other sites have it", versions[n-1]))
+	}
 }
 
 func (a commands) rotationEnable() *cobra.Command {

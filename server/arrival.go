@@ -1,0 +1,68 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// activationInterval is the interval at which the leader looks after key versions that wait for other sites.
+const activationInterval = time.Second
+
+// gateSites adapts a node to the gate.Sites interface.
+type gateSites struct{ n *node }
+
+// Count implements gate.Sites.
+func (s gateSites) Count() int { return s.n.cluster.CountSites() }
+
+// UsedWithout implements gate.Sites.
+func (s gateSites) UsedWithout(versions int) { s.n.metrics.UsedWithoutSite(versions) }
+
+// Arrivals implements gate.Sites.
+func (s gateSites) Arrivals(ctx context.Context, index uint64, enough int, wait time.Duration) (
+	all []gate.Arrival, err error) {
+	sites, err := s.n.cluster.Arrivals(ctx, index, enough, wait)
+	for _, a := range sites {
+		all = append(all, gate.Arrival(a))
+	}
+	return all, kmsError(err)
+}
+
+// startActivator starts the task with which the leader activates waiting key versions. It is no scheduled job, because
+// those first run a minute after an election, so that frequent elections would starve it.
+func (s *Server) startActivator() {
+	ctx, cancel := context.WithCancel(context.Background())
+	n, done := s.node, make(chan struct{})
+	go func() {
+		defer close(done)
+		for failing := false; ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.Next(activationInterval):
+			}
+			if view := n.catalog.View(); view == nil || !view.AnyWaiting() || !n.cluster.Status().Leader {
+				continue
+			}
+			err := n.service.ActivateArrived(ctx)
+			if err != nil && !failing && ctx.Err() == nil {
+				n.log.Warn("waiting key versions could not be activated, which will be retried", "error", err)
+			}
+			failing = err != nil
+		}
+	}()
+	s.closeOnShutdown("waiting key versions", func() error { cancel(); <-done; return nil })
+}
+
+// countWaitingVersions counts the key versions that wait for other sites, those of a multi-Region key only once.
+func countWaitingVersions(view *catalog.View) (count int) {
+	for k := range view.Waiting() {
+		if !k.Replica() {
+			count += len(k.WaitingVersions())
+		}
+	}
+	return count
+}

@@ -1,0 +1,13 @@
+package catalog
+
+import "iter"
+
+// Waiting yields the keys that have versions which wait for other sites, in all accounts and regions.
+func (v *View) Waiting() iter.Seq[*Key] {
+	return func(yield func(*Key) bool) {
+		v.waiting.Scan(func(item dueItem) bool { return yield(item.key()) })
+	}
+}
+
+// AnyWaiting reports whether Waiting yields a key.
+func (v *View) AnyWaiting() bool { return v.waiting.Len() > 0 }

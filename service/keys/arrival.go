@@ -1,0 +1,258 @@
+package keys
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// A ciphertext that reaches another site before its key material is lost with the first site. So a cluster with sites
+// rotates in two transactions. The first stores the version as waiting, and the second activates it once it has
+// arrived. The request that rotated tries the second at once, and the leader finishes what is left. Only the key's
+// record says what waits, so any leader of any epoch can go on.
+
+// Limits on the wait for sites that are in contact.
+const (
+	callerWait = time.Second
+	leaderWait = 2 * time.Second
+)
+
+// survey holds what the sites said about one view, and the settings that apply.
+type survey struct {
+	sites     []gate.Arrival
+	needed    int           // sites that must have a version, however long the others are away
+	awayAfter time.Duration // the setting site_away_after
+}
+
+// hasArrived decides whether a waiting version may be used. The parameter excused says that no site holds it back any
+// longer by merely lacking it.
+func (s survey) hasArrived(excused bool) bool {
+	have := 0
+	for _, site := range s.sites {
+		if site.Has {
+			have++
+		} else if !excused && site.Away < s.awayAfter {
+			return false
+		}
+	}
+	return have >= s.needed
+}
+
+// askSites asks which sites have all of r's view. It stops waiting when enough of them have; 0 means all.
+func askSites(r *gate.Request, enough int, wait time.Duration) (s survey, err error) {
+	value := kms.Settings[kms.SettingSiteAwayAfter].Default
+	if set, err := r.View.Setting(kms.SettingSiteAwayAfter); err == nil {
+		value = set.Value
+	} else if !errors.Is(err, catalog.ErrNotFound) {
+		value = kms.MaxSiteBound.String() // An unreadable setting may have had any value.
+	}
+	if s.awayAfter, err = time.ParseDuration(value); err != nil {
+		return s, err
+	}
+	if r.NeedsTwoSites() {
+		s.needed = 2
+	}
+	s.sites, err = r.Sites().Arrivals(r.Ctx, r.View.Index(), enough, wait)
+	return s, err
+}
+
+// waitedOut reports whether m has waited for site_away_after. A site that still lacks it has been away that long. This
+// measure outlasts elections, while each leader counts a site's silence anew. Time in a backup does not count, nor does
+// time that the cluster has not seen pass.
+func (s survey) waitedOut(r *gate.Request, m kms.Material) bool {
+	from := max(m.WaitingSince, r.View.State().RestoredAt())
+	until, seen := from+s.awayAfter.Milliseconds(), r.Node.Seen(r.View.State())
+	return seen.Elapsed(from, until) && r.Node.Clock() >= seen.End(from, until)
+}
+
+// StartWaiting returns the WaitingSince of a version that r adds to a key. It is 0 if the version need not wait.
+func StartWaiting(r *gate.Request) int64 {
+	if r.View.Allow(level.WaitingVersions) != nil || r.Sites().Count() < 2 && !r.NeedsTwoSites() {
+		return 0
+	}
+	return r.LogNow()
+}
+
+// ActivateArrived puts the waiting versions of all keys to use that have arrived. The leader calls it periodically. It
+// destroys nothing, so it also runs while a restore holds scheduled work.
+func ActivateArrived(ctx context.Context, g *gate.Gate) error {
+	r, err := g.Background(ctx)
+	if err != nil {
+		return err
+	}
+	defer r.Release()
+	s, err := askSites(r, 0, leaderWait)
+	if err != nil {
+		return err
+	}
+	var first error
+	for k := range r.View.Waiting() {
+		err := cmp.Or(ctx.Err(), r.CheckSealing(), activate(r, k, s))
+		if ctx.Err() != nil || affectsAllKeys(err) {
+			return err
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// activate puts the waiting versions of k to use that have arrived. k must be no newer than the view that s is about.
+func activate(r *gate.Request, k *catalog.Key, s survey) error {
+	var arrived []string
+	for i, m := range k.Materials {
+		// A key's first version has no older one to stand in for it, so it waits only for acknowledge_sites.
+		if m.Waits() && s.hasArrived(i == 0 || s.waitedOut(r, m)) {
+			arrived = append(arrived, m.ID)
+		}
+	}
+	if len(arrived) == 0 {
+		return nil
+	}
+	if err := r.CheckAudit(); err != nil {
+		return err
+	}
+	var activated []kms.Material
+	done, err := r.Commit(r.Ctx, func() (c *gate.Change, err error) {
+		c, activated, err = planActivation(r, k, arrived)
+		return c, err
+	})
+	if !done && kms.CodeOf(err) != kms.CodeOutcomeUnknown { // What may have happened is audited too.
+		return err
+	}
+	outcome, lacking := err, strings.Join(gate.Lacking(s.sites), ",")
+	for _, m := range activated {
+		details := append(audit.Texts("keyMaterialId", m.ID), audit.Int("keyVersion", int64(m.Version)))
+		if lacking != "" && m.ID != k.Materials[0].ID {
+			details = append(details, audit.Texts("missingSites", lacking)...)
+			r.Sites().UsedWithout(1)
+			r.Logger.WarnContext(r.Ctx, "a key version is now in use although a site may lack it",
+				"key", k.ARN, "version", m.Version, "sites", lacking)
+		}
+		err = cmp.Or(err, r.AuditEvent(kms.EventActivateKeyMaterial, k.Scope, k.ARN, outcome, details...))
+	}
+	return err
+}
+
+// planActivation ends the waiting of the materials with the given ids, in all regions of the key. It returns those that
+// still waited, and no change if there are none.
+func planActivation(r *gate.Request, was *catalog.Key, ids []string) (*gate.Change, []kms.Material, error) {
+	k, err := r.View.Key(was.Scope, was.Raw)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil, nil, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	stays := func(m kms.Material) bool { return !m.Waits() || !slices.Contains(ids, m.ID) }
+	activated := slices.DeleteFunc(slices.Clone(k.Materials), stays)
+	if len(activated) == 0 {
+		return nil, nil, nil
+	}
+	c := &gate.Change{Event: "key.material_activated"}
+	c.Guard(k.Guard())
+	related, err := keysInOtherRegions(r, k, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, one := range append(related, k) {
+		changed := one.Key
+		changed.Materials = slices.Clone(one.Materials)
+		for i, m := range changed.Materials {
+			if !stays(m) {
+				changed.Materials[i].WaitingSince = 0
+			}
+		}
+		if err := writeKey(r, c, &changed); err != nil {
+			return nil, nil, err
+		}
+	}
+	return c, activated, nil
+}
+
+// activateNow tries to activate k's waiting versions while a caller waits, and returns the key as it is then.
+func activateNow(r *gate.Request, k *catalog.Key) *catalog.Key {
+	enough := 0
+	if len(k.Materials) == 1 {
+		enough = 2
+	}
+	err := r.Aside(func(b *gate.Request) error {
+		s, err := askSites(b, enough, callerWait)
+		if err != nil {
+			return err
+		}
+		return activate(b, k, s)
+	})
+	if err != nil {
+		r.Logger.DebugContext(r.Ctx, "a key version is left for the leader to activate", "key", k.ARN, "error", err)
+	}
+	if now, err := r.View.Key(k.Scope, k.Raw); err == nil {
+		return now
+	}
+	return k
+}
+
+// activateAnswered activates the version that a request has stored, if it can, and updates the response.
+func activateAnswered(r *gate.Request, answer any) {
+	described := &kms.KeyMetadata{}
+	switch a := answer.(type) {
+	case *kms.KeyAnswer:
+		if described = &a.Key; len(described.WaitingVersions) == 0 {
+			return
+		}
+	case *kms.KeyMaterialAnswer:
+		described.ARN = a.KeyID
+	}
+	ref, err := kms.ParseKeyRef(described.ARN)
+	if err != nil {
+		return
+	}
+	k, _, err := r.LookUp(ref.Scope, ref)
+	if err != nil {
+		return
+	}
+	if len(k.WaitingVersions()) > 0 {
+		k = activateNow(r, k)
+	}
+	*described = Metadata(r, &k.Key).Key
+}
+
+// CheckArrived returns an error if k may not encrypt yet, because it is new and no second site is known to have it.
+// Holding back the response to its creator is not enough: a key that is made on first use is found by the retry, and by
+// other callers. The error is a *gate.NeedsCreate, with which the gate completes the creation if it can.
+func CheckArrived(r *gate.Request, k *catalog.Key) error {
+	if len(k.Materials) == 0 || k.Materials[0].WaitingSince == 0 || !r.NeedsTwoSites() {
+		return nil
+	}
+	return &gate.NeedsCreate{Refusal: errNotArrived(k), Make: func(context.Context) error { return awaitNewKey(r, k) }}
+}
+
+// awaitNewKey activates the first version of k if it waits, and returns an error if it goes on waiting.
+func awaitNewKey(r *gate.Request, k *catalog.Key) error {
+	if k.Materials[0].Waits() && activateNow(r, k).Materials[0].Waits() {
+		return errNotArrived(k)
+	}
+	return nil
+}
+
+func errNotArrived(k *catalog.Key) error {
+	return kms.Errorf(kms.CodeUnavailable, "%s is new, and encrypts once a second site has it. %s", k.ARN,
+		gate.SecondSiteRemedy).RetryIn(time.Second)
+}
+
+// CheckNotWaiting returns an error if the given version of k waits for other sites.
+func CheckNotWaiting(k *catalog.Key, version int) error {
+	if version <= int(k.Current().Version) || !slices.Contains(k.WaitingVersions(), version) {
+		return nil
+	}
+	return kms.Errorf(kms.CodeInvalidState, "Version %d waits until every site has it, and version %d is still in "+
+		"use. Try again when the site is back ('lockstep operator site status'), or lower the setting %s.",
+		version, k.Current().Version, kms.SettingSiteAwayAfter)
+}
