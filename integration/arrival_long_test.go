@@ -32,7 +32,6 @@ func newArrivalWorld(t *testing.T) *arrivalWorld {
 		}
 	}})
 	w := &arrivalWorld{Cluster: c, t: t, b: c.Nodes[3], api: c.ClientOf(c.Nodes[:3]...)}
-	waitForVoters(t, c, c.Nodes[:3]...)
 	c.Eventually(20*time.Second, "two sites", func(ctx context.Context) error {
 		_, err := w.api.PutSetting(ctx, &kms.PutSettingRequest{Name: kms.SettingAcknowledgeSites, Value: "2"})
 		return err
