@@ -193,7 +193,8 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 			k.Materials = append(k.Materials, one)
 		}
 		if len(versions) > 0 {
-			p.noteAdded("key", arn, "gets version %s and encrypts with the newest%s", strings.Join(versions, ", "), when)
+			p.noteAdded("key", arn, "gets version %s and encrypts with the newest%s",
+				strings.Join(versions, ", "), when)
 		}
 	}
 	for i, theirs := range slices.Concat(o.key.Materials, o.key.Merged) {
