@@ -114,9 +114,12 @@ func (t *tables) hasKeys() (has bool) {
 
 // BeginEpoch makes the state the start of a new log in the given epoch. It is used to recover a cluster from a single
 // stopped node. As after a restore, new revisions exceed every revision that the old cluster's other nodes may have
-// written.
-func (f *FSM) BeginEpoch(epoch uint64) {
+// written. The given writes of node records are applied with it.
+func (f *FSM) BeginEpoch(epoch uint64, writes ...Write) {
 	f.state.beginEpoch(epoch)
+	for i := range writes {
+		f.state.write(&writes[i])
+	}
 	f.publish(true)
 }
 

@@ -261,7 +261,8 @@ var (
 	OpListSites = op[Empty, SitesAnswer](Operation{
 		Name: "ListSites", Action: "lockstep:ListSites", Source: sourceLockstep, Resource: ResourceCluster})
 	OpSetSiteBound = op[SetSiteBoundRequest, SitesAnswer](Operation{Name: "SetSiteBound",
-		Action: "lockstep:SetSiteBound", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
+		Action: "lockstep:SetSiteBound", Source: sourceLockstep, Resource: ResourceCluster,
+		Mutates: true, Revokes: true})
 	OpSwitchoverSite = op[SwitchoverSiteRequest, SitesAnswer](Operation{Name: "SwitchoverSite",
 		Action: "lockstep:SwitchoverSite", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpGetLevel = op[Empty, LevelAnswer](Operation{

@@ -150,7 +150,7 @@ type LimitsConfig struct {
 // RaftConfig tunes consensus. The defaults fit a local network.
 type RaftConfig struct {
 	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
-	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time until a failed election is repeated; 1s with a site"`
+	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
 	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept behind a snapshot; 0 is no limit"`

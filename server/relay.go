@@ -145,7 +145,11 @@ func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
 
 // Ask implements gate.Cluster.
 func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
+	away := n.awayMembers(ctx)
 	return askAll(ctx, n.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
+		if away[name] {
+			return nil, transport.ErrUnreachable
+		}
 		answer, err := n.transport.Call(ctx, name, methodAsk, question)
 		if err != nil {
 			n.log.DebugContext(ctx, "a member did not respond to a query", "member", name, "error", err)

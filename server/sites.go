@@ -69,3 +69,17 @@ func (n *node) cutOffWarning() string {
 	}
 	return fmt.Sprintf("this node is cut off from the leader: it serves for %s more, unless it is restarted", rest)
 }
+
+// awayMembers returns the nodes of other sites that the leader does not reach. A query counts them as silent without
+// waiting for them, because a site may be away for days.
+func (n *node) awayMembers(ctx context.Context) map[string]bool {
+	if n.cfg.Site == "" || n.mayNeedFailover() {
+		return nil
+	}
+	away := map[string]bool{}
+	members, _ := n.cluster.Members(ctx)
+	for _, m := range members {
+		away[m.Name] = m.Away && m.Site != n.cfg.Site
+	}
+	return away
+}

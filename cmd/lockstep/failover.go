@@ -102,7 +102,7 @@ type probedNode struct {
 	client *client.Client
 }
 
-// probe returns the nodes that respond, sorted by name. It asks all at once, because a lost site's addresses may hang.
+// probe returns the nodes that respond, the furthest first. It asks all at once, because a lost site may hang.
 func (f *failoverCommand) probe(ctx context.Context) ([]probedNode, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -116,7 +116,9 @@ func (f *failoverCommand) probe(ctx context.Context) ([]probedNode, error) {
 	}
 	wg.Wait()
 	nodes = slices.DeleteFunc(nodes, func(n probedNode) bool { return n.HealthAnswer == nil })
-	slices.SortFunc(nodes, func(a, b probedNode) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(nodes, func(a, b probedNode) int {
+		return cmp.Or(cmp.Compare(b.AppliedIndex, a.AppliedIndex), strings.Compare(a.Name, b.Name))
+	})
 	if len(nodes) == 0 {
 		return nil, fmt.Errorf("no node responds; give the address of a node of site %s with --addr: %w", f.site,
 			errors.Join(errs...))
@@ -194,6 +196,9 @@ func printFailover(w io.Writer, a *ceremony.FailoverAnswer) {
 	}
 	cli.Row(w, "MAY BE MISSING", missing)
 	cli.NonZeroPairs(w, "SEALED", strings.Join(a.Sealed, ", "))
+	for _, warning := range a.Warnings {
+		cli.Row(w, "WARNING", cli.Advice(w, warning))
+	}
 }
 
 func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {

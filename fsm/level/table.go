@@ -102,7 +102,8 @@ var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level
 // Sites covers the sites of nodes, their revocation bounds, and the votes that a switchover or failover moves.
 var Sites = &Feature{Name: "Sites", Level: fsm.FailoverLevel, Schemas: []string{"membership.Bound", "fsm.FailoverID"},
 	Fields: []string{"membership.Node.Site", "membership.Node.Vote", "membership.Node.LeftBehind",
-		"membership.Node.Fenced", "membership.retiredNode.Site", "membership.retiredNode.Fenced"},
+		"membership.Node.Fenced", "membership.retiredNode.Site", "membership.retiredNode.Fenced",
+		"membership.retiredNode.LeftBehind"},
 	Calls: []string{"site.list", "site.bound", "site.switchover", "site.await", "site.survey", "site.pledge",
 		"site.failover"}}
 

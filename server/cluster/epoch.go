@@ -31,6 +31,7 @@ func (i *Identity) checkPeerEpoch(p transport.Peer) error {
 	}
 	// Ignore the epoch of a removed node. Otherwise that node could shut down the remaining nodes.
 	if rpc.WasRemoved(membership.CheckPeer(i.cfg.FSM.View(), p)) {
+		i.rival.Store(&rival{p.Name, time.Now()})
 		return nil
 	}
 	if later := i.onLaterEpoch.Load(); later != nil && (*later)(p.Epoch, p.Name) {
@@ -40,10 +41,26 @@ func (i *Identity) checkPeerEpoch(p transport.Peer) error {
 		describeEpochStart(p.Epoch))
 }
 
+// rival is a removed node that has announced a later epoch.
+type rival struct {
+	name  string
+	heard time.Time
+}
+
+// rivalAdvice returns a warning while a site that was removed seems to run as a cluster of its own, and otherwise "".
+func (i *Identity) rivalAdvice() string {
+	r := i.rival.Load()
+	if r == nil || i.cfg.Site == "" || time.Since(r.heard) > time.Minute {
+		return ""
+	}
+	return "node " + r.name + " was removed, but says that its site has taken over, so two clusters may be running: " +
+		"stop the nodes of one, keep their data directories, and merge those into the other"
+}
+
 // describeEpochStart describes how and when an epoch began, for use in messages.
 func describeEpochStart(epoch uint64) string {
-	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one or by a failover, on %s",
-		time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
+	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one or by a failover, "+
+		"on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
 }
 
 // activateRecovery runs at the first start after 'lockstep operator recover', and makes this node's data directory the

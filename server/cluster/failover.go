@@ -38,6 +38,7 @@ type FailoverAnswer struct {
 	LastIndex, HeardIndex                 uint64
 	CompleteAt                            time.Time
 	Epoch                                 uint64
+	Warnings                              []string
 }
 
 // pledgeRequest asks a survivor to take part in a failover, provided that it is still as the survey found it.
@@ -78,10 +79,17 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 	if err := checkSurvivors(q, all, survivors); err != nil {
 		return nil, err
 	}
-	if err := authorize(survivors[0].SealConfig); err != nil { // This node may have missed a rekey.
-		return nil, err
+	if err := authorize(survivors[0].SealConfig); err != nil {
+		return nil, rpc.Errorf(rpc.KindRefused, "this node has missed a rekey; give the newest shares to node %s",
+			survivors[0].Name)
 	}
 	a := describeFailover(q.Site, survivors, membership.All(v))
+	for _, r := range all {
+		if r.Unfit != "" {
+			a.HeardIndex = max(a.HeardIndex, r.Log.LastIndex)
+			a.Warnings = append(a.Warnings, r.Name+" cannot take part: "+r.Unfit)
+		}
+	}
 	if e, ok := errors.AsType[*rpc.Error](refusal); ok {
 		a.Refusal = e.Msg
 	}
@@ -91,7 +99,9 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 	if a.Epoch, err = n.failOver(ctx, survivors, a.Voters); err != nil {
 		return nil, err
 	}
-	a.Done = true
+	if a.Done = true; n.switching() {
+		a.Warnings = append(a.Warnings, "not all voters have their votes yet; 'lockstep status' says why")
+	}
 	return a, nil
 }
 
@@ -146,7 +156,8 @@ func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []
 		q.Survivors = append(q.Survivors, raft.Server{ID: raft.ServerID(r.NodeID), Address: raft.ServerAddress(r.Name)})
 	}
 	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.NodeID == n.nodeID }) {
-		return 0, rpc.Errorf(rpc.KindNoMember, "this node cannot take part in a failover; ask node %s", survivors[0].Name)
+		return 0, rpc.Errorf(rpc.KindNoMember, "this node cannot take part in a failover; ask node %s",
+			survivors[0].Name)
 	}
 	q.Epoch = fsm.NextEpoch(n.clock.Wall().UnixMilli(), rand.Uint32(), q.Epoch+uint64(rand.Uint32N(1<<16)))
 	for i, err := range forEach(survivors, func(r surveyReport) error {

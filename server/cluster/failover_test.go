@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -187,5 +188,46 @@ func TestPledgeEndsWhenALeaderReturns(t *testing.T) {
 		if entered, _ := n.r.enterPledged(epoch); entered {
 			c.t.Error("a node that has gone on with its leader follows an old failover")
 		}
+	})
+}
+
+func TestNodesLeftBehindAreAwaitedFromTheirRemoval(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.part(siteA, siteB)
+		c.mustFailOver("node4", "b")
+		c.pass(time.Hour)
+		next := c.nodes["node4"]
+		for _, name := range siteA {
+			c.until("it is removed", func() bool { _, err := next.r.Remove(c.t.Context(), name); return err == nil })
+		}
+		c.wantAwaited(next, siteA...)
+		c.pass(2 * testBound)
+		c.wantAwaited(next)
+	})
+}
+
+func TestRemovedSiteThatTookOverIsReported(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.part(siteA, siteB)
+		old := c.leader()
+		for _, name := range siteB {
+			if _, err := old.r.Remove(c.t.Context(), name); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+		c.mustFailOver("node4", "b")
+		c.heal()
+		c.until("the warning", func() bool { return strings.Contains(old.r.Status().Advice, "two clusters") })
+	})
+}
+
+func TestRecoveryAwaitsASiteThatIsCutOff(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.part(siteA, siteB)
+		c.kill(siteA...)
+		c.waitDead("node1")
+		c.nodes["node1"].recover(true)
+		c.run("node1")
+		c.wantAwaited(c.leader(), names(6)[1:]...)
 	})
 }

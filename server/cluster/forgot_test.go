@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -255,7 +256,7 @@ func (n *testNode) recover(do bool) consensus.Recovery {
 		n.c.t.Fatal(err)
 	}
 	defer dir.Close()
-	r, err := consensus.Recover(dir, do)
+	r, err := consensus.Recover(dir, do, membership.AfterRecovery)
 	if err != nil {
 		n.c.t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 	add := func(h leaseHolder, limit time.Duration) {
 		bound := longest(h.site)
 		h.leaseEnd = min(limit, g.electedAt+bound+membership.MaxClockDrift(bound))
-		if h.leftBehind {
+		if h.leftBehind { // Another leader may have renewed its lease since this one was elected.
 			h.leaseEnd = limit
 		} else if c := g.members[h.id]; c != nil {
 			// The member has polled this leader, so use the lease recorded then. Polling also cuts any lease from an
@@ -62,14 +62,14 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 			seen[r.NodeID] = true
 		case r.Removed:
 			rec, _ := v.Get(fsm.KindNode, fsm.ID(name))
-			h.leftBehind = false // The operator says that the machine is gone.
 			add(h, after(rec.Stamp, r.Site))
 		case r.LeftBehind:
 			add(h, endless)
 		}
 		for _, old := range r.Retired {
 			seen[old.ID] = seen[old.ID] || old.Fenced
-			add(leaseHolder{id: old.ID, name: name, site: old.Site, removed: true}, after(old.At, old.Site))
+			add(leaseHolder{id: old.ID, name: name, site: old.Site, removed: true, leftBehind: old.LeftBehind},
+				after(old.At, old.Site))
 		}
 	}
 	for id := range g.members { // Include nodes removed during this leadership, whatever the records say.
@@ -87,7 +87,7 @@ func (n *Node) isAbsent(g *leadership, h leaseHolder) bool {
 		return false
 	}
 	now := n.clock.Boot()
-	if h.removed || now-max(g.electedAt, n.raft.FollowerHeard(h.id)) > 2*n.timing.HeartbeatTimeout {
+	if h.removed || n.missesHeartbeats(g, h.id) {
 		return true
 	}
 	g.mu.Lock()
@@ -97,6 +97,10 @@ func (n *Node) isAbsent(g *leadership, h leaseHolder) bool {
 		current = c.currentAt
 	}
 	return now-current > n.timing.Contact
+}
+
+func (n *Node) missesHeartbeats(g *leadership, id string) bool {
+	return n.clock.Boot()-max(g.electedAt, n.raft.FollowerHeard(id)) > 2*n.timing.HeartbeatTimeout
 }
 
 // fenceFormerMembers tells the former members of sites that they are out, and records which of them have stopped

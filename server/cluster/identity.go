@@ -43,6 +43,7 @@ type Identity struct {
 	needsRecheck atomic.Bool              // set when Check admitted a peer because this node's state was stale
 	pendingLevel atomic.Uint32            // the format level that this leader is moving to; 0 if none
 	removals     removalState
+	rival        atomic.Pointer[rival] // the last removed node that announced a later epoch
 	// called when a peer shows that the cluster has begun a later epoch; nil before Open
 	onLaterEpoch atomic.Pointer[func(latest uint64, from string) (entered bool)]
 

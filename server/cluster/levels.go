@@ -254,7 +254,7 @@ func (n *Node) maybeRaiseLevel(g *leadership) {
 		if err := n.takeLevel(g.ctx, g, false); err != nil && g.ctx.Err() == nil {
 			n.log.Warn("the cluster could not move to the next format level", "error", err)
 			pause := n.timing.Contact
-			if fresh { // A replica that has just joined does not respond yet, and init waits only briefly for the level.
+			if fresh { // A replica that has just joined does not respond yet, and init waits only briefly.
 				pause = n.timing.Join
 			}
 			transport.Pause(g.ctx, pause)

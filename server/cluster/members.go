@@ -35,6 +35,7 @@ type Member struct {
 	Replica      bool   `cbor:"14,keyasint,omitempty"` // configured to have no vote
 	Site         string `cbor:"15,keyasint,omitempty"`
 	Standby      bool   `cbor:"16,keyasint,omitempty"` // a switchover or failover gave the votes to others
+	Away         bool   `cbor:"17,keyasint,omitempty"` // has a site, and misses the leader's heartbeats
 }
 
 // Members asks the leader for the members, sorted by name. If no leader responds, it returns this node's own list, in
@@ -77,7 +78,7 @@ func (n *Node) membersSeen(g *leadership) []Member {
 			m.Sealed, m.Trouble, m.Applied = n.cfg.Opened.Sealed(), n.unhealthyReason(), n.fsm.View().Index()
 			m.Healthy = m.Trouble == ""
 		case g != nil:
-			m.Trouble = "it is not heard of"
+			m.Trouble, m.Away = "it is not heard of", m.Site != "" && n.missesHeartbeats(g, m.ID)
 			g.mu.Lock()
 			if c := g.members[m.ID]; c != nil {
 				m.Sealed, m.Applied = c.report.Sealed, c.report.Applied
@@ -188,7 +189,8 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if !level.Taken(v, level.Sites) {
 		next.Site = ""
 	}
-	if next.Replica == old.Replica { // Otherwise the operator's latest word is the changed setting.
+	// A changed setting overrules a switchover. A node that was removed may have missed the switch back.
+	if next.Replica == old.Replica && (!old.Removed || old.Vote == membership.VoteTaken) {
 		next.Vote = old.Vote
 	}
 	return next, nil

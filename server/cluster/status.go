@@ -81,7 +81,7 @@ func (n *Node) advice(s Status) string {
 	case n.raft.Doubt() != consensus.NoDoubt:
 		return n.raft.Doubt().String()
 	}
-	return ""
+	return n.id.rivalAdvice()
 }
 
 // statusReason returns the most serious problem to report, or "".

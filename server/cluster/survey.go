@@ -33,6 +33,7 @@ type surveyReport struct {
 	// CompleteAt is a time, in Unix ms, up to which the node has every acknowledged change.
 	CompleteAt int64  `cbor:"13,keyasint"`
 	SealConfig []byte `cbor:"14,keyasint"` // the body of the seal configuration; only members are sent it
+	Replaying  bool   `cbor:"15,keyasint"` // it is still reading its log, and has to be asked again
 }
 
 func (r surveyReport) is(s raft.Server) bool {
@@ -48,10 +49,12 @@ func (n *Node) serveSurvey(ctx context.Context, p transport.Peer, _ empty) (surv
 }
 
 func (n *Node) surveyReport(ctx context.Context) surveyReport {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm/2)
+	defer cancel()
 	v, err := n.LoggedState(ctx)
 	r := surveyReport{NodeID: n.nodeID, Site: n.id.cfg.Site, Leader: n.raft.LeaderName(),
 		Silence: n.raft.LeaderSilence(), Log: n.raft.Position(), Servers: n.raft.Servers(), Doubt: n.raft.Doubt(),
-		Sealed: n.cfg.Opened.Sealed()}
+		Sealed: n.cfg.Opened.Sealed(), Replaying: isContextError(err)}
 	if err = cmp.Or(n.checkCanPropose(), n.Removed(), err); err != nil {
 		r.Unfit = err.Error()
 		return r
@@ -76,6 +79,7 @@ func sealConfigOf(v *fsm.View) (body []byte) {
 type replayedLog struct {
 	index uint64
 	view  *fsm.View
+	err   error
 }
 
 // LoggedState returns the latest state that this node has. If the node has a site and has found no leader since its
@@ -91,14 +95,14 @@ func (n *Node) LoggedState(ctx context.Context) (*fsm.View, error) {
 func (n *Node) replayLog(context.Context) (*fsm.View, error) {
 	index := n.raft.LastIndex()
 	if last := n.replayed.Load(); last != nil && last.index == index {
-		return last.view, nil
+		return last.view, last.err
 	}
 	v, err := n.raft.Replay()
 	if err != nil {
-		return nil, rpc.Errorf(rpc.KindDisk, "the log cannot be read: %v", err)
+		err = rpc.Errorf(rpc.KindDisk, "the log cannot be read (%v); restart the node, or ask another", err)
 	}
-	n.replayed.Store(&replayedLog{index, v})
-	return v, nil
+	n.replayed.Store(&replayedLog{index, v, err})
+	return v, err
 }
 
 // survey returns the reports of all nodes that respond, this one included, with the furthest log first.
@@ -135,7 +139,7 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 	for began := time.Now(); ; {
 		waited := time.Since(began)
 		all := n.survey(ctx, v)
-		quiet := true
+		quiet := !slices.ContainsFunc(all, func(r surveyReport) bool { return r.Replaying })
 		for _, r := range all {
 			if n.isQuiet(r.Silence) {
 				continue
@@ -148,7 +152,7 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 			return all, nil
 		}
 		if !transport.Pause(ctx, n.timing.Join) {
-			return nil, n.contextError(rpc.KindNoQuorum, "nodes have started or heard a leader just now; try again")
+			return nil, n.contextError(rpc.KindNoQuorum, "some nodes are still starting; try again")
 		}
 	}
 }
@@ -188,7 +192,8 @@ func checkMajorityLost(survivors []surveyReport) error {
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.is(s) && r.Doubt == consensus.NoDoubt }) {
+		canVote := func(r surveyReport) bool { return r.is(s) && r.Doubt == consensus.NoDoubt }
+		if slices.ContainsFunc(survivors, canVote) {
 			up = append(up, string(s.Address))
 		}
 	}

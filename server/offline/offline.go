@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -131,6 +132,6 @@ func Recover(path string, do bool) (State, Recovery, error) {
 	if err != nil {
 		return State{}, Recovery{}, err
 	}
-	r, err := consensus.Recover(dir, do)
+	r, err := consensus.Recover(dir, do, membership.AfterRecovery)
 	return kept, r, errors.Join(err, dir.Close())
 }

@@ -27,6 +27,9 @@ type Recovery struct {
 	OtherVoters    []string // the cluster's other voters
 }
 
+// Amend returns writes for the state v, which the node with the given name continues alone.
+type Amend func(v *fsm.View, name string) []fsm.Write
+
 // Recover turns the data directory of a stopped node into a single-node cluster that holds everything in its log and
 // snapshots. If the parameter do is false, Recover only reports its findings. A recovery is for a cluster in which a
 // majority of the voters has permanently lost its data. Entries that only those voters had are lost. Entries that were
@@ -36,16 +39,18 @@ type Recovery struct {
 // is run again. The new cluster begins a new epoch, which shuts out the nodes of the old cluster and any cluster
 // recovered from another directory. Its terms are far above the old terms, so entries of the two clusters are never
 // confused, even if a release 1 directory comes back.
-func Recover(dir *storage.Dir, do bool) (Recovery, error) {
+//
+// The function amend, which may be nil, returns the changes of node records with which the new cluster begins.
+func Recover(dir *storage.Dir, do bool, amend Amend) (Recovery, error) {
 	log, err := storage.OpenLog(dir.RaftDir(), storage.LogOptions{})
 	if err != nil {
 		return Recovery{}, err
 	}
-	r, err := recoverLog(dir, log, do)
+	r, err := recoverLog(dir, log, do, amend)
 	return r, errors.Join(err, log.Close())
 }
 
-func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, err error) {
+func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool, amend Amend) (_ Recovery, err error) {
 	defer panicAsError(&err)
 	snapshots, err := storage.OpenSnapshots(dir.RaftDir(), keptSnapshots, nil)
 	if err == nil {
@@ -97,7 +102,7 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 		return Recovery{}, err
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: raft.ServerAddress(r.Name)}}}
-	all := &recoveredFSM{FSM: state(), latest: r.LatestEpoch}
+	all := &recoveredFSM{FSM: state(), latest: r.LatestEpoch, name: r.Name, amend: amend}
 	for _, step := range []func() error{
 		func() error { return noteRecovery(log, kept) },
 		func() error { return truncateAfter(log, end.Index) },
@@ -171,11 +176,17 @@ func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.Snaps
 type recoveredFSM struct {
 	*fsm.FSM
 	latest uint64 // latest epoch that the node has heard of
+	name   string
+	amend  Amend
 }
 
 // Snapshot implements raft.FSM.
 func (b *recoveredFSM) Snapshot() (raft.FSMSnapshot, error) {
-	b.BeginEpoch(fsm.NextEpoch(time.Now().UnixMilli(), uint32(randomMark()), b.View().Epoch(), b.latest))
+	var writes []fsm.Write
+	if b.amend != nil {
+		writes = b.amend(b.View(), b.name)
+	}
+	b.BeginEpoch(fsm.NextEpoch(time.Now().UnixMilli(), uint32(randomMark()), b.View().Epoch(), b.latest), writes...)
 	return b.FSM.Snapshot()
 }
 

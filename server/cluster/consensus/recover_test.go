@@ -88,7 +88,7 @@ func TestInterruptedRecoveryDoesNotStart(t *testing.T) {
 			t.Fatalf("a start: %v", err)
 		}
 	}
-	if _, err := Recover(a.cfg.Dir, true); err != nil {
+	if _, err := Recover(a.cfg.Dir, true, nil); err != nil {
 		t.Fatal(err)
 	}
 	if keys := startAlone(t, path).fsm.View().Count(fsm.KindKey); keys != 1 {
@@ -136,7 +136,7 @@ func TestRecoveryLeavesOutWhatASnapshotHasSuperseded(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	done, err := Recover(a.cfg.Dir, true)
+	done, err := Recover(a.cfg.Dir, true, nil)
 	if err != nil || done.Term != snapshot.Term {
 		t.Fatalf("term %d, want %d; %v", done.Term, snapshot.Term, err)
 	}

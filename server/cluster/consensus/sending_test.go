@@ -103,11 +103,11 @@ func TestOlderSnapshotDoesNotStandInForThatOfARecovery(t *testing.T) {
 		a.saveAfter(1)
 		a.write()
 		a.stop()
-		if _, err := Recover(a.cfg.Dir, true); err != nil {
+		if _, err := Recover(a.cfg.Dir, true, nil); err != nil {
 			t.Fatal(err)
 		}
 		a.flip(a.newest(), where)
-		if _, err := Recover(a.cfg.Dir, false); !strings.Contains(fmt.Sprint(err), "does not reach") {
+		if _, err := Recover(a.cfg.Dir, false, nil); !strings.Contains(fmt.Sprint(err), "does not reach") {
 			t.Fatalf("the directory opens without its last write: %v", err)
 		}
 	}

@@ -18,7 +18,8 @@ import (
 // node must know its peers.
 //
 //	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
-//	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms, 3: site, 4: fenced}, ...],
+//	 7: feature level, 8: removed, 9: allowed,
+//	 10: [{1: node id, 2: log time ms, 3: site, 4: fenced, 5: left behind}, ...],
 //	 13: demoted, 14: replica, 15: site, 16: vote, 17: left behind, 18: fenced}
 type Node struct {
 	Schema       uint8         `cbor:"0,keyasint"`
@@ -36,7 +37,7 @@ type Node struct {
 	Replica      bool          `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
 	Site         string        `cbor:"15,keyasint,omitempty"`
 	Vote         Vote          `cbor:"16,keyasint,omitempty"`
-	LeftBehind   bool          `cbor:"17,keyasint,omitempty"` // a failover went on without this node
+	LeftBehind   bool          `cbor:"17,keyasint,omitempty"` // a failover or recovery went on without this node
 	Fenced       bool          `cbor:"18,keyasint,omitempty"` // knows that it was removed or left behind
 }
 
@@ -45,8 +46,9 @@ type retiredNode struct {
 	ID string `cbor:"1,keyasint"`
 	At int64  `cbor:"2,keyasint"` // time of the replacement, in Unix ms
 
-	Site   string `cbor:"3,keyasint,omitempty"`
-	Fenced bool   `cbor:"4,keyasint,omitempty"` // is known to have stopped serving
+	Site       string `cbor:"3,keyasint,omitempty"`
+	Fenced     bool   `cbor:"4,keyasint,omitempty"` // is known to have stopped serving
+	LeftBehind bool   `cbor:"5,keyasint,omitempty"`
 }
 
 const maxRetired = 16
@@ -56,7 +58,8 @@ func (n *Node) Retire(at int64) {
 	if n.NodeID == "" || n.IsRetired(n.NodeID) {
 		return
 	}
-	n.Retired = append(slices.Clone(n.Retired), retiredNode{ID: n.NodeID, At: at, Site: n.Site, Fenced: n.Fenced})
+	n.Retired = append(slices.Clone(n.Retired),
+		retiredNode{ID: n.NodeID, At: at, Site: n.Site, Fenced: n.Fenced, LeftBehind: n.LeftBehind})
 	if over := len(n.Retired) - maxRetired; over > 0 {
 		n.Retired = n.Retired[over:]
 	}

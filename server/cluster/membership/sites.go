@@ -86,6 +86,22 @@ func Failover(v *fsm.View, epoch uint64, voters, survivorIDs []string) *fsm.Txn 
 	return membershipTxn(v, "site.failover", v.LogTime(), append(writes, v.PutFailover(epoch)))
 }
 
+// AfterRecovery returns the writes for a cluster that is recovered from the named node. All other nodes with a site are
+// left behind, as by a failover. If the node was a standby, votes go by the nodes' settings again.
+func AfterRecovery(v *fsm.View, name string) (writes []fsm.Write) {
+	all := All(v)
+	for _, n := range all {
+		if n.Removed || n.Site == "" && n.Vote == VoteAsConfigured {
+			continue
+		}
+		if n.LeftBehind = n.Name != name && n.Site != ""; all[name].Vote == VoteTaken {
+			n.Vote = VoteAsConfigured
+		}
+		writes = append(writes, nodeWrite(v, fsm.ID(n.Name), rpc.Encode(n)))
+	}
+	return writes
+}
+
 func moveVotes(v *fsm.View, voters []string, also func(*Node)) (writes []fsm.Write) {
 	for name, n := range All(v) {
 		if n.NodeID == "" || n.Removed {
