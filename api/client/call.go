@@ -25,6 +25,7 @@ const (
 	maxResponseBytes = 16 << 20               // maximum size of a response body
 	pauseMax         = 2 * time.Second        // longest pause between two rounds over the addresses
 	pauseMin         = 100 * time.Millisecond // shortest pause between two rounds over the addresses
+	retryWindow      = 10 * time.Minute       // how long the cluster remembers an idempotency key
 )
 
 // retryPolicy says when a request may be sent again.
@@ -39,6 +40,7 @@ const (
 type target struct {
 	firstAddrOnly bool // use only the first address
 	retry         retryPolicy
+	bySite        bool // prefer the nodes of Config.Site
 }
 
 func targetOf(rt wire.Route, request any) target {
@@ -64,6 +66,7 @@ func targetOf(rt wire.Route, request any) target {
 func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, opts []Option) error {
 	o := applyOptions(opts)
 	t := targetOf(rt, request)
+	t.bySite = rt.Operation != nil && !t.firstAddrOnly // The shares of an unseal must all reach the same node.
 	if rt.Operation != nil && rt.Operation.Mutates && o.idempotencyKey == "" {
 		o.idempotencyKey = newIdempotencyKey()
 	}
@@ -72,6 +75,9 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 		return err
 	}
 	return c.tryNodes(ctx, t, o, func(ctx context.Context, n *node) error {
+		if o.wait == "all" && c.cfg.OnLongWait != nil {
+			defer c.watchWait(ctx, n)()
+		}
 		return c.attempt(ctx, n, send, o, answer)
 	})
 }
@@ -194,20 +200,26 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 
 // tryNodes calls the function ask for one node after another, starting with the node that last responded. It stops when
 // a call succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it
-// pauses for the time that the last error's Retry-After asks for.
+// pauses for the time that the last error's Retry-After asks for. With a site, each attempt goes to the best node that
+// the round has not tried yet.
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
 	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
 	if t.firstAddrOnly {
 		order, attempts = c.nodes[:1], min(attempts, 2)
 	}
+	ranked, began := t.bySite && c.ranking != nil, time.Now()
 	var err error
 	failed := make([]error, len(c.nodes)) // the last error from each node
+	o.meta.Attempts = 0
 	for i := range attempts {
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
 			return c.combineErrors(failed)
 		}
+		if ranked && !c.ranking.sort(ctx, order[i%len(order):]) {
+			continue
+		}
 		n := order[i%len(order)]
-		o.meta.Attempts = i + 1
+		o.meta.Attempts++
 		err = c.withTimeout(ctx, o, n, ask)
 		if err == nil || errors.As(err, new(*Error)) {
 			o.meta.Addr = n.baseURL
@@ -216,7 +228,10 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 			c.lastNodeIndex.Store(int32(n.index))
 			return nil
 		}
-		if !mayRetry(err, t.retry) {
+		if ranked {
+			c.ranking.noteFailure(n, err)
+		}
+		if behind := ranked && kms.CodeOf(err) == kms.CodeIndexNotReached; !behind && !mayRetry(err, t.retry) {
 			return err
 		}
 		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must
@@ -224,7 +239,8 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.index]) {
 			failed[n.index] = err
 		}
-		if ctx.Err() != nil {
+		// A wait for a site can outlast the idempotency key, and a retry would then make the change a second time.
+		if ctx.Err() != nil || o.idempotencyKey != "" && mayHaveApplied(err) && time.Since(began) >= retryWindow {
 			break
 		}
 	}
@@ -378,7 +394,8 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 
 func decodeResponse(n *node, status int, body []byte, o *options, answer any) error {
 	var waiting struct {
-		Awaiting []string `json:"awaiting"`
+		Awaiting []string          `json:"awaiting"`
+		Sites    []kms.AwaitedSite `json:"awaiting_sites"`
 	}
 	targets := []any{answer}
 	if status == http.StatusAccepted {
@@ -389,7 +406,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 			return fmt.Errorf("the answer of %s is not what this client understands", n.baseURL)
 		}
 	}
-	o.meta.Awaiting = waiting.Awaiting
+	o.meta.Awaiting, o.meta.AwaitingSites = waiting.Awaiting, waiting.Sites
 	return nil
 }
 

@@ -11,6 +11,8 @@
 // was never sent, only reads or computes, or has an idempotency key. The client adds such a key to writes itself. It
 // never sends init, unseal or cancel twice.
 //
+// With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
+//
 // Calls about one node (health, seal status, init, unseal and seal) go to the first address, unless they ask for the
 // whole cluster.
 package client
@@ -61,6 +63,13 @@ type Config struct {
 	// Attempts is the total number of attempts over all addresses; 1 disables retries. The default is two per address.
 	Attempts  int
 	UserAgent string
+	// Site is the site at which the program runs. The client then prefers that site's nodes among Addrs. It learns the
+	// nodes' sites from their health, which it requests in the background every 5 s while it is in use.
+	Site string
+	// OnLongWait, if set, is told which sites are out of contact when a call with WaitAll has taken some seconds. The
+	// list is empty if the caller may not list the sites. It is called from another goroutine, at most once for each
+	// attempt, and never in a cluster without sites.
+	OnLongWait func([]kms.AwaitedSite)
 }
 
 // Client calls one cluster. It is safe for concurrent use.
@@ -69,6 +78,7 @@ type Client struct {
 	nodes         []*node
 	lastNodeIndex atomic.Int32            // index of the node that last responded
 	routes        map[string][]wire.Route // by name
+	ranking       *ranking                // nil without Config.Site, or with a single address
 }
 
 // node is one of the configured addresses.
@@ -152,6 +162,9 @@ func New(c Config) (*Client, error) {
 		cl.nodes = append(cl.nodes,
 			&node{index: i, baseURL: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
 	}
+	if c.Site != "" && len(cl.nodes) > 1 {
+		cl.ranking = newRanking(cl)
+	}
 	if cl.cfg.Timeout <= 0 {
 		cl.cfg.Timeout = 15 * time.Second
 	}
@@ -188,6 +201,8 @@ type Meta struct {
 	// WaitAll expired.
 	Awaiting []string
 	Attempts int
+	// AwaitingSites lists the sites of the members in Awaiting, and for how long they may serve without the change.
+	AwaitingSites []kms.AwaitedSite
 }
 
 // options holds the options of one call.
@@ -208,7 +223,7 @@ type Option func(*options)
 func IdempotencyKey(key string) Option { return func(o *options) { o.idempotencyKey = key } }
 
 // MinIndex makes the node serve the call from a state that is at least as new as an earlier response. Pass that
-// response's Meta.Index.
+// response's Meta.Index. A node whose site is cut off decrypts regardless, since it cannot catch up.
 func MinIndex(index string) Option { return func(o *options) { o.minIndex = index } }
 
 // WaitAll makes a write wait until every member has stopped serving requests from the old state. The wait ends early

@@ -63,7 +63,7 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	// Setting o.wait turns off the timeout in withTimeout. The node does not see this option, because the request is
 	// already encoded.
 	o.wait = "all"
-	return c.tryNodes(ctx, target{retry: retryAlways}, o, func(ctx context.Context, n *node) error {
+	return c.tryNodes(ctx, target{retry: retryAlways, bySite: true}, o, func(ctx context.Context, n *node) error {
 		if begun {
 			return errors.New("the node went away while it wrote the backup; save again")
 		}
@@ -75,28 +75,29 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	})
 }
 
-// getSystem sends an unauthenticated GET for a system route to the first address, and passes the response to the
-// callback.
-func (c *Client) getSystem(ctx context.Context, route string, header http.Header,
+// getSystem sends an unauthenticated GET for a system route to a node, and passes the response to the callback.
+func (c *Client) getSystem(ctx context.Context, n *node, route string, header http.Header,
 	take func(*http.Response, []byte) error) error {
 	header.Set("User-Agent", c.cfg.UserAgent)
 	send, o := &preparedRequest{method: http.MethodGet, path: wire.SystemRoute(route).Path, header: header},
 		applyOptions(nil)
-	return c.withTimeout(ctx, o, c.nodes[0], func(ctx context.Context, n *node) error {
+	return c.withTimeout(ctx, o, n, func(ctx context.Context, n *node) error {
 		return c.exchange(ctx, n, send, o, take)
 	})
 }
 
 // Health returns the health of the node at the first address. A node that cannot serve requests is reported in the
 // result, not as an error.
-func (c *Client) Health(ctx context.Context) (*Health, error) {
+func (c *Client) Health(ctx context.Context) (*Health, error) { return c.healthOf(ctx, c.nodes[0]) }
+
+func (c *Client) healthOf(ctx context.Context, n *node) (*Health, error) {
 	answer := new(Health)
-	err := c.getSystem(ctx, wire.Health, http.Header{}, func(r *http.Response, body []byte) error {
+	err := c.getSystem(ctx, n, wire.Health, http.Header{}, func(r *http.Response, body []byte) error {
 		switch r.StatusCode {
 		case http.StatusOK, http.StatusNotImplemented, http.StatusServiceUnavailable:
-			return decodeResponse(c.nodes[0], http.StatusOK, body, applyOptions(nil), answer)
+			return decodeResponse(n, http.StatusOK, body, applyOptions(nil), answer)
 		default:
-			return responseError(c.nodes[0], r, body)
+			return responseError(n, r, body)
 		}
 	})
 	if err != nil {
@@ -113,7 +114,7 @@ func (c *Client) Metrics(ctx context.Context, token string) ([]byte, error) {
 		header.Set("Authorization", "Bearer "+token)
 	}
 	var text []byte
-	err := c.getSystem(ctx, wire.Metrics, header, func(r *http.Response, body []byte) error {
+	err := c.getSystem(ctx, c.nodes[0], wire.Metrics, header, func(r *http.Response, body []byte) error {
 		if r.StatusCode != http.StatusOK {
 			return responseError(c.nodes[0], r, body)
 		}
