@@ -76,7 +76,7 @@ func (a *App) aimingFlags(cmd *cobra.Command, words []string) (flags string) {
 	}
 	all := [][2]string{{"profile", given(a.profile, "LOCKSTEP_PROFILE")}, {"addr", given(a.addr, "LOCKSTEP_ADDR")},
 		{"cacert", given(a.caCert, "LOCKSTEP_CACERT")}, {"client-cert", a.clientCert}, {"client-key", a.clientKey},
-		{"account", a.account}, {"region", a.region}}
+		{"account", a.account}, {"region", a.region}, {"site", a.site}}
 	if file := a.loadStored().credentialsFile.Load(); file != nil && cmd != nil {
 		all = append(all, [2]string{"credentials", *file})
 	}

@@ -29,6 +29,7 @@ type App struct {
 
 	profile        string
 	addr           string
+	site           string
 	region         string
 	account        string
 	caCert         string
@@ -74,6 +75,7 @@ func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 // ClientFlags adds the common client flags to cmd and its subcommands.
 func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 	f := a.ClusterFlags(cmd).PersistentFlags()
+	f.StringVar(&a.site, "site", "", "prefer the nodes of this site (LOCKSTEP_SITE)")
 	f.StringVar(&a.region, "region", "", "region (LOCKSTEP_REGION, default the first one served)")
 	f.StringVar(&a.caCert, "cacert", "", "PEM file of the CA that signed the nodes' certificates (LOCKSTEP_CACERT)")
 	f.StringVar(&a.clientCert, "client-cert", "", "PEM file of a client certificate (LOCKSTEP_CLIENT_CERT)")
@@ -212,6 +214,8 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 		TLS:             tlsConfig,
 		Timeout:         a.timeout,
 		UserAgent:       "lockstep-cli/" + a.Version,
+		Site:            a.FlagOrEnv(a.site, "LOCKSTEP_SITE", ""),
+		OnLongWait:      a.printLongWait,
 	}, nil
 }
 

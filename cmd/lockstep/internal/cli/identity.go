@@ -126,6 +126,8 @@ func (a *App) fromProfile(variable string) string {
 		return strings.Join(public.Addrs, ",")
 	case "LOCKSTEP_CACERT":
 		return public.CACert
+	case "LOCKSTEP_SITE":
+		return public.Site
 	case "LOCKSTEP_REGION":
 		return public.Region
 	case "LOCKSTEP_ACCOUNT":

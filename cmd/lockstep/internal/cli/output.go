@@ -86,7 +86,9 @@ func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) er
 	}
 	switch {
 	case len(meta.Awaiting) > 0:
-		return fmt.Errorf("the change is made, but these nodes may still honour the old state: %s", strings.Join(meta.Awaiting, ", "))
+		who := append([]string{strings.Join(meta.Awaiting, ", ")}, describeAwaited(meta.AwaitingSites)...)
+		return fmt.Errorf("the change is made, but these nodes may still honour the old state: %s",
+			strings.Join(who, "; "))
 	case meta.Awaiting != nil:
 		return errors.New("the change is made, but it is unknown which nodes may still honour the old state")
 	default:

@@ -43,7 +43,8 @@ next to each API server. It needs kms:Encrypt and kms:Decrypt on a symmetric key
 
 List all nodes in LOCKSTEP_ADDR: if one is slow or down, the next is asked in
 time. The credentials file and certificates are read for every call, so they can
-be replaced without a restart. The log goes to standard error.
+be replaced without a restart. The log goes to standard error. With --site, the
+nodes of that site are asked first.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep kubernetes --socket /run/lockstep-kubernetes/kms.sock --key alias/k8s",

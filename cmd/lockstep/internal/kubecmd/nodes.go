@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,7 @@ type nodePool struct {
 
 	lastGoodConfig atomic.Pointer[client.Config] // the last configuration that loaded successfully
 	preferredNode  atomic.Int64                  // index of the node that responded last
+	siteOrder      atomic.Pointer[siteOrder]     // takes the place of preferredNode if there is a site
 }
 
 func newNodePool(load func() (client.Config, error), log *slog.Logger) (*nodePool, error) {
@@ -98,21 +100,25 @@ func raceNodes[T any](ctx context.Context, n *nodePool, cfg client.Config, timeo
 	defer cancel()
 
 	type result struct {
-		node   int
+		addr   string
 		answer T
 		err    error
 	}
-	first := int(n.preferredNode.Load())
+	var none T
+	order, err := n.tryOrder(ctx, cfg)
+	if err != nil {
+		return none, err
+	}
 	attempts := max(len(cfg.Addrs), 2) // Try at least twice, because a single address may be a load balancer.
 	results := make(chan result, attempts)
 	var failed client.Unanswered
 	for started := 0; len(failed.Nodes) < attempts; {
 		var next <-chan time.Time
 		if started < attempts {
-			node := (first + started) % len(cfg.Addrs)
+			addr := order[started%len(order)]
 			running.Go(func() {
-				answer, err := callNode(ctx, cfg, node, f)
-				results <- result{node, answer, err}
+				answer, err := callNode(ctx, cfg, addr, f)
+				results <- result{addr, answer, err}
 			})
 			started++
 			next = time.After(min(hedgeDelay, timeout/time.Duration(attempts+1)))
@@ -121,30 +127,35 @@ func raceNodes[T any](ctx context.Context, n *nodePool, cfg client.Config, timeo
 		case <-next:
 		case r := <-results:
 			if r.err == nil || isFinalRefusal(r.err) {
-				n.preferredNode.Store(int64(r.node))
+				n.preferredNode.Store(int64(max(0, slices.Index(cfg.Addrs, r.addr))))
 				return r.answer, r.err
 			}
-			failed.Nodes = append(failed.Nodes, client.NodeError{Addr: cfg.Addrs[r.node], Err: r.err})
+			failed.Nodes = append(failed.Nodes, client.NodeError{Addr: r.addr, Err: r.err})
 		}
 	}
-	var none T
 	return none, &failed
 }
 
 // callNode runs f against one node on a new connection. Calls are rare, and a reused connection could have died
 // silently or still use a replaced certificate.
-func callNode[T any](ctx context.Context, cfg client.Config, node int,
+func callNode[T any](ctx context.Context, cfg client.Config, addr string,
 	f func(context.Context, *client.Client) (T, error)) (answer T, err error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.Timeout}
+	transport := newTransport(cfg)
 	defer transport.CloseIdleConnections()
-	cfg.HTTP = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	cfg.Addrs, cfg.Attempts = cfg.Addrs[node:node+1], 1
+	cfg.HTTP = &http.Client{Transport: transport, CheckRedirect: refuseRedirect}
+	cfg.Addrs, cfg.Attempts = []string{addr}, 1
 	c, err := client.New(cfg)
 	if err != nil {
 		return answer, err
 	}
 	return f(ctx, c)
 }
+
+func newTransport(cfg client.Config) *http.Transport {
+	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.Timeout}
+}
+
+func refuseRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // isFinalRefusal reports whether err is a refusal that every node would repeat, so that trying another node is
 // pointless. One node's refusal is enough, because a node checks with the leader before it refuses. An error page

@@ -45,6 +45,7 @@ func settingsOf(p *profile.Profile) []setting {
 		{"credentials", "`file` with LOCKSTEP_* lines, or the output of 'access-key create -o json'",
 			&p.Credentials, true},
 		{"region", "region", &p.Region, false},
+		{"site", "site whose nodes are preferred", &p.Site, false},
 		{"account", "account of the client certificate or the role", &p.Account, false},
 		{"role", "role that 'lockstep login' asks for", &p.Role, false},
 		{"console", "`URL` of the console for 'lockstep login', if it is not a node's", &p.Console, false},
@@ -162,6 +163,7 @@ type profileEntry struct {
 	ClientKey    string       `json:"client_key,omitempty"`
 	Credentials  string       `json:"credentials,omitempty"`
 	Region       string       `json:"region,omitempty"`
+	Site         string       `json:"site,omitempty"`
 	Account      string       `json:"account,omitempty"`
 	Role         string       `json:"role,omitempty"`
 	Console      string       `json:"console,omitempty"`
@@ -190,7 +192,7 @@ func (a commands) describeProfile(name string) profileEntry {
 	}
 	e.File, e.From, e.Addrs, e.CACert, e.Console = p.File, p.From, p.Addrs, p.CACert, p.Console
 	e.ClientCert, e.ClientKey, e.Credentials = p.ClientCert, p.ClientKey, p.Credentials
-	e.Region, e.Account, e.Role, e.HasInitToken = p.Region, p.Account, p.Role, p.InitToken != ""
+	e.Site, e.Region, e.Account, e.Role, e.HasInitToken = p.Site, p.Region, p.Account, p.Role, p.InitToken != ""
 	for _, l := range a.Store().Logins() {
 		if l.Touches(p.File, p.Addrs) && !l.Expired() {
 			e.Logins = append(e.Logins, describeLogin(l))
@@ -251,7 +253,8 @@ func (a commands) profileShow() *cobra.Command {
 					cli.Row(w, "ADDRESS", addr)
 				}
 				cli.NonZeroPairs(w, "FROM", e.From, "CA", e.CACert, "CERTIFICATE", e.ClientCert, "KEY", e.ClientKey,
-					"CREDENTIALS", e.Credentials, "REGION", e.Region, "ACCOUNT", e.Account, "ROLE", e.Role,
+					"CREDENTIALS", e.Credentials, "SITE", e.Site, "REGION", e.Region,
+					"ACCOUNT", e.Account, "ROLE", e.Role,
 					"CONSOLE", e.Console, "INIT TOKEN", e.HasInitToken)
 				for _, l := range e.Logins {
 					cli.Row(w, "LOGIN", fmt.Sprintf("%s as %s until %s", l.Person, l.Role, localTime(l.Expiration)))

@@ -38,6 +38,7 @@ type Profile struct {
 	ClientKey    string
 	Credentials  string // a file in the form that --credentials takes
 	Region       string
+	Site         string
 	Account      string
 	Role         string              // the role that 'lockstep login' asks for by default
 	Console      string              // the console's URL for 'lockstep login', if it is not that of a node
@@ -59,6 +60,7 @@ const addrKey = "addr"
 func (p *Profile) fields() []field {
 	return []field{{"from", &p.From, true}, {"cacert", &p.CACert, true}, {"client_cert", &p.ClientCert, true},
 		{"client_key", &p.ClientKey, true}, {"credentials", &p.Credentials, true}, {"region", &p.Region, false},
+		{"site", &p.Site, false},
 		{"account", &p.Account, false}, {"role", &p.Role, false}, {"console", &p.Console, false},
 		{"init_token", (*string)(&p.InitToken), false}, {"metrics_token", (*string)(&p.MetricsToken), false}}
 }

@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// describeAwaited returns clauses that say for how long sites may serve from the state before a change.
+func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
+	for _, s := range sites {
+		switch {
+		case len(s.Unfenced) > 0:
+			clauses = append(clauses, fmt.Sprintf("site %s may serve without end, because %s may not know of the "+
+				"failover (see 'lockstep operator site status')", s.Site, strings.Join(s.Unfenced, ", ")))
+		case s.ServesUntil != nil:
+			roundedUp := s.ServesUntil.Add(time.Second - 1).UTC().Format(time.RFC3339)
+			clauses = append(clauses, fmt.Sprintf("site %s may serve until %s", s.Site, roundedUp))
+		default:
+			clauses = append(clauses, fmt.Sprintf("site %s has not confirmed the change", s.Site))
+		}
+	}
+	return clauses
+}
+
+// printLongWait says why a command that waits for all nodes has not returned.
+func (a *App) printLongWait(sites []kms.AwaitedSite) {
+	reason := strings.Join(describeAwaited(sites), "; ")
+	if reason == "" {
+		reason = "a site that is cut off may serve for days. With --wait-timeout, a command names the site and the time"
+	}
+	text := a.Aim("Waiting for all nodes: " + reason + ". An interrupt ends the wait, and undoes nothing.")
+	fmt.Fprintln(a.Err, strings.Join(Wrap(text, helpWidth), "\n"))
+}
