@@ -238,6 +238,7 @@ type Health struct {
 	Writes       bool   `json:"can_write"`
 	Reason       string `json:"reason"`
 	AppliedIndex uint64 `json:"applied_index"`
+	CutOff       bool   `json:"cut_off"`
 }
 
 // Health returns a node's health. It also succeeds for an unhealthy node, as long as the node responds with a health

@@ -20,6 +20,7 @@ type Host struct {
 	IP    string
 	Start func(*exec.Cmd) error
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
+	Site  string // the site of the node; "" for none
 }
 
 // MoveToHosts stops a cluster that StartDev started, and restarts node i on hosts[i]. The nodes reach each other at the
@@ -81,6 +82,9 @@ func (c *Cluster) startOnHost(ctx context.Context, i int) error {
 	}
 	defer log.Close()
 	cmd := command(ctx, nil, c.program, "server", "--config", c.configPath(i))
+	if site := c.hosts[i].Site; site != "" {
+		cmd.Args = append(cmd.Args, "--site", site)
+	}
 	cmd.Stderr = log
 	if err := c.hosts[i].Start(cmd); err != nil {
 		return err
