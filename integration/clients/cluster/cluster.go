@@ -30,9 +30,11 @@ type Options struct {
 	Uninitialized bool
 	// Config holds further lines for each node's configuration file. It applies only with TLS.
 	Config string
+	// TwoSites puts the three voters at site a, and adds three replicas at site b. It applies only with TLS.
+	TwoSites bool
 }
 
-// Cluster is a running cluster of three unsealed nodes.
+// Cluster is a running cluster of three unsealed nodes, or six with Options.TwoSites.
 type Cluster struct {
 	Nodes []string // URL of each node
 	Vault []string // URL of each node's door for Vault's clients

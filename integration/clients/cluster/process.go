@@ -177,7 +177,7 @@ func (d *devNodes) restart(n int) error {
 
 func (d *devNodes) stop() error { return d.dev.stop() }
 
-// servers are three 'lockstep server' processes, set up with the same commands that an operator uses.
+// servers are 'lockstep server' processes, set up with the same commands that an operator uses.
 type servers struct {
 	path      string
 	dir       string
@@ -192,30 +192,34 @@ func (c *Cluster) startServers(o Options) error {
 	if err != nil {
 		return err
 	}
-	base, err := basePort()
-	if err != nil {
-		return err
+	var ports []int // the API port of each node
+	for len(ports) == 0 || o.TwoSites && len(ports) < 2*siteNodes {
+		base, err := basePort()
+		if err != nil {
+			return err
+		}
+		ports = append(ports, base, base+1, base+2)
 	}
 	certs := filepath.Join(c.dir, "certs")
 	c.CAFile = filepath.Join(certs, "ca.pem")
 	if _, err := run(nil, "", "cert", "ca", "--out", certs); err != nil {
 		return err
 	}
-	s := &servers{path: path, dir: c.dir, processes: make([]*process, 3)}
+	s := &servers{path: path, dir: c.dir, processes: make([]*process, len(ports))}
 	var peers strings.Builder
-	for n := range 3 {
-		fmt.Fprintf(&peers, "  - {name: node-%d, addr: \"127.0.0.1:%d\"}\n", n, base+100+n)
-		s.addrs = append(s.addrs, fmt.Sprintf("https://127.0.0.1:%d", base+n))
-		c.Vault = append(c.Vault, fmt.Sprintf("https://127.0.0.1:%d", base+200+n))
+	for n, port := range ports {
+		fmt.Fprintf(&peers, "  - {name: node-%d, addr: \"127.0.0.1:%d\"}\n", n, port+100)
+		s.addrs = append(s.addrs, fmt.Sprintf("https://127.0.0.1:%d", port))
+		c.Vault = append(c.Vault, fmt.Sprintf("https://127.0.0.1:%d", port+200))
 	}
-	for n := range 3 {
-		if err := s.configure(n, base, certs, peers.String(), o); err != nil {
+	for n, port := range ports {
+		if err := s.configure(n, port, certs, peers.String(), o); err != nil {
 			return err
 		}
 	}
 	c.Nodes, c.nodes = s.addrs, s
 	s.env = []string{"LOCKSTEP_ADDR=" + strings.Join(s.addrs, ","), "LOCKSTEP_CACERT=" + c.CAFile}
-	for n := range 3 {
+	for n := range ports {
 		if err := s.start(n); err != nil {
 			return err
 		}
@@ -226,7 +230,7 @@ func (c *Cluster) startServers(o Options) error {
 		}
 		c.Shares = s.shares
 	}
-	for n := range 3 {
+	for n := range ports {
 		if err := s.unseal(n); err != nil {
 			return fmt.Errorf("%w\n%s", err, tail(s.log(n)))
 		}
@@ -240,7 +244,7 @@ func (c *Cluster) startServers(o Options) error {
 }
 
 // configure creates the certificates and the configuration file of node n.
-func (s *servers) configure(n, base int, certs, peers string, o Options) error {
+func (s *servers) configure(n, port int, certs, peers string, o Options) error {
 	node := fmt.Sprintf("node-%d", n)
 	for _, args := range [][]string{{"node", node}, {"server", node + "-api", "--host", "localhost"}} {
 		args = append([]string{"cert"}, append(args, "--host", "127.0.0.1", "--ca", certs, "--out", certs)...)
@@ -267,9 +271,12 @@ audit: {file: %q}
 allow_unlocked_memory: true
 client_certificates: true
 vault_listen: 127.0.0.1:%d
-`, node, filepath.Join(s.dir, node, "data"), base+n, s.addrs[n], file(node+"-api.pem"), file(node+"-api-key.pem"),
-		base+100+n, base+100+n, file("ca.pem"), file(node+".pem"), file(node+"-key.pem"),
-		peers, account, strings.Join(o.Regions, ", "), filepath.Join(s.dir, node, "audit.jsonl"), base+200+n)
+`, node, filepath.Join(s.dir, node, "data"), port, s.addrs[n], file(node+"-api.pem"), file(node+"-api-key.pem"),
+		port+100, port+100, file("ca.pem"), file(node+".pem"), file(node+"-key.pem"),
+		peers, account, strings.Join(o.Regions, ", "), filepath.Join(s.dir, node, "audit.jsonl"), port+200)
+	if o.TwoSites {
+		text += siteSettings(n)
+	}
 	return os.WriteFile(s.config(n), []byte(text+o.Config), 0o600)
 }
 

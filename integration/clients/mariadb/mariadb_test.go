@@ -141,7 +141,8 @@ func (s *site) restart(signal os.Signal) {
 	}
 }
 
-func newSite(t *testing.T) *site {
+// newSite starts a cluster, and a load balancer by the recipe on the given page.
+func newSite(t *testing.T, o cluster.Options, balancerPage string) *site {
 	for _, file := range []string{"/usr/lib/mysql/plugin/hashicorp_key_management.so", "/usr/sbin/haproxy", "/usr/bin/jq"} {
 		if _, err := os.Stat(file); err != nil && os.Getenv("CI") == "true" {
 			t.Fatal(err)
@@ -149,7 +150,7 @@ func newSite(t *testing.T) *site {
 			t.Skipf("install mariadb-plugin-hashicorp-key-management, haproxy and jq: %v", err)
 		}
 	}
-	c := cluster.Start(t, cluster.Options{TLS: true})
+	c := cluster.Start(t, o)
 	s := &site{T: t, cluster: c, dir: t.TempDir(), balancer: cluster.SpareAddress(t)}
 	printed := strings.Fields(s.shell(s.block("integrations/databases.md", "user create")))
 	names := []string{"TOKEN", printed[len(printed)-1], "/etc/lockstep/ca.pem", c.CAFile, "127.0.0.1:8400", s.balancer, "kms.example.com:8400", s.balancer}
@@ -167,7 +168,7 @@ innodb-encryption-rotation-iops=10000
 hashicorp-key-management-cache-version-timeout=200
 `
 	for name, text := range map[string]string{"my.cnf": s.block("integrations/databases.md", "[mariadb]") + own,
-		"haproxy.cfg": s.block("integrations/databases.md", "mode tcp")} {
+		"haproxy.cfg": s.block(balancerPage, "mode tcp")} {
 		if text = strings.NewReplacer(names...).Replace(text); strings.Contains(text, "example.com") {
 			t.Fatalf("%s names a host that is not the test's", name)
 		}
@@ -184,7 +185,7 @@ hashicorp-key-management-cache-version-timeout=200
 }
 
 func TestMariaDB(t *testing.T) {
-	s := newSite(t)
+	s := newSite(t, cluster.Options{TLS: true}, "integrations/databases.md")
 	c := s.cluster
 	if out := s.shell(s.block("reference/secrets.md", "secret put")); strings.Count(out, "correct horse") != 2 {
 		t.Errorf("the example of secrets.md prints %s", out)
