@@ -52,6 +52,7 @@ type Record struct {
 	Epoch, Index uint64 // additionalEventData.index, "EPOCH.INDEX": version of the state that the call used
 	Door         string // additionalEventData.door: the door that received the call, such as "rest"
 	TraceID      string // additionalEventData.traceId: the call's W3C trace id, 32 hex digits
+	CutOff       bool   // additionalEventData.cutOff: the node was out of contact, and served on its lease
 
 	Size int // bytes of the line, without its chain link; set by Log.Append, and 0 if the record was only counted
 }
@@ -250,6 +251,9 @@ func (r *Record) appendAdditional(b []byte, e *encoder) []byte {
 	b = strconv.AppendUint(b, r.Index, 10)
 	b = append(b, '"')
 	b = e.appendField(b, "door", r.Door)
+	if r.CutOff {
+		b = append(b, `,"cutOff":true`...)
+	}
 	if b = e.appendField(b, "traceId", r.TraceID); e.cut {
 		b = append(b, cutField...)
 	}

@@ -68,6 +68,7 @@ func fullRecord() *Record {
 	r := sample()
 	r.Response, r.Details, r.ErrorCode, r.ErrorMessage, r.Door, r.TraceID = []Pair{}, []Pair{}, "code", "message", "rest", "trace"
 	r.TLS = TLS{tls.VersionTLS13, tls.TLS_AES_128_GCM_SHA256, "host"}
+	r.CutOff = true
 	r.Identity.UserName, r.Identity.Provider = "user", "issuer"
 	r.Identity.Session = Session{Created: r.Time, Provider: "arn/issuer", Subject: "subject", Issuer: Issuer{"Role", "id", "arn", "account", "name"}}
 	return r

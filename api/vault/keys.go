@@ -207,7 +207,7 @@ func fromCeph(r *request, k *keys.TransitKey) bool {
 // rotateKey rotates a key and waits up to two seconds for all members to see the new version. Clients usually
 // re-encrypt (rewrap) their data next, and a lagging node would encrypt it with the old version.
 func rotateKey(r *request) (*response, error) {
-	everywhere := func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 2*time.Second }
+	everywhere := func(c *gate.Call) { c.Wait = gate.WaitPresent } // A site that is away is not awaited.
 	q := &keys.TransitRotateRequest{KeyID: r.alias()}
 	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, q, everywhere); err != nil {
 		return nil, keyError(err)

@@ -104,7 +104,7 @@ func createToken(r *request) (*response, error) {
 	a.auth["orphan"], a.auth["renewable"] = false, false
 	if lease < ttl-time.Minute {
 		a.warnings = []string{"the token lasts only " + kms.ShortDuration(lease.Round(time.Second)) +
-			": no longer than its parent, 36h, or for an account's root 1h"}
+			": no longer than its parent, 36h, or for an account's root 1h, or the lease of a site that is cut off"}
 	}
 	return a, nil
 }

@@ -13,6 +13,13 @@ import (
 // backup. This happens if each copy rotated the key. Trying each material is safe, because a ciphertext decrypts only
 // with the material that encrypted it.
 func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte, error)) ([]byte, kms.Material, error) {
+	return v.DecryptAt(v.LogTime, k, version, open)
+}
+
+// DecryptAt is like Decrypt, but asks the given clock whether merged material has expired. The time of the log stands
+// still at a node that is cut off.
+func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*material.Key) ([]byte, error)) (
+	[]byte, kms.Material, error) {
 	var plaintext []byte
 	var opened *material.Key
 	err := ErrNotFound
@@ -24,7 +31,7 @@ func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte,
 	}
 	for i := 0; i < len(k.Merged) && needsOtherMaterial(err); i++ {
 		m := k.Merged[i]
-		if m.Version != version || m.Missing || m.Expires > 0 && v.LogTime() >= m.Expires {
+		if m.Version != version || m.Missing || m.Expires > 0 && now() >= m.Expires {
 			continue
 		}
 		if opened, err = v.mergedMaterial(k, m); err != nil {

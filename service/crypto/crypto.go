@@ -169,7 +169,7 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 			return nil, m, errVersionTooOld(k)
 		}
 	}
-	plaintext, m, err := r.View.Decrypt(k, version, open)
+	plaintext, m, err := r.View.DecryptAt(r.LogNow, k, version, open)
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = errInvalidCiphertext()
 	}

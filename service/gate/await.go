@@ -18,6 +18,8 @@ func (r *Request) awaitMembers(ctx context.Context) []string {
 			return nil
 		}
 		limit = revokeWait
+	case WaitPresent:
+		limit = revokeWait
 	case WaitAll:
 		limit = r.Call.Timeout
 	}

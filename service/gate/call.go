@@ -17,6 +17,7 @@ const (
 	WaitDefault WaitMode = iota
 	WaitAll              // WaitAll waits until no member can act on the old state any more.
 	WaitNone             // WaitNone does not wait.
+	WaitPresent          // WaitPresent waits as WaitDefault does for a change that revokes permissions.
 )
 
 // Call is one request as a door passes it to the gate. The gate keeps no reference to the Call after Do returns.
@@ -80,4 +81,6 @@ type Result struct {
 	// Awaiting names the members that may still act on the old state, if the change was made but WaitAll timed out. It
 	// is empty but not nil if the node could not determine those members.
 	Awaiting []string
+	// AwaitingSites describes the sites of those members.
+	AwaitingSites []kms.AwaitedSite
 }

@@ -124,6 +124,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index}
 	if r.Op.Mutates && !r.handler.urgent {
 		result.Awaiting = r.awaitMembers(ctx)
+		result.AwaitingSites = r.awaitedSites(ctx, result.Awaiting)
 	}
 	return result, nil
 }

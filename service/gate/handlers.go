@@ -95,7 +95,8 @@ type Option func(*Handler)
 func Urgent(u *Handler) { u.urgent = true }
 
 // Lasting marks an operation whose response stays usable after the state changes, such as the credentials of a session.
-// The gate always catches up with the leader before it serves such an operation, even if Call.AllowStale is set.
+// The gate catches up with the leader before it serves such an operation, even if Call.AllowStale is set. Only a node
+// that is cut off does not; see Request.ValidUntil.
 func Lasting(u *Handler) { u.lasting = true }
 
 // WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.

@@ -69,6 +69,7 @@ type decision struct {
 	confirmed  bool         // The view includes everything that was committed when the request arrived.
 	confirmErr error        // error from the failed attempt to confirm the view
 	leased     bool         // The request is served under the lease, without asking the leader.
+	validUntil int64        // see ValidUntil
 
 	workLeft      policy.Work     // remaining budget for policy evaluation
 	loopWorkSpent policy.Work     // budget spent on earlier items; see NextItem

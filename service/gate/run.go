@@ -30,7 +30,9 @@ func (r *Request) run(ctx context.Context) (any, error) {
 		}
 		return r.runChange(ctx)
 	case r.handler.urgent:
-	case r.Op.Crypto, r.Call.AllowStale && !r.handler.lasting, r.handler.whileCutOff && r.isCutOff():
+	case r.handler.lasting:
+		err = r.confirmOrLease(ctx)
+	case r.Op.Crypto, r.Call.AllowStale, r.handler.whileCutOff && r.isCutOff():
 		r.leased = true
 		if err = r.gate.Node.Lease(); err == nil {
 			r.refreshView() // A valid lease proves only that the latest view is recent enough, so switch to it.
@@ -62,7 +64,7 @@ func (r *Request) refreshView() {
 // includes every index of an earlier epoch.
 func (r *Request) awaitIndex(ctx context.Context) error {
 	c := r.Call
-	if c.MinEpoch < r.epoch || c.MinEpoch == r.epoch && c.MinIndex <= r.index {
+	if c.MinEpoch < r.epoch || c.MinEpoch == r.epoch && c.MinIndex <= r.index || r.waivesMinIndex() && r.isCutOff() {
 		return nil
 	}
 	if r.authenticate() != nil || r.Principal.Account == "" {
@@ -81,6 +83,9 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 		if ctx.Err() == nil {
 			return err
 		}
+	}
+	if r.waivesMinIndex() && r.mayBeCutOff(ctx) {
+		return nil
 	}
 	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d.", c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
 }
@@ -126,7 +131,7 @@ func WithoutCreate(err error) error {
 func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error)) (any, error) {
 	for created := false; ; {
 		answer, err := r.attempt(verdict)
-		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed {
+		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed && !r.standsWithoutLeader(err) {
 			if r.confirmErr = r.confirm(ctx); r.confirmErr == nil || r.handler.itemized && r.gate.Node.Lease() == nil {
 				r.refreshView() // A valid lease proves only that the latest view is recent enough.
 				answer, err = r.attempt(verdict)

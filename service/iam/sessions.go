@@ -45,7 +45,7 @@ func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, l.finishSignIn, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
 	loginHandlers(all, l)
-	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn)
+	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn, gate.Lasting)
 	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(sessionTokenAudit))
 	commandLineHandlers(all, l)
 }
@@ -285,7 +285,7 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 
 // issueCredentials adds an access key and a lifetime to the session s, and encrypts s into a token. The session starts
 // now, or at the parameter earliest (Unix ms) if that is later. It lasts for the given number of seconds. If s.Expires
-// is already set, the session ends no later than that.
+// is already set, the session ends no later than that. At a node that is cut off, it ends no later than the lease.
 func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (
 	*kms.SessionTokenAnswer, error) {
 	id, sec, err := auth.NewSessionKey(rand.Reader)
@@ -298,6 +298,11 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	end := now + int64(seconds)*1000
 	if s.Expires != 0 {
 		end = min(end, s.Expires)
+	}
+	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
+		if end = min(end, leaseEnd); end <= now {
+			return nil, kms.Errorf(kms.CodeNoLease, "This node is cut off, and its lease ends now.").RetryIn(time.Second)
+		}
 	}
 	if s.Expires = end; len(s.Parents) > 0 {
 		s.Born = now

@@ -59,7 +59,8 @@ func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
 	// Some clients, such as MinIO KES and vault-kubernetes-kms, log in again only when a renewal fails. The refusal in
 	// the last tenth makes them do so while their session still works.
 	if q.Renew && !t.Child && t.Left < t.Expires.Sub(t.Issued)/10 {
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends soon and cannot be prolonged: log in again.")
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends soon and cannot be prolonged: log in again.").
+			WithCause(gate.ErrSessionEnds)
 	}
 	return t, nil
 }
@@ -84,7 +85,7 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 	case len(parent.Parents) == auth.MaxParents:
 		return nil, kms.Errorf(kms.CodeValidation, "Child tokens nest at most %d deep.", auth.MaxParents)
 	case parent.Expires <= max(r.LogNow(), parent.Issued):
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends now: log in again.")
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends now: log in again.").WithCause(gate.ErrSessionEnds)
 	}
 	if err := r.View.Allow(level.RevokedSessions); err != nil {
 		return nil, err

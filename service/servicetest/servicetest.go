@@ -208,6 +208,9 @@ type Faults struct {
 	Lease    func() error
 	Due      func(t int64) bool // replaces the check that log time has reached t
 	Audit    func(line []byte) error
+	// CutOff and Sites replace what the node says about sites.
+	CutOff func() (leaseLeft time.Duration, cutOff bool)
+	Sites  *kms.SitesAnswer
 	// IgnoreMembers makes the node ignore other members' requests (see gate.AskMembers).
 	IgnoreMembers bool
 	Copies        ceremony.Copies // the ages of its log, snapshots and backups that the node reports

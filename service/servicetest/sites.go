@@ -11,11 +11,18 @@ import (
 func (r gateNode) AwaitPresent(ctx context.Context, index uint64) { _, _ = r.AwaitAll(ctx, index) }
 
 // CutOff implements gate.Node.
-func (r gateNode) CutOff() (time.Duration, bool) { return 0, false }
+func (r gateNode) CutOff() (time.Duration, bool) {
+	if f := r.currentFaults(); f.CutOff != nil {
+		return f.CutOff()
+	}
+	return 0, false
+}
 
 // Sites implements gate.Cluster.
 func (m fakeCluster) Sites(context.Context) *kms.SitesAnswer {
-	m.countCall(func(c *Counts) { c.ClusterOps++ })
+	if f := m.countCall(func(c *Counts) { c.ClusterOps++ }); f.Sites != nil {
+		return f.Sites
+	}
 	return &kms.SitesAnswer{Sites: []kms.Site{}}
 }
 

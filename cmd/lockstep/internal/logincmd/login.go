@@ -136,8 +136,12 @@ func consolePage(console, verifier, account string, o loginOptions) (string, url
 // servingNode returns the address of the first node that can log somebody in. Asking first also finds a wrong address
 // or CA before the person has signed in for nothing.
 func (a commands) servingNode(ctx context.Context, withConsole bool) (string, error) {
+	c, err := a.Connect()
+	if err != nil {
+		return "", err
+	}
 	var failures client.Unanswered
-	for _, addr := range a.Addrs() {
+	for _, addr := range c.PreferredAddrs(ctx) {
 		err := a.checkNode(ctx, addr)
 		if err == nil && withConsole {
 			err = a.checkConsole(ctx, addr)
@@ -156,7 +160,7 @@ func (a commands) checkNode(ctx context.Context, addr string) error {
 		return err
 	}
 	health, err := c.Health(ctx)
-	if err == nil && !(health.CanServeCrypto && health.CanWrite) {
+	if err == nil && !(health.CanServeCrypto && (health.CanWrite || health.CutOff)) {
 		return fmt.Errorf("the node cannot log you in (%s): see 'lockstep status'", cmp.Or(health.Reason, "no quorum"))
 	}
 	return err
