@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // responseBuf is a buffer that is large enough for most responses. A buffer is wiped before it returns to
@@ -17,9 +18,10 @@ type responseBuf [64 << 10]byte
 
 var responseBufPool = sync.Pool{New: func() any { return new(responseBuf) }}
 
-// encode renders a response as JSON. The parameter awaiting lists the members that have not seen a change yet. A
-// non-nil list is added as the field "awaiting". encode may append to buf, which must be empty.
-func encode(buf []byte, answer any, awaiting []string) ([]byte, error) {
+// encode renders a response as JSON. If members have not seen a change yet, it adds the fields "awaiting" and
+// "awaiting_sites". encode may append to buf, which must be empty.
+func encode(buf []byte, result *gate.Result) ([]byte, error) {
+	answer, awaiting := result.Answer, result.Awaiting
 	if awaiting == nil {
 		if body := encodeCrypto(buf, answer); body != nil {
 			return body, nil
@@ -32,7 +34,10 @@ func encode(buf []byte, answer any, awaiting []string) ([]byte, error) {
 	if err != nil || awaiting == nil {
 		return body, err
 	}
-	names, err := json.Marshal(awaiting)
+	extra, err := json.Marshal(struct {
+		Nodes []string          `json:"awaiting"`
+		Sites []kms.AwaitedSite `json:"awaiting_sites,omitempty"`
+	}{awaiting, result.AwaitingSites})
 	if err != nil {
 		return nil, err
 	}
@@ -40,8 +45,7 @@ func encode(buf []byte, answer any, awaiting []string) ([]byte, error) {
 	if len(body) > 1 {
 		body = append(body, ',')
 	}
-	body = append(body, `"awaiting":`...)
-	return append(append(body, names...), '}'), nil
+	return append(body, extra[1:]...), nil
 }
 
 // encodeCrypto renders the most common responses exactly as json.Marshal would, but several times faster. It returns

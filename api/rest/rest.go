@@ -10,14 +10,19 @@ import (
 	"cmp"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/gorilla/mux"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
+
+// longestWait is the timeout of wait=all if the caller gives none. It outlasts every lease.
+const longestWait = kms.MaxSiteBound + 24*time.Hour
 
 // Service is the interface that the door calls. *service.Service implements it.
 type Service = door.Service
@@ -92,6 +97,9 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 			call.Refused = err
 		}
 		result, err := in.Do(q.Context(), d.service, call)
+		if call.Wait == gate.WaitAll {
+			door.Extend(w, 0) // The time for waiting is not for a client that does not read.
+		}
 		d.respond(w, q, b, result, err)
 	}
 }
@@ -110,7 +118,8 @@ func (d *Door) prepareCall(in *door.Admission, w http.ResponseWriter, q *http.Re
 		if err := in.MoveTo(d.waitAllLimiter); err != nil {
 			return nil, err
 		}
-		door.Extend(w, cmp.Or(call.Timeout, door.MaxResponseTime))
+		call.Timeout = cmp.Or(call.Timeout, longestWait)
+		door.Extend(w, call.Timeout)
 	}
 	return call, nil
 }
@@ -126,7 +135,7 @@ func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, resul
 	default:
 		room := responseBufPool.Get().(*responseBuf)
 		defer responseBufPool.Put(room)
-		body, err := encode(room[:0], result.Answer, result.Awaiting)
+		body, err := encode(room[:0], result)
 		defer clear(body)
 		gate.WipeAnswer(result.Answer)
 		if err != nil {
