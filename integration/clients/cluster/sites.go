@@ -31,9 +31,7 @@ func (c *Cluster) LoseSiteA(tb testing.TB, use, whileCutOff func()) {
 			"SHARES="+strings.Join(c.Shares[:3], "\n"))
 		return err
 	}
-	// A linearizable read renews a node's lease, which then has the new bound.
-	err := atB(fmt.Sprintf(`lockstep operator site bound b 1h; lockstep setting put revocation_bound %v --wait all
-		for node in ${LOCKSTEP_ADDR//,/ }; do lockstep key list --addr $node; done`, revocationBound))
+	err := atB("lockstep operator site bound b 1h; lockstep setting put revocation_bound " + revocationBound.String())
 	if err != nil {
 		tb.Fatal(err)
 	}
