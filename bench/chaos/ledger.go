@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -41,7 +42,7 @@ type failure struct {
 func (p *runRecord) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	p.Schedules++
 	p.Lived += r.Length
-	p.Counts[fmt.Sprint("cluster of-", s.Nodes)]++
+	p.Counts["cluster of-"+cmp.Or(s.Sites, fmt.Sprint(s.Nodes))]++
 	slipped := false
 	for name, n := range r.Counts {
 		p.Counts[name] += n
@@ -66,7 +67,7 @@ type ledger struct {
 	runs               []runRecord
 }
 
-func openLedger(path string, real, careless bool) (*ledger, error) {
+func openLedger(path string, real, careless, sites bool) (*ledger, error) {
 	if path == "" {
 		return &ledger{}, nil
 	}
@@ -74,11 +75,14 @@ func openLedger(path string, real, careless bool) (*ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	if real { // Runs with -real or -careless get their own totals and seeds, as if the code differed.
+	if real { // Runs with -real, -careless or -sites get their own totals and seeds, as if the code differed.
 		code += " (real)"
 	}
 	if careless {
 		code += " (careless)"
+	}
+	if sites {
+		code += " (sites)"
 	}
 	return readLedger(path, commit, code)
 }
@@ -164,7 +168,7 @@ func (l *ledger) print(w io.Writer) {
 		groups["FAILED"] = append(groups["FAILED"], fmt.Sprintf("seed %d (%s)", f.Seed, f.Rule))
 	}
 	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "slip", "deletion", "history", "advice",
-		"call", "FAILED"} {
+		"site", "call", "FAILED"} {
 		printGroup(w, group, groups[group])
 	}
 	if begun > sum.Schedules {

@@ -22,7 +22,7 @@ type options struct {
 	timeLimit, shortenTimeout time.Duration
 	ledger, out               string
 	repeat, plant             string
-	real, careless            bool
+	real, careless, sites     bool
 }
 
 // player runs schedules one at a time. An error means that a schedule could not be run, not that the cluster
@@ -55,6 +55,7 @@ func main() {
 	flag.DurationVar(&o.shortenTimeout, "shorten", 2*time.Minute, "time for shortening the first failure of each rule")
 	flag.BoolVar(&o.real, "real", false, "run real processes in network namespaces, in real time; needs root on Linux")
 	flag.BoolVar(&o.careless, "careless", false, "play only schedules in which the operator slips")
+	flag.BoolVar(&o.sites, "sites", false, "play only schedules of clusters that span sites")
 	flag.StringVar(&o.plant, "plant", "", "plant the bug of this `name`, or all in turn, and run until it is caught")
 	flag.Parse()
 	if flag.NArg() > 0 || o.workers < 1 || o.schedules < 0 {
@@ -70,7 +71,10 @@ func main() {
 }
 
 // scheduleGenerator returns the function that generates the schedule for a seed.
-func scheduleGenerator(careless bool) func(seed uint64) chaos.Schedule {
+func scheduleGenerator(careless, sites bool) func(seed uint64) chaos.Schedule {
+	if sites {
+		return chaos.Sites
+	}
 	if careless {
 		return chaos.Careless
 	}
@@ -78,6 +82,9 @@ func scheduleGenerator(careless bool) func(seed uint64) chaos.Schedule {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.careless && o.sites {
+		return errors.New("-sites has a careless operator of its own: leave out -careless")
+	}
 	if o.plant != "" {
 		return runPlanted(ctx, o)
 	}
@@ -85,7 +92,7 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	s := search{options: o, schedule: scheduleGenerator(o.careless), newPlayer: func() player {
+	s := search{options: o, schedule: scheduleGenerator(o.careless, o.sites), newPlayer: func() player {
 		return &worker{binary: self}
 	}}
 	if o.schedules == 0 && o.timeLimit == 0 {
@@ -102,7 +109,7 @@ func run(ctx context.Context, o options) error {
 		}
 		s.schedule, s.firstOnly, o.ledger = func(uint64) chaos.Schedule { return kept }, true, ""
 	}
-	ledger, err := openLedger(o.ledger, o.real, o.careless)
+	ledger, err := openLedger(o.ledger, o.real, o.careless, o.sites)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func runPlanted(ctx context.Context, o options) error {
 	var bugs []plant.Bug
 	var names []string
 	for _, bug := range plant.Bugs {
-		if names = append(names, bug.Name); o.plant == "all" || o.plant == bug.Name {
+		if names = append(names, bug.Name); o.plant == "all" && (bug.Sites || !o.sites) || o.plant == bug.Name {
 			bugs = append(bugs, bug)
 		}
 	}
@@ -70,7 +70,8 @@ func runPlanted(ctx context.Context, o options) error {
 
 func (h plantedBugSearch) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 	for seed := h.seed; seed < h.seed+controlSchedules; seed++ {
-		if broken, err := h.playWithoutBug(ctx, scheduleGenerator(h.careless)(seed)); err != nil || len(broken) > 0 {
+		schedule := scheduleGenerator(h.careless, h.sites)(seed)
+		if broken, err := h.playWithoutBug(ctx, schedule); err != nil || len(broken) > 0 {
 			return cmp.Or(err, fmt.Errorf("seed %d fails with no bug on: %v", seed, broken))
 		}
 	}
@@ -110,7 +111,7 @@ func (h plantedBugSearch) find(ctx context.Context, bug plant.Bug) (detection, e
 	p := h.newPlayer(bug.Name)
 	defer p.close()
 	for seed := h.seed; seed < h.seed+uint64(h.schedules); seed++ {
-		schedule := scheduleGenerator(h.careless || bug.Careless)(seed)
+		schedule := scheduleGenerator(h.careless || bug.Careless, bug.Sites || h.sites && !bug.Careless)(seed)
 		o, err := p.play(ctx, schedule)
 		if err != nil {
 			return detection{}, err

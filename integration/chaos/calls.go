@@ -93,6 +93,9 @@ func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err
 	known := how == check.Done || how == check.Refused && code != kms.CodeUnauthenticated ||
 		slices.Contains(postAuthCodes, code)
 	r.withLock(func(h *check.History) {
+		if r.hasSites() && isOutage(err) {
+			h.Outages = append(h.Outages, check.Attempt{Node: n.name, Begin: begin, End: r.now(), Error: err.Error()})
+		}
 		if code == kms.CodeInternal {
 			h.InternalError = n.name + " answers: " + err.Error()
 		}
@@ -106,6 +109,11 @@ func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err
 // call makes one call to the REST door.
 func (r *run) call(n *node, f func(...client.Option) error, options ...client.Option) (meta client.Meta, err error) {
 	begin := r.now()
+	r.withLock(func(*check.History) { r.openCalls = append(r.openCalls, begin) })
+	defer r.withLock(func(*check.History) {
+		i := slices.Index(r.openCalls, begin)
+		r.openCalls = slices.Delete(r.openCalls, i, i+1)
+	})
 	err = f(append(options, client.WithMeta(&meta))...)
 	r.recordResponse(n, begin, meta.RequestID, err)
 	return meta, err
@@ -135,7 +143,9 @@ type change func(context.Context, *client.Client, ...client.Option) error
 func (r *run) retryChange(ctx context.Context, rng *mathrand.Rand, attempts int, op *check.Op, f change) error {
 	// Choose at random between not waiting and the default wait. MinIndex("") is an option that changes nothing.
 	wait := pick(rng, client.WaitNone(), client.MinIndex(""))
-	if op.WaitAll {
+	if op.WaitAll && r.hasSites() { // A site's lease may last for days, so the limit must be seen to expire.
+		wait = client.WaitAll(3 * time.Second)
+	} else if op.WaitAll {
 		wait = client.WaitAll(20 * time.Second)
 	}
 	key, open := client.IdempotencyKey(rand.Text()), false
@@ -144,7 +154,7 @@ func (r *run) retryChange(ctx context.Context, rng *mathrand.Rand, attempts int,
 		n := r.pickHealthyNode(rng)
 		meta, err := r.call(n, func(o ...client.Option) error { return f(ctx, r.users.root.clientFor(n), o...) }, key,
 			wait)
-		op.Node, op.Outcome = n.name, outcome(err)
+		op.Node, op.Outcome, op.Repeated = n.name, outcome(err), open
 		open = open || op.Outcome == check.Unknown
 		if attempts--; !isFinal(err) && attempts > 0 && transport.Pause(ctx, 2*pollInterval) {
 			continue

@@ -64,6 +64,13 @@ var actions = map[string]action{
 	"delete-key": onOwnedKey((*run).deleteKey), "cancel-deletion": onOwnedKey((*run).cancelDeletion),
 
 	"days": daysPass, "days-off": daysOff, "clocks-jump": jumpClocks, "clocks-repair": repairClocks,
+
+	// These actions apply to the site of the step's node. Amounts of time are in milliseconds.
+	"distance": withSites(setDistance), "site-bound": withSites(setSiteBound), "away-after": withSites(setAwayAfter),
+	"acknowledge-sites": withSites(acknowledgeAtTwoSites), "rotations": withSites(rotateInBackground),
+	"cut-site": withSites(cutSite), "lose-site": withSites(loseSite), "return-site": withSites(returnSite),
+	"switchover": switchover(noMistake), "begin-switchover": withSites(beginSwitchover),
+	"failover": failover(noMistake), "drill": withSites(drill), "rebuild": withSites(rebuild),
 }
 
 func findLeader(r *run, _ *node, _ int) error {
@@ -131,6 +138,9 @@ func (r *run) setLinks(l Link, which func(from, to *node) bool) error {
 	for _, from := range r.nodes {
 		for _, to := range r.nodes {
 			way := [2]int{from.index, to.index}
+			if l.Latency = 0; from.site != to.site {
+				l.Latency = r.sites.roundTrip / 2
+			}
 			if from == to || !which(from, to) || r.links[way] == l {
 				continue
 			}
@@ -155,13 +165,14 @@ func (r *run) repair() error {
 
 // tryMarkLost reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
 // nodes would still have both. The node n then counts as lost until the cluster is fully healthy again. Below format
-// level 2 the result is always false, because release 1 cannot survive disks that lose data.
+// level 2 the result is always false, because release 1 cannot survive disks that lose data. It is also false
+// with sites, where the number of voters varies.
 func (r *run) tryMarkLost(n *node) bool {
 	others := len(r.lostNodes)
 	if r.lostNodes[n] {
 		others--
 	}
-	if others >= r.schedule.Nodes/2 || !r.levelTaken(2) {
+	if others >= r.schedule.Nodes/2 || !r.levelTaken(2) || r.hasSites() {
 		return false
 	}
 	r.lostNodes[n] = true

@@ -28,6 +28,7 @@ type node struct {
 	Machine
 	index           int
 	name            string
+	site            string // "" in a cluster without sites
 	api, peer       string
 	anonymousClient *client.Client // client without credentials
 
@@ -38,6 +39,8 @@ type node struct {
 
 	// Only the goroutine that performs the schedule's steps uses the fields below.
 	replica         bool
+	votes           bool // The node voted when a cluster with sites was last whole.
+	leftBehind      bool // A failover left the node out, and it still has its old directory.
 	leaving         bool // The node will be removed once its successor is a voter.
 	keptDown        bool // The schedule keeps the node down.
 	runsOldRelease  bool // runs the schedule's earlier release
@@ -99,7 +102,10 @@ func (r *run) install() (err error) {
 	if err := r.retryUntilOK("unsealing", r.allServe); err != nil {
 		return err
 	}
-	return r.users.prepare()
+	if err := r.users.prepare(); err != nil || !r.hasSites() {
+		return err
+	}
+	return r.prepareSites()
 }
 
 func (r *run) startWatching() {
@@ -111,6 +117,9 @@ func (r *run) startWatching() {
 func (r *run) addNode(i int, ca *transport.CA) error {
 	n := &node{Machine: r.world.Machine(i), index: i, name: fmt.Sprint("node-", string(rune('a'+i)))}
 	n.api, n.peer = n.Addrs()
+	if all := places(r.schedule.Sites); i < len(all) {
+		n.site, n.replica = all[i].site, all[i].replica
+	}
 	n.member.Store(i < r.schedule.Nodes)
 	n.runsOldRelease = n.member.Load() && r.schedule.Release < ThisRelease
 	n.anonymousClient = r.connect(n, "", "")
@@ -152,7 +161,7 @@ func (r *run) members() []*node {
 func (r *run) flags(n *node) map[string]string {
 	var peers []string
 	for _, m := range r.members() {
-		if !m.replica {
+		if !m.replica || m.site != "" {
 			peers = append(peers, m.name+"="+m.peer)
 		}
 	}
@@ -169,6 +178,9 @@ func (r *run) flags(n *node) map[string]string {
 	}
 	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
+	}
+	if n.site != "" {
+		f["site"] = n.site
 	}
 	return f
 }

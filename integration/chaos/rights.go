@@ -94,8 +94,8 @@ func (r *right) set(granted bool) change {
 	}
 }
 
-// keepRevoking repeatedly grants and revokes the permission r. After each revocation, it waits until every node must
-// honor the revocation, and then tries to use the permission at every node.
+// keepRevoking repeatedly grants and revokes the permission r. After each revocation, it tries to use the permission at
+// every node, as soon as that node must honor the revocation.
 func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 	for transport.Pause(ctx, 50*time.Millisecond) {
 		err := u.retryChange(ctx, forkRand(rng), manyAttempts, &check.Op{Object: r.kind, Verb: check.Write,
@@ -108,15 +108,19 @@ func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 			continue
 		}
 		u.count("call revocation")
-		var binds time.Duration
-		u.withLock(func(h *check.History) { binds = h.RevocationDeadline(op) })
-		if !transport.Pause(ctx, binds-u.now()+time.Microsecond) {
-			return
-		}
 		var tries sync.WaitGroup
 		for _, n := range u.members() {
 			rng := forkRand(rng)
-			tries.Go(func() { u.use(ctx, rng, n, r) })
+			var binds time.Duration
+			u.withLock(func(h *check.History) { binds = h.RevocationDeadline(op, n.name) })
+			if n.site != "" && binds-u.now() > 10*time.Second { // The site's bound outlasts the run.
+				continue
+			}
+			tries.Go(func() {
+				if transport.Pause(ctx, binds-u.now()+time.Microsecond) {
+					u.use(ctx, rng, n, r)
+				}
+			})
 		}
 		tries.Wait() // Wait, because the next grant would make a late success legitimate.
 	}

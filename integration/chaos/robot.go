@@ -79,6 +79,9 @@ func (r *run) followAdvice(n *node, says string, after time.Duration) error {
 	if strings.Contains(says, "node "+n.name+" was removed;") && n.removals.Load() == 0 {
 		r.recordMisreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
 	}
+	if n.leftBehind { // The way back is taken for all such nodes together, in healAll.
+		return nil
+	}
 	for _, a := range advices {
 		match := a.words.FindStringSubmatch(says)
 		if match == nil {
@@ -200,14 +203,20 @@ func (r *run) levelTaken(level int) (taken bool) {
 // date.
 func (r *run) healAll() error {
 	r.tracef("all faults end")
+	r.endDuties(r.now(), anyDuty)
 	if err := errors.Join(r.repair(), r.superviseNodes()); err != nil {
 		return err
 	}
+	if err := r.takeBackOldSite(); err != nil {
+		return err
+	}
+	begin := r.now()
 	if err := r.retryUntilOK("coming back", r.asRoot(r.checkRecovered)); err != nil {
 		return err
 	}
 	r.tracef("the cluster is whole")
 	clear(r.lostNodes)
+	r.sites.calm, r.sites.wholeAt = true, begin
 	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.image != nil && !n.imageKnownStale }) {
 		return nil
 	}
@@ -252,6 +261,9 @@ func (r *run) allVote(ctx context.Context) error {
 	a, err := c.Members(ctx)
 	if err != nil {
 		return err
+	}
+	if r.hasSites() {
+		return r.checkSiteVotes(ctx, a.Members)
 	}
 	for _, n := range r.members() {
 		i := slices.IndexFunc(a.Members, func(m kms.Member) bool { return m.Name == n.name })

@@ -51,6 +51,7 @@ type run struct {
 	links     map[[2]int]Link
 	abandoned abandonedStates
 	ownedKeys []*ownedKey
+	sites     siteState
 
 	skippedTime  time.Duration // calendar time that was skipped instead of simulated
 	timeAllDown  time.Duration // time that passed with all nodes down
@@ -64,6 +65,8 @@ type run struct {
 	shares  [][]kms.SensitiveString // guarded by mu: every set of shares that was handed out
 	backups []*savedBackup          // guarded by mu
 	level   int                     // guarded by mu: the highest level that any node has reported
+
+	openCalls []time.Duration // guarded by mu: when each call in progress at the REST door began
 }
 
 // Run executes a schedule and checks the resulting history. If trace is not nil, it receives a line for every event.
@@ -71,7 +74,7 @@ func Run(w World, s Schedule, trace io.Writer) Result {
 	r := &run{world: w, schedule: s, startTime: time.Now(), trace: trace, rng: newRand(s.Seed, 2),
 		ceremony:  make(chan struct{}, 1),
 		lostNodes: map[*node]bool{}, links: map[[2]int]Link{}, counts: map[string]int{}}
-	r.history.Trails = map[string]check.Trail{}
+	r.history.Trails, r.history.KeysCreated = map[string]check.Trail{}, map[string]time.Duration{}
 	r.users.run = r
 	err := r.play()
 	length := r.now() - r.timeAllDown
@@ -120,7 +123,9 @@ func (r *run) runStep(s Step) error {
 	r.tracef("step: %v (%s)", s, n.name)
 	err := errSkip
 	if n.member.Load() {
+		begin := r.now()
 		err = actions[s.Action](r, n, s.Amount)
+		r.reviewDuties(s.Action, n, begin)
 	}
 	switch {
 	case errors.Is(err, errSkip), errors.Is(err, errors.ErrUnsupported):
@@ -136,6 +141,7 @@ func (r *run) runStep(s Step) error {
 
 // end kills all nodes and reads their audit trails.
 func (r *run) end() error {
+	r.endDuties(r.now(), anyDuty)
 	r.users.stop()
 	r.operator.stop()
 	r.watchers.stop()

@@ -19,7 +19,10 @@ type Schedule struct {
 	Seed    uint64 // seeds the configuration, the users and the world's randomness
 	Nodes   int
 	Release int // the release that the nodes start with, from 1 to ThisRelease
-	Steps   []Step
+	// Sites is the number of nodes at each site, such as "2+2+1", or "" for a cluster without sites. In "3+2r" the
+	// second site has replicas. The header then ends with "sites 3+2r".
+	Sites string
+	Steps []Step
 }
 
 // ThisRelease is the number of the release that is being built. Release N knows the levels up to N.
@@ -42,6 +45,9 @@ const headerFormat = "seed %d nodes %d release %d"
 
 func (s Schedule) String() string {
 	lines := []string{fmt.Sprintf(headerFormat, s.Seed, s.Nodes, s.Release)}
+	if s.Sites != "" {
+		lines[0] += " sites " + s.Sites
+	}
 	for _, step := range s.Steps {
 		lines = append(lines, step.String())
 	}
@@ -60,13 +66,20 @@ func Parse(text string) (s Schedule, err error) {
 		switch words := strings.Fields(line); {
 		case len(words) == 0:
 		case s.Nodes == 0:
+			if len(words) == 8 && words[6] == "sites" {
+				s.Sites = words[7]
+			}
 			if _, err := fmt.Sscanf(strings.Join(words, " "), headerFormat, &s.Seed, &s.Nodes,
-				&s.Release); err != nil || s.Nodes != 3 && s.Nodes != 5 {
+				&s.Release); err != nil || s.Sites == "" && s.Nodes != 3 && s.Nodes != 5 {
 				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3 release 3', "+
 					"with 3 or 5 nodes", i+1)
 			}
 			if s.Release < 1 || s.Release > ThisRelease {
 				return s, fmt.Errorf("line %d: the releases are 1 to %d", i+1, ThisRelease)
+			}
+			if len(words) > 6 && (s.Nodes == 0 || len(places(s.Sites)) != s.Nodes || s.Release < sitesRelease) {
+				return s, fmt.Errorf("line %d: sites are given like 'nodes 5 release 3 sites 3+2r', "+
+					"with 1 to 3 nodes at each of 2 or 3 sites", i+1)
 			}
 		default:
 			step, err := parseStep(words, s.Machines())

@@ -42,6 +42,7 @@ func TestEveryCarelessScheduleHasASlip(t *testing.T) {
 func TestParseNamesWhatIsWrong(t *testing.T) {
 	const head = "\ufeffseed 1 nodes 3 release 2 # why\r\n"
 	for text, want := range map[string]string{
+		"seed 1 nodes 4 release 3 sites 3+2r": "sites are given", "seed 1 nodes 3 release 3 sites": "sites are given",
 		"": "empty", "seed 1 nodes 4 release 2": "3 or 5", "seed 1 nodes 3 release 0": "the releases are",
 		head + "kill": "line 2: a step is", head + "1s burn 1": `"burn"`, head + "1s kill 5": "no node 5",
 	} {

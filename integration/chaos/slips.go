@@ -24,6 +24,8 @@ const (
 	wrongBackup  mistake = "wrong-backup" // also the wrong copy of a data directory
 	wrongShares  mistake = "wrong-shares"
 	collected    mistake = "collected" // Holders submit their shares one by one, and some make mistakes.
+	wrongSite    mistake = "wrong-site"
+	atTwoNodes   mistake = "at-two-nodes" // Two operators give the command at once.
 )
 
 // mistakesByCeremony lists the ceremonies and the mistakes that are possible in each. A schedule names a combination
@@ -43,6 +45,8 @@ var mistakesByCeremony = []struct {
 	{"demote", demoteOrRemove("demote", demoteMember), []mistake{twice, interrupted, outOfOrder}},
 	{"replace", replaceCarelessly, []mistake{twice, interrupted, outOfOrder}},
 	{"take-level", takeLevelCarelessly, []mistake{twice, interrupted}},
+	{"switchover", switchover, []mistake{twice, interrupted, outOfOrder}},
+	{"failover", failover, []mistake{forgotDryRun, outOfOrder, twice, atTwoNodes, interrupted, wrongShares, wrongSite}},
 }
 
 func init() {
@@ -56,7 +60,8 @@ func init() {
 // commandDurations holds the approximate durations of the commands that make several changes. An interruption happens
 // at a random time within that duration.
 var commandDurations = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
-	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond}
+	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond,
+	"switchover": 30 * time.Millisecond, "failover": 2 * time.Second}
 
 // shareHolders stands for the people who hold key shares. It passes their shares to the callback.
 type shareHolders func(call func([]kms.SensitiveString) error) error

@@ -33,7 +33,7 @@ type users struct {
 
 type ciphertext struct {
 	blob, plaintext    []byte
-	key                string
+	key, node          string
 	createdAt          time.Duration
 	byRoot             bool // whether root encrypted it; root uses only keys that are never disabled
 	keyPredatesBackups bool // whether its key was created at the start and is never rotated
@@ -59,6 +59,9 @@ func (u *users) uniqueString() string { return fmt.Sprint(u.serial.Add(1)) }
 func (u *users) prepare() (err error) {
 	rng := newRand(u.schedule.Seed, 4)
 	u.bound = pick(rng, time.Second, 2*time.Second, 2*time.Second, 3*time.Second)
+	if u.hasSites() {
+		u.bound = 3 * time.Second // A lease must outlast a change of the leader across a slow link.
+	}
 	err = errors.Join(u.setBound(context.Background(), rng, u.bound, true), u.setUp(newKey("", &u.key)),
 		u.setUp(newKey("", &u.probeKey)))
 	u.keys = []string{u.key, u.probeKey}
@@ -185,7 +188,7 @@ func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
 	op, id := check.Op{Object: createdKeyPrefix + u.uniqueString(), Verb: check.Add}, ""
 	err := u.retryChange(ctx, rng, someAttempts, &op, newKey(op.Object, &id))
 	if err == nil {
-		u.withLock(func(*check.History) { u.keys = append(u.keys, id) })
+		u.withLock(func(h *check.History) { u.keys, h.KeysCreated[id] = append(u.keys, id), op.End })
 	}
 	return "", err
 }
@@ -219,8 +222,8 @@ func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 
 // encrypt encrypts a value through either the REST door or the AWS door, and records the ciphertext.
 func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *identity, key string) (err error) {
-	c := ciphertext{key: key, plaintext: []byte(u.uniqueString()), keyPredatesBackups: key == u.probeKey ||
-		who != u.root}
+	c := ciphertext{key: key, node: n.name, plaintext: []byte(u.uniqueString()),
+		keyPredatesBackups: key == u.probeKey || who != u.root}
 	if rng.IntN(4) == 0 {
 		var a AWSMessage
 		a, err = u.callAWS(ctx, n, who, "Encrypt", AWSMessage{KeyID: key, Plaintext: c.plaintext})
@@ -272,7 +275,7 @@ func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 
 func (r *run) decryptionResult(n *node, c ciphertext, got []byte, refusal error) check.Decryption {
 	d := check.Decryption{EncryptedAt: c.createdAt, At: r.now(), Node: n.name, Key: c.key,
-		KeyPredatesBackups: c.keyPredatesBackups}
+		KeyPredatesBackups: c.keyPredatesBackups, EncryptedBy: c.node}
 	if !bytes.Equal(got, c.plaintext) {
 		d.WrongResult = fmt.Sprintf("%q, %v", got, refusal)
 	}

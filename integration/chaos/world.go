@@ -35,6 +35,8 @@ type Link struct {
 	Cut   bool          // whether all packets are dropped
 	Delay time.Duration // maximum extra delay per packet, which lets connections overtake each other
 	Loss  int           // percentage of packets that are dropped
+
+	Latency time.Duration // added to every packet; it is the distance between two sites, and no fault
 }
 
 // Machine runs one node.

@@ -17,6 +17,8 @@ const (
 	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
 	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
+	Takeover     Rule = "takeover"     // no site takes over beside a leader, by a drill, or without the shares
+	Serves       Rule = "serves"       // a site serves for as long as was promised, and no longer
 	// every call that got a response has an audit record, or is counted in a summary record
 	Audited   Rule = "audited"
 	Agreement Rule = "agreement" // nodes at the same index have the same digest
@@ -42,6 +44,8 @@ func (h *History) Check() []Violation {
 		{Kept, h.findDestroyedKey()},
 		{Linearizable, cmp.Or(disordered, h.Misreport)},
 		{Revocation, h.findUseAfterRevocation()},
+		{Takeover, h.WrongTakeover},
+		{Serves, h.findNeglectedDuty()},
 		{Audited, h.findUnauditedCall()},
 		{Agreement, h.findDigestMismatch()},
 		{Level, h.findEarlyLevel()},
@@ -51,7 +55,7 @@ func (h *History) Check() []Violation {
 
 func (h *History) findFailedDecryption() string {
 	for _, d := range h.Decryptions {
-		if d.WrongResult != "" && (d.KeyPredatesBackups || !h.rolledBack(d.EncryptedAt, d.At)) {
+		if d.WrongResult != "" && (d.KeyPredatesBackups || !h.rolledBack(d.EncryptedAt, d.At) && !h.inOtherHistory(d)) {
 			return fmt.Sprintf("at %.4f %s answers for a ciphertext of %.4f: %s", d.At.Seconds(), d.Node,
 				d.EncryptedAt.Seconds(), d.WrongResult)
 		}

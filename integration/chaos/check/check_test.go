@@ -7,7 +7,7 @@ import (
 )
 
 // ops parses operations that last one millisecond each, in the format "SECOND VERB [VALUE]
-// [unknown|failed|refused|final|all|bound]...; ...".
+// [unknown|failed|refused|final|all|bound|site|repeated|old|new]...; ...". The last two are nodes.
 func ops(text string) (all []Op) {
 	for one := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(one)
@@ -21,6 +21,12 @@ func ops(text string) (all []Op) {
 				o.Final = true
 			case "all":
 				o.WaitAll = true
+			case "old", "new":
+				o.Node = word
+			case "repeated":
+				o.Repeated = true
+			case "site":
+				o.Object = SiteBound("west")
 			case "bound":
 				o.Object = Bound
 			default:

@@ -22,6 +22,14 @@ type History struct {
 	Disasters        []Disaster
 	FinalDecryptions []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
 
+	Sites         map[string]string        // the site of each node
+	KeysCreated   map[string]time.Duration // when each key was acknowledged, except the keys that the run began with
+	Failovers     []Failover               // in order
+	Duties        []Duty
+	Probes        []Attempt // decryptions of a ciphertext whose key every node has
+	Outages       []Attempt // calls of users that a cluster with sites could not serve
+	WrongTakeover string    // a failover that took place although it had to be refused, or ""
+
 	UpgradedAt   time.Duration // when the last member first ran the new release
 	LevelTakenAt time.Duration // when a node first reported the new format level; 0 if none did
 
@@ -42,6 +50,7 @@ type Op struct {
 	Node       string // the node that got the last attempt
 	WaitAll    bool   // whether the response confirmed that every node honors the change
 	Final      bool   // whether this is a read made after all faults had ended
+	Repeated   bool   // whether an attempt before the last had an unknown outcome
 }
 
 func (o Op) String() string {
@@ -93,7 +102,7 @@ const (
 // Decryption is the result of asking a node to decrypt a ciphertext that the cluster had returned.
 type Decryption struct {
 	EncryptedAt, At    time.Duration
-	Node               string
+	EncryptedBy, Node  string
 	Key                string
 	KeyPredatesBackups bool   // whether the key version is older than every backup
 	WrongResult        string // the result received instead of the plaintext; "" if decryption succeeded

@@ -80,11 +80,11 @@ func linearizable(ops []Op) bool {
 	}, history)
 }
 
-// objects returns, for each object, the operations that may have changed it or that observed it, ordered by start time.
-func (h *History) objects() map[string][]Op {
+// byObject returns, for each object, the operations that may have changed it or that observed it, by start time.
+func byObject(history []Op) map[string][]Op {
 	all := map[string][]Op{}
 	var common []Op
-	for _, o := range h.Ops {
+	for _, o := range history {
 		switch {
 		case o.Outcome == Failed, o.Verb == Use, o.Outcome == Unknown && (o.Verb == Read || o.Verb == Backup):
 		case o.Verb == Backup, o.Verb == Restore, o.Verb == Merge:
@@ -104,7 +104,7 @@ func (h *History) objects() map[string][]Op {
 // The first result describes an object whose final value contradicts its writes, even if all earlier reads are ignored.
 // The second describes any other contradiction.
 func (h *History) checkOrder() (lost, disordered string) {
-	objects := h.objects()
+	objects := byObject(h.unforked())
 	for _, name := range slices.Sorted(maps.Keys(objects)) {
 		ops := objects[name]
 		if linearizable(ops) {

@@ -2,18 +2,19 @@ package check
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
 
-// defaultBound is the revocation bound until an operator sets another. No run sets a longer bound.
+// defaultBound is the revocation bound until an operator sets another. No run sets a longer one, except for sites.
 const defaultBound = time.Minute
 
 // findUseAfterRevocation describes a successful use of a revoked permission, or returns "" if there is none. A use
 // counts only if it began after the revocationDeadline. It is ignored if the permission may have been granted again or
 // restored.
 func (h *History) findUseAfterRevocation() string {
-	objects := h.objects()
+	objects := byObject(h.Ops)
 	for _, use := range h.Ops {
 		if use.Verb != Use || use.Outcome != Done {
 			continue
@@ -26,7 +27,10 @@ func (h *History) findUseAfterRevocation() string {
 			regranted := slices.ContainsFunc(right, func(o Op) bool {
 				return (o.Verb == Restore || o.Verb == Write && o.Value == Granted) && o.latest() >= revoked.Begin && o.Begin <= use.End
 			})
-			if from := revocationDeadline(revoked, objects[Bound]); !regranted && use.Begin > from {
+			if regranted || h.separated(revoked, use) {
+				continue
+			}
+			if from := h.RevocationDeadline(revoked, use.Node); use.Begin > from {
 				return fmt.Sprintf("a revocation that binds from %.4f on is not honoured:\n  %v\n  %v", from.Seconds(), revoked, use)
 			}
 		}
@@ -37,8 +41,8 @@ func (h *History) findUseAfterRevocation() string {
 // revocationDeadline returns the time from which every node must honor a revocation. That is when the last lease from
 // before the revocation ends. The parameter bounds lists the operations that changed the revocation bound. A lower
 // bound shortens a node's lease only once the node learns of the change. The old bound therefore still counts, unless
-// the operator used wait=all.
-func revocationDeadline(revoked Op, bounds []Op) time.Duration {
+// the operator used wait=all. Where no bound is set, a lease ends by fallbackEnd.
+func revocationDeadline(revoked Op, bounds []Op, fallbackEnd time.Duration) time.Duration {
 	from := revoked.End
 	if revoked.WaitAll {
 		return from
@@ -53,6 +57,9 @@ func revocationDeadline(revoked Op, bounds []Op) time.Duration {
 		}
 		lease += lease / 1000 // Allow for a clock that runs slow.
 		end := revoked.End + lease
+		if err != nil {
+			end = min(end, fallbackEnd)
+		}
 		for _, next := range bounds {
 			switch {
 			case next.Verb != Write || next.Outcome != Done || next.Begin <= set.latest() || next.End > revoked.Begin:
@@ -67,13 +74,26 @@ func revocationDeadline(revoked Op, bounds []Op) time.Duration {
 	return from
 }
 
-// RevocationDeadline returns the time from which every node must honor a revocation, according to the history so far.
-func (h *History) RevocationDeadline(revoked Op) time.Duration {
-	var bounds []Op
-	for _, o := range h.Ops {
-		if o.Outcome != Failed && (o.Object == Bound || o.Verb == Restore) {
-			bounds = append(bounds, o)
-		}
+// RevocationDeadline returns the time from which a node must honor a revocation, according to the history so far.
+func (h *History) RevocationDeadline(revoked Op, node string) time.Duration {
+	from := revocationDeadline(revoked, h.changesOfBound(Bound), math.MaxInt64)
+	if site := h.Sites[node]; site != "" {
+		return revocationDeadline(revoked, h.changesOfBound(SiteBound(site)), from)
 	}
-	return revocationDeadline(revoked, bounds)
+	return from
+}
+
+func (h *History) changesOfBound(object string) (changes []Op) {
+	for _, o := range h.Ops {
+		if o.Outcome == Failed || o.Object != object && o.Verb != Restore {
+			continue
+		}
+		for _, f := range h.Failovers {
+			if o.End > f.CompleteAt && o.Begin < f.Retired { // Only one of the two histories may have the change.
+				o.Outcome = Unknown
+			}
+		}
+		changes = append(changes, o)
+	}
+	return changes
 }

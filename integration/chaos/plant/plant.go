@@ -25,6 +25,7 @@ type Bug struct {
 	// Careless restricts the runs to schedules in which the operator makes mistakes, because no other schedule can
 	// reveal the bug.
 	Careless bool
+	Sites    bool // restricts the runs to schedules with sites
 	edits    []edit
 }
 

@@ -167,7 +167,8 @@ func (w *World) Link(from, to int, l chaos.Link) error {
 	if l.Cut {
 		l.Loss = 100
 	}
-	return w.network.Link(w.machines[from].host, w.machines[to].host, netns.Link{Loss: l.Loss, Jitter: l.Delay})
+	return w.network.Link(w.machines[from].host, w.machines[to].host,
+		netns.Link{Loss: l.Loss, Delay: l.Latency, Jitter: l.Delay})
 }
 
 // Dial implements chaos.World.

@@ -30,6 +30,8 @@ type Link struct {
 	Cut   bool
 	Delay time.Duration // maximum additional delay
 	Loss  int           // percentage of packets that are lost
+
+	Latency time.Duration // added to every packet
 }
 
 type host struct {
@@ -70,7 +72,7 @@ func (n *Network) direction(from, to string) *direction {
 
 // travelTime returns how long a packet takes, including retransmissions.
 func (n *Network) travelTime(w *direction) time.Duration {
-	d := 200*time.Microsecond + time.Duration(n.rng.Int64N(int64(800*time.Microsecond+w.Delay)))
+	d := w.Latency + 200*time.Microsecond + time.Duration(n.rng.Int64N(int64(800*time.Microsecond+w.Delay)))
 	for again := retransmitTimeout; w.Loss > 0 && again < time.Minute && n.rng.IntN(100) < w.Loss; again *= 2 {
 		d += again
 	}

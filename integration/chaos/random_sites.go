@@ -1,0 +1,171 @@
+package chaos
+
+import (
+	"slices"
+	"time"
+)
+
+// Sites generates a schedule for a cluster that spans two or three sites.
+func Sites(seed uint64) Schedule {
+	a := &siteBuilder{scheduleBuilder: scheduleBuilder{Rand: newRand(seed, 8)}}
+	// Small clusters are more frequent, because they cost less.
+	layout := pick(a.Rand, "1+1r", "1+2r", "1+2r", "1+2r", "1+3r", "3+1r", "3+2r", "3+2r", "3+3r",
+		"1+1+1", "1+1+1", "2+2+1")
+	all := places(layout)
+	for i, p := range all {
+		if i == 0 || p.site != all[i-1].site {
+			a.sites = append(a.sites, nil)
+		}
+		a.sites[len(a.sites)-1] = append(a.sites[len(a.sites)-1], i+1)
+	}
+	a.nodes = len(all)
+	a.addNow("distance", 0, pick(a.Rand, 2, 30, 30, 100, 100))
+	stories := []func(){a.cutOff, a.cutOff, a.cutOff, a.plannedSwitch, a.plannedSwitch, a.troubledSwitch,
+		a.needlessFailover, a.takeover, a.takeover, a.takeover, a.takeover, a.takeover}
+	if len(a.sites) == 3 {
+		a.Shuffle(3, func(i, j int) { a.sites[i], a.sites[j] = a.sites[j], a.sites[i] })
+		pick(a.Rand, a.loseOneOfThree, pick(a.Rand, stories...))()
+	} else {
+		a.addNow("find-leader", 0, 0)
+		pick(a.Rand, stories...)()
+	}
+	a.sometimes(10, func() {
+		a.addNow("mend", 0, 0)
+		pick(a.Rand, stories...)()
+	})
+	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+}
+
+type siteBuilder struct {
+	scheduleBuilder
+	sites [][]int // the nodes of each site; the first site has votes, and the second has no majority
+}
+
+const week = 7 * 24 * 3600 * 1000 // in milliseconds
+
+func (a *siteBuilder) near() int { return pick(a.Rand, a.sites[0]...) }
+func (a *siteBuilder) far() int  { return pick(a.Rand, a.sites[1]...) }
+func (a *siteBuilder) swap()     { a.sites[0], a.sites[1] = a.sites[1], a.sites[0] }
+
+func (a *siteBuilder) addNow(action string, node, amount int) {
+	a.steps = append(a.steps, Step{a.now, action, node, amount})
+}
+
+func (a *siteBuilder) restart(node int) {
+	a.addSoon(pick(a.Rand, "stop", "kill", "power-cut"), node)
+	a.add("start", node)
+}
+
+// trouble adds a short fault. Clocks do not jump, because the checker relies on the time that a failover reports.
+func (a *siteBuilder) trouble() {
+	node := a.anyNode()
+	fault := pick(a.Rand, [2]string{pick(a.Rand, shutdownActions...), "start"}, [2]string{"kill", "start"},
+		[2]string{"freeze", "thaw"}, [2]string{pick(a.Rand, "cut", "deafen", "mute"), "heal"},
+		[2]string{pick(a.Rand, "disk-slow", "disk-hang", "disk-full"), "disk-repair"}, [2]string{"seal", "reset"})
+	a.add(fault[0], node)
+	a.wait(1500)
+	a.add(fault[1], node)
+}
+
+// cutOff cuts the second site off, for less or more than its bound. Meanwhile the bound and the leader may change.
+func (a *siteBuilder) cutOff() {
+	if bound := pick(a.Rand, 0, 2000, 5000, 5000, week); bound > 0 {
+		a.addNow("site-bound", a.far(), bound)
+	}
+	a.sometimes(6, a.trouble)
+	a.addSoon("cut-site", a.far())
+	end := a.now + pick[time.Duration](a.Rand, 1000, 3500, 5500, 7000)*time.Millisecond
+	a.sometimes(2, func() { a.add("site-bound", a.far(), pick(a.Rand, 0, 1000, 1000, week)) })
+	a.sometimes(8, func() { a.add("bound", 0, 1000) })
+	a.sometimes(3, func() { a.restart(a.sites[0][0]) })
+	a.sometimes(4, func() { a.add("transfer", a.near()) })
+	a.sometimes(8, func() { a.restart(a.far()) })
+	a.now = max(a.now, end)
+	a.addSoon("return-site", a.far())
+}
+
+func (a *siteBuilder) loseOneOfThree() {
+	for _, site := range a.sites[:1+a.IntN(2)] {
+		a.addNow("rotations", site[0], 3)
+		a.addSoon(pick(a.Rand, "lose-site", "cut-site"), site[0])
+		a.wait(3000)
+		a.addNow("mend", 0, 0)
+	}
+}
+
+func (a *siteBuilder) plannedSwitch() {
+	for range pick(a.Rand, 1, 1, 2) {
+		a.add(pick(a.Rand, "switchover", "switchover", "switchover-twice"), a.far())
+		a.swap()
+	}
+}
+
+func (a *siteBuilder) troubledSwitch() {
+	if a.IntN(2) == 0 {
+		a.add(a.actionWithMistake("switchover", twice), a.far(), pick(a.Rand, 0, 300, 2500))
+		return
+	}
+	a.add("begin-switchover", a.far())
+	pick(a.Rand, a.trouble, func() { a.add("begin-switchover", a.near()) }, func() {
+		a.add(pick(a.Rand, "cut-site", "lose-site"), a.anyNode())
+		a.wait(2500)
+	})()
+}
+
+func (a *siteBuilder) needlessFailover() {
+	a.sometimes(2, func() { a.addSoon("drill", a.far()) })
+	if len(a.sites[1]) > 1 && a.IntN(3) > 0 {
+		a.addSoon("failover-out-of-order", a.far(), pick(a.Rand, 0, 2500))
+	} else {
+		a.addSoon("failover-for-drill", a.far())
+	}
+}
+
+// takeover strands the second site in the middle of rotations, and lets it take over. The other sites are lost, or go on
+// writing.
+func (a *siteBuilder) takeover() {
+	a.sometimes(2, func() {
+		a.addNow("site-bound", a.far(), week)
+		a.now += 1500 * time.Millisecond // The rotations must not be over before the leases are renewed.
+	})
+	a.sometimes(4, func() { a.addNow("away-after", 0, 3000) })
+	a.sometimes(4, func() { a.addNow("acknowledge-sites", 0, 0) })
+	a.sometimes(6, func() { a.addNow("new-key", 0, 0); a.changeKeys() })
+	a.sometimes(5, a.trouble)
+	a.addSoon("rotations", a.near(), 5)
+	if a.IntN(2) == 0 {
+		a.addSoon("cut-site", a.far())
+	} else {
+		for _, site := range slices.Concat(a.sites[:1], a.sites[2:]) {
+			a.addSoon("lose-site", site[0])
+		}
+	}
+	asked := a.far()
+	a.sometimes(4, func() { a.restart(a.far()) })
+	a.sometimes(8, func() { a.addSoon("seal", a.far()) })
+	if absent := a.far(); absent != asked && a.IntN(5) == 0 {
+		a.addSoon("kill", absent)
+	}
+	a.sometimes(3, func() { a.addSoon(pick(a.Rand, "drill", "failover-wrong-shares", "failover-wrong-site"), asked) })
+	how := pick(a.Rand, "", "", "-twice", "-at-two-nodes", "-interrupted", "-interrupted")
+	if how == "-interrupted" {
+		a.waitAtLeast(1000) // Otherwise nearly every interruption would hit the wait for a leader.
+	}
+	a.add("failover"+how, asked)
+	a.swap()
+	a.wayBack()
+}
+
+func (a *siteBuilder) wayBack() {
+	a.sometimes(2, func() { a.addNow("rotations", a.near(), 2) })
+	a.sometimes(5, func() { a.restart(a.near()) })
+	a.sometimes(5, func() { // The power returns before the link.
+		for _, node := range a.sites[1] {
+			a.addSoon("start", node)
+		}
+		a.waitAtLeast(1000)
+	})
+	a.add(pick(a.Rand, "mend", "mend", "rebuild"), 0)
+	a.sometimes(3, func() { a.addSoon(pick(a.Rand, "merge", "merge-twice"), a.anyNode()) })
+	a.sometimes(3, func() { a.addSoon("switchover", a.far()); a.swap() })
+}
