@@ -6,7 +6,7 @@ import (
 )
 
 func TestBoundsOfSites(t *testing.T) {
-	const start = "0 write 2s bound all; 1 write 9s site all; 2 write granted;"
+	const start = "0.5 write 2s bound all; 1 write 9s site all; 2 write granted;"
 	for text, want := range map[string]Rule{
 		"3 write; 11.9 use new":                          "",
 		"3 write; 12.1 use new":                          Revocation,

@@ -4,6 +4,7 @@ package processes
 
 import (
 	"io"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,13 +14,18 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
-func TestSchedules(t *testing.T) {
+func buildPrograms(t *testing.T) Programs {
 	trial, err := New(Programs{}, 1, io.Discard) // If the test must be skipped, skip it before building anything.
 	must(t, err)
 	must(t, trial.Close())
 	testcluster.Release(t, testcluster.Release1) // skips the test if the git history is missing
 	programs, err := Build(t.TempDir())
 	must(t, err)
+	return programs
+}
+
+func TestSchedules(t *testing.T) {
+	programs := buildPrograms(t)
 	var all sync.WaitGroup // t.Parallel would run only one schedule per core, but the schedules mostly wait.
 	var byBoto atomic.Int64
 	for seed, action := range map[uint64]string{6: "upgrade", 9: "empty", 11: "restore"} {
@@ -37,5 +43,28 @@ func TestSchedules(t *testing.T) {
 	}
 	if all.Wait(); byBoto.Load() == 0 {
 		t.Error("no call of boto3 succeeded")
+	}
+}
+
+// The schedules run one after the other, because a switchover must lose no call, and needs the processor for that.
+func TestSites(t *testing.T) {
+	programs := buildPrograms(t)
+	for name, events := range map[string][]string{
+		"both-write":     {"site tried-within-bound", "site failed-over", "site fenced", "site switched-over"},
+		"cut-past-bound": {"site tried-within-bound", "site tried-past-bound", "slip failover-out-of-order"},
+		"one-of-three":   {"site outlived-by-majority"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			text, err := os.ReadFile("../simulated/testdata/sites-" + name + ".txt")
+			must(t, err)
+			s, err := chaos.Parse(string(text))
+			must(t, err)
+			var trace chaos.Trace
+			result, err := Run(programs, s, &trace)
+			missing := slices.DeleteFunc(events, func(event string) bool { return result.Counts[event] > 0 })
+			if err != nil || len(result.Violations)+len(missing) > 0 {
+				t.Errorf("%s\n%v %v; did not happen: %q", &trace, result.Violations, err, missing)
+			}
+		})
 	}
 }

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// Each schedule in testdata reproduces a past failure.
+// Each schedule in testdata reproduces a past failure, or is a basic scenario with sites.
 func TestKeptSchedules(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	if len(files) == 0 {
