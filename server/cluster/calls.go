@@ -124,6 +124,7 @@ func (n *Node) register() {
 	rpc.Handle(n.transport, methodPropose, membersOnly(n, n.proposer.Serve))
 	rpc.Handle(n.transport, methodOpened, membersOnly(n, n.awaitOpenedLocally))
 	rpc.Handle(n.transport, methodAwait, membersOnly(n, n.allMembers.serve))
+	n.registerArrivals()
 	rpc.Handle(n.transport, methodMembers, membersOnly(n, n.serveMembers))
 	rpc.Handle(n.transport, methodRemovalNotice, n.serveRemovalNotice)
 	rpc.Handle(n.transport, methodAdmin, membersOnly(n, n.serveAdmin))
