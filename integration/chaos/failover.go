@@ -243,8 +243,8 @@ func rebuild(r *run, _ *node, _ int) error {
 	return r.healAll()
 }
 
-// retire stops the nodes that were left behind, and moves their directories aside for a merge. It ends all faults. Before
-// any merge can hide a loss, a survivor is asked for every ciphertext of the keys that are rotated or new.
+// retire stops the nodes that were left behind, and moves their directories aside for a merge. It ends all faults.
+// Before any merge can hide a loss, a survivor is asked for every ciphertext of the keys that are rotated or new.
 func (r *run) retire(old []*node) (err error) {
 	survivor := where(r.members(), func(n *node) bool { return !n.leftBehind })[0]
 	for _, n := range old {

@@ -121,13 +121,10 @@ func (a *siteBuilder) needlessFailover() {
 	}
 }
 
-// takeover strands the second site in the middle of rotations, and lets it take over. The other sites are lost, or go on
-// writing.
+// takeover strands the second site in the middle of rotations, and lets it take over. The other sites are lost, or go
+// on writing.
 func (a *siteBuilder) takeover() {
-	a.sometimes(2, func() {
-		a.addNow("site-bound", a.far(), week)
-		a.now += 1500 * time.Millisecond // The rotations must not be over before the leases are renewed.
-	})
+	a.sometimes(2, func() { a.addNow("site-bound", a.far(), week) })
 	a.sometimes(4, func() { a.addNow("away-after", 0, 3000) })
 	a.sometimes(4, func() { a.addNow("acknowledge-sites", 0, 0) })
 	a.sometimes(6, func() { a.addNow("new-key", 0, 0); a.changeKeys() })

@@ -45,9 +45,8 @@ type siteState struct {
 	// voting lists the sites that may have the votes, where "" stands for the nodes that were configured as voters. It
 	// has one entry unless a switchover may be in progress.
 	voting []string
-	// bounds has the bound of each site whose nodes are known to have it. Their leases last that long from renewedAt on.
-	bounds    map[string]time.Duration
-	renewedAt time.Duration
+	// bounds has the bound of each site whose nodes are known to have it.
+	bounds map[string]time.Duration
 
 	awayAfter         time.Duration
 	acknowledgesAtTwo bool
@@ -151,7 +150,7 @@ func setSiteBound(r *run, n *node, ms int) error {
 	}
 	err := set(context.Background())
 	if err == nil && op.WaitAll && ms > 0 {
-		r.sites.bounds[n.site], r.sites.renewedAt = bound, r.now()+check.ReportAge
+		r.sites.bounds[n.site] = bound
 	}
 	return err
 }
@@ -170,7 +169,7 @@ func (r *run) putSetting(name, value string) error {
 
 func setAwayAfter(r *run, _ *node, ms int) error {
 	after := time.Duration(ms) * time.Millisecond
-	err := r.putSetting("site_away_after", after.String())
+	err := r.putSetting(kms.SettingSiteAwayAfter, after.String())
 	if err == nil {
 		r.sites.awayAfter = after
 	}
@@ -178,7 +177,7 @@ func setAwayAfter(r *run, _ *node, ms int) error {
 }
 
 func acknowledgeAtTwoSites(r *run, _ *node, _ int) error {
-	if err := r.putSetting("acknowledge_sites", "2"); err != nil {
+	if err := r.putSetting(kms.SettingAcknowledgeSites, "2"); err != nil {
 		return err
 	}
 	r.sites.acknowledgesAtTwo = true
@@ -205,12 +204,9 @@ func loseSite(r *run, n *node, _ int) error {
 	return r.isolate(n.site, here)
 }
 
-// isolate cuts a site off, and cuts the power of the nodes in dead. If there is no other fault, sites without a majority
+// isolate cuts a site off, and cuts the power of the nodes in dead. With no other fault, sites without a majority
 // must serve for their bounds, and a majority must go on without a person.
 func (r *run) isolate(site string, dead []*node) error {
-	if err := r.runFor(r.sites.renewedAt - r.now()); err != nil {
-		return err
-	}
 	begin, calm := r.now(), r.sites.calm
 	r.sites.calm = false
 	for _, n := range dead {

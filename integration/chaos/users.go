@@ -199,9 +199,13 @@ func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 	return u.callOnce(n, &op, func(o ...client.Option) error {
 		switch op.Object {
 		case rotations:
-			a, err := c.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: u.key}, o...)
+			q, original := &kms.ListKeyRotationsRequest{KeyID: u.key}, 0
+			if u.hasSites() { // Only the full list has the versions that wait for a site.
+				q.IncludeKeyMaterial, original = "ALL_KEY_MATERIAL", 1
+			}
+			a, err := c.ListKeyRotations(ctx, q, o...)
 			if err == nil {
-				op.Value = check.Count(len(a.Rotations))
+				op.Value = check.Count(len(a.Rotations) - original)
 			}
 			return err
 		case alias:

@@ -81,7 +81,7 @@ var Bugs = []Bug{
 	// A lease can only be extended. It is not shortened by a lower bound, by reporting that bound, or by the next
 	// lease.
 	{Name: "lease-outlives-bound", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/cluster/lease.go", "min(l.bound, n.cfg.RevocationBound())",
+		{"server/cluster/lease.go", "min(l.bound, n.Bound())",
 			"func() time.Duration { if BUG { return l.bound }; return OLD }()"},
 		{"server/cluster/lease.go", "l.bound > bound", "!BUG && OLD"},
 		{"server/cluster/lease.go", "p.sentAt > old.requestedAt",
@@ -117,4 +117,19 @@ var Bugs = []Bug{
 		edits: []edit{
 			{"server/cluster/majority.go", "n.followsLeader(ctx, g, s)", "BUG || OLD"},
 		}},
+	// Only the node that is asked for a failover checks that it hears no leader.
+	{Name: "takeover-beside-leader", Rules: []check.Rule{check.Takeover}, Sites: true, edits: []edit{
+		{"server/cluster/survey.go", "n.isQuiet(r.Silence)", "OLD || BUG && r.Name != n.name"},
+		{"server/cluster/failover.go", "q.Log.LastIndex != n.raft.Position().LastIndex", "!BUG && OLD"},
+		{"server/cluster/failover.go", "if !n.isQuiet(", "if !BUG && !n.isQuiet("},
+		{"server/cluster/failover.go", "\t!n.isQuiet(", "!BUG && OLD"},
+	}},
+	// A rotated version is put to use as soon as any site has it.
+	{Name: "used-before-arrival", Rules: []check.Rule{check.Decrypts}, Sites: true, edits: []edit{
+		{"service/keys/arrival.go", "site.Away < s.awayAfter", "OLD && !BUG"},
+	}},
+	// A new leader assumes that the lease of a node which it has not heard from lasts only for revocation_bound.
+	{Name: "site-lease-forgotten", Rules: []check.Rule{check.Revocation}, Sites: true, edits: []edit{
+		{"server/cluster/holders.go", "bound := longest(h.site)", "OLD; if BUG { bound = common }"},
+	}},
 }
