@@ -16,6 +16,7 @@ import (
 )
 
 const (
+	surveyTime    = 2 * time.Second  // A failover waits this long for nodes that do not respond.
 	takeoverLimit = time.Minute      // Changes must be possible this long after the command.
 	fenceLimit    = 15 * time.Second // A node that was left behind must refuse this long after the links are back.
 )
@@ -184,6 +185,7 @@ func (t *takeover) repeat(ctx context.Context) error {
 	n := pick(t.rng, t.survivors...)
 	err := t.at(n)(ctx, t.withCorrectShares)
 	if codeOf(err) == kms.CodeConflict && t.users.touch(ctx, n) == nil {
+		t.count("site failed-over-unanswered")
 		return nil
 	}
 	return err

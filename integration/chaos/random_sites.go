@@ -146,7 +146,7 @@ func (a *siteBuilder) takeover() {
 	a.sometimes(3, func() { a.addSoon(pick(a.Rand, "drill", "failover-wrong-shares", "failover-wrong-site"), asked) })
 	how := pick(a.Rand, "", "", "-twice", "-at-two-nodes", "-interrupted", "-interrupted")
 	if how == "-interrupted" {
-		a.waitAtLeast(1000) // Otherwise nearly every interruption would hit the wait for a leader.
+		a.now += 2 * time.Second // Otherwise nearly every interruption would hit the wait for a leader.
 	}
 	a.add("failover"+how, asked)
 	a.swap()

@@ -61,7 +61,7 @@ func init() {
 // at a random time within that duration.
 var commandDurations = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
 	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond,
-	"switchover": 30 * time.Millisecond, "failover": 2 * time.Second}
+	"switchover": 30 * time.Millisecond}
 
 // shareHolders stands for the people who hold key shares. It passes their shares to the callback.
 type shareHolders func(call func([]kms.SensitiveString) error) error
@@ -114,6 +114,9 @@ func (r *run) perform(ceremony string, how mistake, n *node, do command) (calls 
 		came = calls[0] != nil && wasDecided(calls[0])
 	case interrupted:
 		moment := time.Duration(r.rng.Int64N(int64(cmp.Or(commandDurations[ceremony], 4*time.Millisecond))))
+		if ceremony == "failover" { // It changes nothing until it has waited for the lost nodes.
+			moment = surveyTime + moment*pick[time.Duration](r.rng, -100, 1, 1, 3, 100)
+		}
 		done := make(chan error, 1)
 		go func() { done <- do(ctx, r.withCorrectShares) }()
 		time.Sleep(moment)
