@@ -160,3 +160,15 @@ func TestWhatExcusesALostKey(t *testing.T) {
 		judge(t, name, c.History, c.want)
 	}
 }
+
+// Without the reductions, this test would try 2^60 orders.
+func TestManyUnknownOutcomes(t *testing.T) {
+	adds, writes := strings.Repeat("1 add unknown;", 60), ""
+	for i := range 60 {
+		writes += "1 write " + Count(i+1) + " unknown;"
+	}
+	judge(t, "some adds", History{Ops: ops(adds + "2 read 3; 3 read 60")}, "")
+	judge(t, "too many adds", History{Ops: ops(adds + "2 read 61")}, Linearizable)
+	judge(t, "some writes", History{Ops: ops(writes + "2 read; 3 read 9; 4 read 2")}, "")
+	judge(t, "one write twice", History{Ops: ops(writes + "2 read 9; 3 read 2; 4 read 9")}, Linearizable)
+}

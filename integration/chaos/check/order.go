@@ -20,6 +20,8 @@ type object struct {
 	saved  string // a line "NAME=VALUE" for each backup
 	added  int    // number of Adds so far, including those that a restore has undone
 	merged bool   // whether a Merge has happened; the count may then be anywhere in [value, added]
+
+	taken [8]int // for each queue, the number of its operations that have taken effect; see queued
 }
 
 // step reports whether o's outcome is possible in state s, and returns the next state.
@@ -70,13 +72,13 @@ func (o Op) latest() time.Duration {
 }
 
 func linearizable(ops []Op) bool {
-	history := make([]porcupine.Operation, len(ops))
-	for i, o := range ops {
-		history[i] = porcupine.Operation{Input: o, Call: int64(o.Begin), Return: int64(o.latest())}
+	var history []porcupine.Operation
+	for _, o := range enqueue(withoutUnseenWrites(ops)) {
+		history = append(history, porcupine.Operation{Input: o, Call: int64(o.Begin), Return: int64(o.latest())})
 	}
 	return porcupine.CheckOperations(porcupine.Model{
 		Init: func() any { return object{} },
-		Step: func(s, o, _ any) (bool, any) { return s.(object).step(o.(Op)) },
+		Step: func(s, o, _ any) (bool, any) { return s.(object).stepInTurn(o.(queued)) },
 	}, history)
 }
 
