@@ -1541,3 +1541,51 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 61m
         exp_samples: []
+  - name: LockstepKeyVersionsWait fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_key_versions_waiting{job="lockstep",instance="a"}'
+        values: '2x120'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyVersionsWait"}'
+            value: 1
+  - name: LockstepKeyVersionsWait is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_key_versions_waiting{job="lockstep",instance="a"}'
+        values: '0x60 2x60'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+  - name: LockstepKeyVersionUsedWithoutSite fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_key_versions_without_site_total{job="lockstep",instance="a"}'
+        values: '0x60 1x60'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyVersionUsedWithoutSite"}'
+            value: 1
+  - name: LockstepKeyVersionUsedWithoutSite is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_key_versions_without_site_total{job="lockstep",instance="a"}'
+        values: '3x120'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
