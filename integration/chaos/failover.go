@@ -144,7 +144,6 @@ func (r *run) takeOver(n *node, how mistake) error {
 	if err == nil {
 		err = r.awaitChange("changing after the failover", n)
 	}
-	r.withLock(func(h *check.History) { h.Failovers[t.fork].End = r.now() })
 	if r.count("site failed-over"); err == nil && r.now()-begin > takeoverLimit {
 		return fmt.Errorf("changes were possible only after %v", r.now()-begin)
 	}

@@ -16,7 +16,7 @@ func SiteBound(site string) string { return "bound of site " + site }
 // Failover is a fork of the cluster's history. The survivors continue a prefix of the old history, and the nodes that
 // are left behind may continue all of it.
 type Failover struct {
-	Begin, End time.Duration // of the operator's commands
+	Begin      time.Duration // the operator's first command; the site has been cut off since before it
 	CompleteAt time.Duration // The prefix has every change that was acknowledged before this time.
 	LeftBehind []string
 	Retired    time.Duration // when the nodes that were left behind gave up their directories
@@ -51,20 +51,19 @@ func (h *History) unforked() []Op {
 	ops := h.Ops
 	for i, f := range slices.Backward(h.Failovers) {
 		name, turn := fmt.Sprint("failover ", i+1), f.Begin+forkShift/2
-		next := []Op{{Verb: Backup, Value: name, Outcome: Done, Begin: f.CompleteAt, End: f.End},
+		next := []Op{{Verb: Backup, Value: name, Outcome: Done, Begin: f.CompleteAt, End: f.Begin},
 			{Verb: Restore, Value: name, Outcome: Done, Begin: turn, End: turn}}
 		for _, o := range ops {
 			if o.Verb == Write && o.Outcome == Refused && o.End >= f.Begin {
 				continue // The caller named a grant of the other history.
 			}
-			forked := o.End >= f.Begin && o.Begin <= f.Retired
-			if forked && o.Repeated { // Each history may have applied one attempt.
+			if o.Repeated && o.End >= f.Begin && o.Begin <= f.Retired { // Each history may have applied one attempt.
 				earlier := o
 				earlier.Outcome, earlier.Repeated = Unknown, false
 				next = append(next, earlier)
 			}
 			if f.inNew(o.Node, o.End) {
-				if o.End += forkShift; o.Begin > f.End && !(forked && o.Outcome == Unknown) {
+				if o.End += forkShift; o.Begin > f.Begin {
 					o.Begin += forkShift
 				}
 			}

@@ -21,7 +21,7 @@ func TestBoundsOfSites(t *testing.T) {
 	}
 }
 
-var fork = Failover{CompleteAt: 10 * time.Second, Begin: 20 * time.Second, End: 21 * time.Second,
+var fork = Failover{CompleteAt: 10 * time.Second, Begin: 20 * time.Second,
 	Retired: 30 * time.Second, LeftBehind: []string{"old"}, WholeSite: true, AwayAfter: time.Hour}
 
 func TestTwoHistories(t *testing.T) {
