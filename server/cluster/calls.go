@@ -103,6 +103,7 @@ func callLeader[T any](ctx context.Context, n *Node, leader, method string, requ
 // register installs the RPC handlers. Raft must already be running.
 func (n *Node) register() {
 	n.registerLevels()
+	n.registerArrivals()
 	n.registerSites()
 	rpc.Handle(n.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) {
 		return n.status(), nil
@@ -124,7 +125,6 @@ func (n *Node) register() {
 	rpc.Handle(n.transport, methodPropose, membersOnly(n, n.proposer.Serve))
 	rpc.Handle(n.transport, methodOpened, membersOnly(n, n.awaitOpenedLocally))
 	rpc.Handle(n.transport, methodAwait, membersOnly(n, n.allMembers.serve))
-	n.registerArrivals()
 	rpc.Handle(n.transport, methodMembers, membersOnly(n, n.serveMembers))
 	rpc.Handle(n.transport, methodRemovalNotice, n.serveRemovalNotice)
 	rpc.Handle(n.transport, methodAdmin, membersOnly(n, n.serveAdmin))
