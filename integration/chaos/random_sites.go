@@ -69,7 +69,7 @@ func (a *siteBuilder) trouble() {
 
 // cutOff cuts the second site off, for less or more than its bound. Meanwhile the bound and the leader may change.
 func (a *siteBuilder) cutOff() {
-	if bound := pick(a.Rand, 0, 2000, 5000, 5000, week); bound > 0 {
+	if bound := pick(a.Rand, 0, 2000, 5000, week, week); bound > 0 {
 		a.addNow("site-bound", a.far(), bound)
 	}
 	a.sometimes(6, a.trouble)
@@ -77,7 +77,10 @@ func (a *siteBuilder) cutOff() {
 	end := a.now + pick[time.Duration](a.Rand, 1000, 3500, 5500, 7000)*time.Millisecond
 	a.sometimes(2, func() { a.add("site-bound", a.far(), pick(a.Rand, 0, 1000, 1000, week)) })
 	a.sometimes(8, func() { a.add("bound", 0, 1000) })
-	a.sometimes(3, func() { a.restart(a.sites[0][0]) })
+	a.sometimes(2, func() {
+		a.restart(a.sites[0][0])
+		end = max(end, a.now+5*time.Second) // The new leader's first revocation_bound must pass.
+	})
 	a.sometimes(4, func() { a.add("transfer", a.near()) })
 	a.sometimes(8, func() { a.restart(a.far()) })
 	a.now = max(a.now, end)
