@@ -7,7 +7,7 @@ import (
 )
 
 // ops parses operations that last one millisecond each, in the format "SECOND VERB [VALUE]
-// [unknown|failed|refused|final|all|bound]...; ...".
+// [unknown|failed|refused|final|all|bound|site|repeated|old|new]...; ...". The last two are nodes.
 func ops(text string) (all []Op) {
 	for one := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(one)
@@ -21,6 +21,12 @@ func ops(text string) (all []Op) {
 				o.Final = true
 			case "all":
 				o.WaitAll = true
+			case "old", "new":
+				o.Node = word
+			case "repeated":
+				o.Repeated = true
+			case "site":
+				o.Object = SiteBound("west")
 			case "bound":
 				o.Object = Bound
 			default:
@@ -153,4 +159,16 @@ func TestWhatExcusesALostKey(t *testing.T) {
 		c.FinalDecryptions = []Decryption{{Key: "k", EncryptedAt: 2 * s, At: 9 * day, WrongResult: "no such key"}}
 		judge(t, name, c.History, c.want)
 	}
+}
+
+// Without the reductions, this test would try 2^60 orders.
+func TestManyUnknownOutcomes(t *testing.T) {
+	adds, writes := strings.Repeat("1 add unknown;", 60), ""
+	for i := range 60 {
+		writes += "1 write " + Count(i+1) + " unknown;"
+	}
+	judge(t, "some adds", History{Ops: ops(adds + "2 read 3; 3 read 60")}, "")
+	judge(t, "too many adds", History{Ops: ops(adds + "2 read 61")}, Linearizable)
+	judge(t, "some writes", History{Ops: ops(writes + "2 read; 3 read 9; 4 read 2")}, "")
+	judge(t, "one write twice", History{Ops: ops(writes + "2 read 9; 3 read 2; 4 read 9")}, Linearizable)
 }
