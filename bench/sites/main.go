@@ -12,12 +12,14 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
 	"github.com/lockstep-kms/lockstep/integration/netns"
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // options are the command's flags.
@@ -43,7 +45,7 @@ var layouts = []layout{
 func main() {
 	var o options
 	flag.DurationVar(&o.roundTrip, "round-trip", 30*time.Millisecond, "round trip between two sites")
-	flag.IntVar(&o.requests, "requests", 31, "requests for each figure")
+	flag.IntVar(&o.requests, "requests", 21, "requests for each figure")
 	flag.IntVar(&o.basePort, "base-port", 28400, "API port of the cluster's first node")
 	flag.Parse()
 	lab.Main("sites", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
@@ -86,6 +88,9 @@ func measureLayout(ctx context.Context, dir string, o options, l layout) error {
 	if err := c.MoveToHosts(ctx, hosts); err != nil {
 		return err
 	}
+	if err := l.awaitPlaced(ctx, c); err != nil {
+		return err
+	}
 	if err := l.linkSites(network, netns.Link{Delay: o.roundTrip / 2}); err != nil {
 		return err
 	}
@@ -109,6 +114,24 @@ func measureLayout(ctx context.Context, dir string, o options, l layout) error {
 	}
 	return errors.Join(m.row(ctx, "b is away, at a", follower), m.row(ctx, "b is away, at b", replica),
 		l.linkSites(network, netns.Link{}))
+}
+
+// awaitPlaced waits until the cluster has taken the level for sites, and has recorded the site of every node.
+func (l layout) awaitPlaced(ctx context.Context, c *lab.Cluster) error {
+	if l.sites[0] == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for poll := time.Tick(100 * time.Millisecond); ; <-poll {
+		// This is refused until every member has reported its release.
+		_ = c.Call(ctx, http.MethodPost, c.Nodes[0].URL+"/v1/sys/level/take", "", new(struct{}))
+		var a kms.SitesAnswer
+		err := c.Call(ctx, http.MethodGet, c.Nodes[0].URL+"/v1/sys/sites", "", &a)
+		if err != nil || len(a.Sites) > 0 && len(a.Unplaced) == 0 {
+			return err
+		}
+	}
 }
 
 // linkSites sets all links between nodes of different sites.
