@@ -14,10 +14,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// TestWhatIsServedWhileCutOff checks that cryptography and logins go on, and that all other reads need the leader.
+// TestWhatIsServedWhileCutOff checks that cryptography and logins go on, and that other reads need the leader.
+// The operators' views of the cluster are exempt.
 func TestWhatIsServedWhileCutOff(t *testing.T) {
 	for _, op := range kms.Operations {
-		if op.Mutates || op == kms.OpListSites {
+		if op.Mutates || op == kms.OpListSites || op == kms.OpReadMembers || op == kms.OpGetClusterStatus {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
@@ -49,6 +50,7 @@ func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
 		servicetest.Permit("kms:GenerateRandom", "*"))
 	q := &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "app"}
 	near, far := farNode(w), farNode(w)
+	leaseEnd := kms.Time(w.Cluster.Now()).Add(72 * time.Hour)
 	far.CutOffFor(72 * time.Hour)
 	assume := func(lasts time.Duration) *kms.SessionAnswer {
 		t.Helper()
@@ -72,7 +74,7 @@ func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
 	servicetest.Want(t, "after its hour", use(first), kms.CodeUnauthenticated)
 
 	alice.Must(t, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "app"})
-	w.Advance(71*time.Hour - time.Minute)
+	w.Advance(leaseEnd.Sub(kms.Time(w.Cluster.Now())) - time.Minute)
 	last := assume(time.Minute)
 	servicetest.Want(t, "where the revocation is known", servicetest.WhoAmI(near, last), kms.CodeUnauthenticated)
 	w.Advance(time.Minute)

@@ -31,7 +31,10 @@ func (c *Cluster) LoseSiteA(tb testing.TB, use, whileCutOff func()) {
 			"SHARES="+strings.Join(c.Shares[:3], "\n"))
 		return err
 	}
-	err := atB("lockstep operator site bound b 1h; lockstep setting put revocation_bound " + revocationBound.String())
+	err := eventually("the bounds", func() error {
+		return atB("lockstep operator level take; lockstep operator site bound b 1h; " +
+			"lockstep setting put revocation_bound " + revocationBound.String())
+	})
 	if err != nil {
 		tb.Fatal(err)
 	}
