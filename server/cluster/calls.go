@@ -103,6 +103,7 @@ func callLeader[T any](ctx context.Context, n *Node, leader, method string, requ
 // register installs the RPC handlers. Raft must already be running.
 func (n *Node) register() {
 	n.registerLevels()
+	n.registerArrivals()
 	n.registerSites()
 	rpc.Handle(n.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) {
 		return n.status(), nil

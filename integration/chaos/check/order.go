@@ -20,6 +20,8 @@ type object struct {
 	saved  string // a line "NAME=VALUE" for each backup
 	added  int    // number of Adds so far, including those that a restore has undone
 	merged bool   // whether a Merge has happened; the count may then be anywhere in [value, added]
+
+	taken [8]int // for each queue, the number of its operations that have taken effect; see queued
 }
 
 // step reports whether o's outcome is possible in state s, and returns the next state.
@@ -70,21 +72,21 @@ func (o Op) latest() time.Duration {
 }
 
 func linearizable(ops []Op) bool {
-	history := make([]porcupine.Operation, len(ops))
-	for i, o := range ops {
-		history[i] = porcupine.Operation{Input: o, Call: int64(o.Begin), Return: int64(o.latest())}
+	var history []porcupine.Operation
+	for _, o := range enqueue(withoutUnseenWrites(ops)) {
+		history = append(history, porcupine.Operation{Input: o, Call: int64(o.Begin), Return: int64(o.latest())})
 	}
 	return porcupine.CheckOperations(porcupine.Model{
 		Init: func() any { return object{} },
-		Step: func(s, o, _ any) (bool, any) { return s.(object).step(o.(Op)) },
+		Step: func(s, o, _ any) (bool, any) { return s.(object).stepInTurn(o.(queued)) },
 	}, history)
 }
 
-// objects returns, for each object, the operations that may have changed it or that observed it, ordered by start time.
-func (h *History) objects() map[string][]Op {
+// byObject returns, for each object, the operations that may have changed it or that observed it, by start time.
+func byObject(history []Op) map[string][]Op {
 	all := map[string][]Op{}
 	var common []Op
-	for _, o := range h.Ops {
+	for _, o := range history {
 		switch {
 		case o.Outcome == Failed, o.Verb == Use, o.Outcome == Unknown && (o.Verb == Read || o.Verb == Backup):
 		case o.Verb == Backup, o.Verb == Restore, o.Verb == Merge:
@@ -104,7 +106,7 @@ func (h *History) objects() map[string][]Op {
 // The first result describes an object whose final value contradicts its writes, even if all earlier reads are ignored.
 // The second describes any other contradiction.
 func (h *History) checkOrder() (lost, disordered string) {
-	objects := h.objects()
+	objects := byObject(h.unforked())
 	for _, name := range slices.Sorted(maps.Keys(objects)) {
 		ops := objects[name]
 		if linearizable(ops) {
