@@ -24,7 +24,8 @@ func TestMariaDBOutlivesTheFirstSite(t *testing.T) {
 		logged := len(s.read(s.path("mariadbd.log")))
 		got := s.sql(`USE shop; INSERT INTO orders VALUES ('a row'); FLUSH TABLES orders FOR EXPORT; UNLOCK TABLES;
 			SELECT COUNT(*) FROM orders WHERE v = 'a row'`)
-		if log := s.read(s.path("mariadbd.log"))[logged:]; got != fmt.Sprint(rows) || strings.Contains(log, "hashicorp") {
+		log := s.read(s.path("mariadbd.log"))[logged:]
+		if got != fmt.Sprint(rows) || strings.Contains(log, "hashicorp") {
 			t.Fatalf("%s of %d rows; the log says: %s", got, rows, log)
 		}
 	}
@@ -34,10 +35,11 @@ func TestMariaDBOutlivesTheFirstSite(t *testing.T) {
 		t.Log("cut off, MariaDB recovered from a crash in", time.Since(began))
 		works()
 	})
-	_, err := s.cluster.Shell(t, "lockstep secret put mariadb/1 --random data --site b")
+	// MariaDB leaves a table alone that is only one version behind.
+	_, err := s.cluster.Shell(t, strings.Repeat("lockstep secret put mariadb/1 --random data --site b\n", 2))
 	s.must(err)
 	s.await("the rotation", func() bool {
-		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")), "shop/orders\t2\t2")
+		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")), "shop/orders\t3\t3")
 	})
 	s.restart(syscall.SIGTERM)
 	works()
