@@ -301,7 +301,7 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	}
 	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
 		if end = min(end, leaseEnd); end <= now {
-			return nil, kms.Errorf(kms.CodeNoLease, "This node is cut off, and its lease ends now.").RetryIn(time.Second)
+			return nil, kms.Errorf(kms.CodeNoLease, "This node is cut off, and its lease ends.").RetryIn(time.Second)
 		}
 	}
 	if s.Expires = end; len(s.Parents) > 0 {

@@ -85,7 +85,8 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 	case len(parent.Parents) == auth.MaxParents:
 		return nil, kms.Errorf(kms.CodeValidation, "Child tokens nest at most %d deep.", auth.MaxParents)
 	case parent.Expires <= max(r.LogNow(), parent.Issued):
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends now: log in again.").WithCause(gate.ErrSessionEnds)
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends now: log in again.").
+			WithCause(gate.ErrSessionEnds)
 	}
 	if err := r.View.Allow(level.RevokedSessions); err != nil {
 		return nil, err
