@@ -4,6 +4,7 @@ package integration
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -110,6 +111,12 @@ func TestSitesByThePage(t *testing.T) {
 		}
 	}
 	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "only cut off")
+	var next struct{ Shares []string }
+	rekey := "lockstep operator rekey --shares 1 --threshold 1 --shares-only -o json"
+	check(t, json.Unmarshal([]byte(r.mustRun(rekey, c.Shares)), &next))
+	waitSites(c, a[0], func(_, b kms.Site) bool { return b.Away })
+	r.mustRefuse("lockstep operator rekey finish", next.Shares, "Site b is away")
+	run("lockstep operator rekey cancel")
 	check(t, a[2].Stop())
 	a[2].Start()
 	a[2].WaitServing() // It unseals itself, although half of the members are away.
@@ -130,6 +137,8 @@ func TestSitesByThePage(t *testing.T) {
 	check(t, b[2].Stop())
 	b[2].Start()
 	b[2].WaitServing()
+
+	run("lockstep operator snapshot merge --dry-run " + a[0].DataDir()) // It does not wait for the lost site.
 
 	c.Net.Heal()
 	for _, n := range a {

@@ -169,7 +169,7 @@ type (
 		Replica bool   `json:"replica,omitzero"` // whether the node is configured as a replica, which has no vote
 		Site    string `json:"site,omitempty"`   // the node's site
 		// whether the node has no vote because a switchover or failover gave the votes to other nodes
-		Standby bool `json:"standby,omitempty"`
+		Standby bool `json:"standby,omitzero"`
 	}
 
 	// MembersAnswer lists the nodes of the cluster.

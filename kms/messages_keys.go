@@ -266,8 +266,8 @@ type (
 		NextRotationDate     *time.Time `json:"next_rotation_date,omitempty"`
 		// OnDemandRotations is the number of on-demand rotations so far. A key can have at most 25.
 		OnDemandRotations int `json:"on_demand_rotations"`
-		// WaitingVersions lists the versions that decrypt, but do not encrypt or sign until other sites have them.
-		WaitingVersions []int `json:"waiting_versions,omitempty"`
+		// WaitingVersion is the newest version that decrypts, but does not encrypt or sign until other sites have it.
+		WaitingVersion int `json:"waiting_version,omitzero"`
 		// OnDemandRotationStartDate is the time of the latest on-demand rotation whose version still waits.
 		OnDemandRotationStartDate *time.Time `json:"on_demand_rotation_start_date,omitempty"`
 	}

@@ -17,7 +17,7 @@ type (
 		// Unplaced lists the members that have no site, if other members have one.
 		Unplaced []string `json:"unplaced,omitempty"`
 		// Switching says whether votes are still moving after a switchover or a failover.
-		Switching bool `json:"switching,omitempty"`
+		Switching bool `json:"switching"`
 	}
 
 	// Site describes one site.

@@ -133,15 +133,9 @@ func TestMinIndexWhileCutOff(t *testing.T) {
 		_, err := w.Service.Do(t.Context(), call)
 		return err
 	}
-	servicetest.Want(t, "in contact", ahead(2, kms.OpDecrypt, decrypt), kms.CodeIndexNotReached)
-	w.SetFaults(servicetest.Faults{Sites: leaderless})
-	servicetest.Want(t, "before the node notices", ahead(2, kms.OpDecrypt, decrypt), "")
 	w.CutOffFor(time.Hour)
-	for epoch := range uint64(3) {
-		servicetest.Want(t, "cut off", ahead(epoch, kms.OpDecrypt, decrypt), "")
-	}
-	err := ahead(2, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("a")})
-	servicetest.Want(t, "an encryption", err, kms.CodeIndexNotReached)
+	servicetest.Want(t, "an earlier epoch", ahead(0, kms.OpDecrypt, decrypt), "")
+	servicetest.Want(t, "a state that it lacks", ahead(2, kms.OpDecrypt, decrypt), kms.CodeIndexNotReached)
 }
 
 func TestWaitAllNamesSites(t *testing.T) {

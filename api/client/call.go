@@ -263,7 +263,7 @@ func (c *Client) combineErrors(failed []error) error {
 
 func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask func(context.Context, *node) error) error {
 	limit := c.cfg.Timeout + o.timeout
-	if o.wait == "all" && o.timeout == 0 {
+	if o.noTimeout || o.wait == "all" && o.timeout == 0 {
 		return ask(ctx, n) // WaitAll without a limit may wait until the slowest member's lease expires.
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)

@@ -212,6 +212,7 @@ type options struct {
 	wait           string
 	timeout        time.Duration
 	stale          bool
+	noTimeout      bool
 	meta           *Meta
 }
 
@@ -223,8 +224,11 @@ type Option func(*options)
 func IdempotencyKey(key string) Option { return func(o *options) { o.idempotencyKey = key } }
 
 // MinIndex makes the node serve the call from a state that is at least as new as an earlier response. Pass that
-// response's Meta.Index. A node whose site is cut off decrypts regardless, since it cannot catch up.
+// response's Meta.Index.
 func MinIndex(index string) Option { return func(o *options) { o.minIndex = index } }
+
+// NoTimeout lifts Config.Timeout for a call that may take long, such as a merge. Only the context then limits it.
+func NoTimeout() Option { return func(o *options) { o.noTimeout = true } }
 
 // WaitAll makes a write wait until every member has stopped serving requests from the old state. The wait ends early
 // when the time limit expires. A limit of 0 means no limit.

@@ -213,10 +213,10 @@ func (g *generator) operation(rt wire.Route) object {
 	}
 	if rt.Operation != nil && rt.Operation.Mutates {
 		accepted := object{"description": "The change was made, but the `timeout` of wait=all passed before every " +
-			"node had seen it."}
+			"node had seen it. In a cluster with sites, `awaiting_sites` also lists the sites of those nodes, as " +
+			"AwaitedSite describes."}
+		g.ref(reflect.TypeFor[kms.AwaitedSite]())
 		accepted["content"] = jsonContent(object{"allOf": []any{g.ref(rt.Answer), object{"type": "object", "required": []string{"awaiting"}, "properties": object{
-			"awaiting_sites": describe(object{"type": "array", "items": g.ref(reflect.TypeFor[kms.AwaitedSite]())}, nil,
-				"The sites of the awaited nodes, and for how long they may serve."),
 			"awaiting": describe(object{"type": "array", "items": object{"type": "string"}}, nil,
 				fieldDocs["awaiting"].description)}}}})
 		responses["202"] = accepted

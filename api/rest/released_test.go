@@ -91,9 +91,7 @@ func TestReleased(t *testing.T) {
 					answers = append(answers, status+":"+header)
 				}
 				for kind, c := range r.Content {
-					for _, s := range c.Schema.byAddedField() {
-						answers = append(answers, status+":"+kind+"="+s.text())
-					}
+					answers = append(answers, status+":"+kind+"="+c.Schema.text())
 				}
 			}
 			now = append(now, released.Has(at, takes), released.Needs(at, required), released.Has(at+" answers", answers))
@@ -183,18 +181,4 @@ func (s schema) enumValues(of string) []string {
 		return nil
 	}
 	return []string{released.Has(of, s.Enum)}
-}
-
-// byAddedField splits a response that adds fields to a named schema into one schema for each field. Each is a promise
-// of its own, as the fields of named schemas are.
-func (s schema) byAddedField() (all []schema) {
-	if len(s.AllOf) != 2 || len(s.AllOf[1].Properties) == 0 {
-		return []schema{s}
-	}
-	for name, field := range s.AllOf[1].Properties {
-		added := s.AllOf[1]
-		added.Properties = map[string]schema{name: field}
-		all = append(all, schema{AllOf: []schema{s.AllOf[0], added}})
-	}
-	return all
 }

@@ -26,9 +26,9 @@ type HealthAnswer struct {
 
 	Site string `json:"site,omitempty"` // the site of this node
 	// CutOff says whether this node has a site, is out of contact with the leader, and serves on its lease.
-	CutOff bool `json:"cut_off,omitempty"`
+	CutOff bool `json:"cut_off,omitzero"`
 	// ServesForSeconds is the time for which a node that is cut off will still serve.
-	ServesForSeconds float64 `json:"serves_for_seconds,omitempty"`
+	ServesForSeconds float64 `json:"serves_for_seconds,omitzero"`
 
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`

@@ -122,9 +122,10 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, ""); err != nil {
 		return nil, err
 	}
+	wait, _ := waitForBackupCall(ctx, c)
 	for {
 		done := a.printIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
-		answer, err = c.MergeSnapshot(ctx, r, client.WaitAll(0))
+		answer, err = c.MergeSnapshot(ctx, r, wait...)
 		done()
 		if err != nil || answer.Merged || r.DryRun {
 			return answer, err
@@ -136,7 +137,7 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 			continue
 		}
 		r.DryRun = true // A dry run makes the cluster discard the uploaded backup.
-		_, dropped := c.MergeSnapshot(ctx, r, client.WaitAll(0))
+		_, dropped := c.MergeSnapshot(ctx, r, wait...)
 		if err == nil {
 			err = fmt.Errorf("nothing was changed: the merge would add this (%s); "+
 				"--dry-run lists it, --yes agrees to it",

@@ -129,10 +129,15 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
 	}
+	wait, meta := waitForBackupCall(ctx, c)
 	for {
 		done := a.printIfSlow("The cluster is verifying every record of the backup.")
-		answer, err = c.RestoreSnapshot(ctx, r, client.WaitAll(0))
+		answer, err = c.RestoreSnapshot(ctx, r, wait...)
 		done()
+		if err == nil && answer.Restored && len(meta.Awaiting) > 0 {
+			fmt.Fprintf(a.Err, "These nodes may serve the former state until they are back, or their bound ends: %s\n",
+				cli.Cell(strings.Join(meta.Awaiting, ", ")))
+		}
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
@@ -148,7 +153,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 			continue
 		}
 		r.Drill = true // A drill (a dry run) makes the cluster discard the uploaded backup.
-		_, dropped := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
+		_, dropped := c.RestoreSnapshot(ctx, r, wait...)
 		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
 	}
 }

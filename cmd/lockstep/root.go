@@ -60,7 +60,8 @@ func newRootCommand(s cli.Streams) *cobra.Command {
 
 Client commands read LOCKSTEP_ADDR (comma-separated URLs of the nodes), LOCKSTEP_ACCESS_KEY_ID and
 LOCKSTEP_SECRET_ACCESS_KEY, or LOCKSTEP_SESSION_TOKEN instead of them, and LOCKSTEP_REGION, LOCKSTEP_CACERT,
-LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY and LOCKSTEP_ACCOUNT where they are needed. What these leave out comes from
+LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY, LOCKSTEP_ACCOUNT and LOCKSTEP_SITE where they are needed.
+What these leave out comes from
 'lockstep login' and from a profile (LOCKSTEP_PROFILE, 'lockstep profile').
 
 Exit status: 0 success, 1 refused or failed, 2 usage error.`)

@@ -37,7 +37,7 @@ type (
 		HeardIndex uint64 `json:"heard_index"`
 		// CompleteAt is a time up to which the log has every acknowledged change. Later changes may be missing.
 		CompleteAt time.Time `json:"complete_at"`
-		Epoch      uint64    `json:"epoch,omitempty"` // the epoch that the failover began
+		Epoch      uint64    `json:"epoch,omitzero"` // the epoch that the failover began
 		// Warnings names the nodes that respond but cannot take part, and says if votes are still missing.
 		Warnings []string `json:"warnings,omitempty"`
 	}

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"time"
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 

@@ -57,7 +57,3 @@ func (r *Request) standsWithoutLeader(refusal error) bool {
 	f, failed := errors.AsType[*auth.Failure](refusal)
 	return (failed && f.Kind == auth.FailureExpired || errors.Is(refusal, ErrSessionEnds)) && r.isCutOff()
 }
-
-// waivesMinIndex reports whether a node that is cut off serves the call although it cannot reach Call.MinIndex. A newer
-// state would yield the same plaintext. Other results, such as a secret, could differ.
-func (r *Request) waivesMinIndex() bool { return r.Op == kms.OpDecrypt }

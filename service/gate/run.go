@@ -64,7 +64,7 @@ func (r *Request) refreshView() {
 // includes every index of an earlier epoch.
 func (r *Request) awaitIndex(ctx context.Context) error {
 	c := r.Call
-	if c.MinEpoch < r.epoch || c.MinEpoch == r.epoch && c.MinIndex <= r.index || r.waivesMinIndex() && r.isCutOff() {
+	if c.MinEpoch < r.epoch || c.MinEpoch == r.epoch && c.MinIndex <= r.index {
 		return nil
 	}
 	if r.authenticate() != nil || r.Principal.Account == "" {
@@ -83,9 +83,6 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 		if ctx.Err() == nil {
 			return err
 		}
-	}
-	if r.waivesMinIndex() && r.mayBeCutOff(ctx) {
-		return nil
 	}
 	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d.", c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
 }

@@ -45,7 +45,7 @@ func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, l.finishSignIn, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
 	loginHandlers(all, l)
-	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn, gate.Lasting)
+	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn, gate.WhileCutOff)
 	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(sessionTokenAudit))
 	commandLineHandlers(all, l)
 }

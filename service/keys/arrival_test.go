@@ -77,6 +77,8 @@ func TestEveryRotationWaitsForTheOtherSite(t *testing.T) {
 		"imported": func(w *sited) {
 			external(w).Complete(w.t, servicetest.RandomBytes(32), asNew)
 			w.rotate()
+			w.WantRefused(w.t, "deleting without an id", w.do, kms.OpDeleteImportedKeyMaterial,
+				&kms.DeleteImportedKeyMaterialRequest{KeyID: w.key}, kms.CodeInvalidState)
 		},
 		"moved": func(w *sited) { external(w, fromVault(1, "")).Complete(w.t, vaultMaterial, fromVault(2, "")) },
 		"replica key": func(w *sited) {
@@ -130,7 +132,7 @@ func TestOnlyVersionsThatTheSitesWereAskedAboutAreActivated(t *testing.T) {
 	w.rotate()
 	w.want(2, 3)
 	w.do.WantMaterials(t, w.key, "NON_CURRENT", "CURRENT  ON_DEMAND", "PENDING_ROTATION  ON_DEMAND")
-	if s := w.do.Rotation(t, w.key); s.OnDemandRotationStartDate == nil || len(s.WaitingVersions) != 1 {
+	if s := w.do.Rotation(t, w.key); s.OnDemandRotationStartDate == nil || s.WaitingVersion == 0 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -380,6 +380,10 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 		return nil, err
 	}
 	id := q.KeyMaterialID
+	if id == "" && k.Newest().Waits() { // The caller may take the waiting material for the current one.
+		return nil, kms.Errorf(kms.CodeInvalidState, "The newest material of %s waits for other sites, and %s is still "+
+			"in use. Name the material to delete by its id.", k.ARN, k.Current().ID)
+	}
 	if id == "" {
 		id = k.Current().ID
 	}

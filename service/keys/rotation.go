@@ -82,8 +82,10 @@ func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change,
 // regions.
 func rotationAnswer(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
 	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), OnDemandRotations: int(k.OnDemand)}
-	answer.WaitingVersions = k.WaitingVersions()
 	for _, m := range k.Materials {
+		if m.Waits() {
+			answer.WaitingVersion = int(m.Version)
+		}
 		if m.Waits() && m.Rotation == kms.RotationOnDemand {
 			answer.OnDemandRotationStartDate = kms.When(m.Rotated)
 		}

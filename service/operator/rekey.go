@@ -443,12 +443,14 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 	if err := r.View.Barrier().Prepare(next, shareStrings(shares)); err != nil {
 		return nil, err
 	}
+	if err := checkSitesPresent(r); err != nil {
+		return nil, err
+	}
 	if pending.SharesOnly { // The other members already have the root key, and switch on their own.
 		return &distributionResult{rekeyID: pending.ID}, nil
 	}
 	question := keysQuestion{Rekey: pending.ID, Index: r.View.Index(), Shares: shareStrings(shares)[:next.Threshold]}
 	have, given, refusing, taken := []string{r.NodeName()}, &distributionResult{rekeyID: pending.ID}, []string(nil), 0
-	away := 0 // Unreachable nodes of a site cost no majority if they do not vote.
 	for range distributionAttempts {
 		if _, err := gate.AskMembers(r, questionKeys, question, func(a keysAnswer) bool { have = append(have, a.Node); return true }); err != nil {
 			return nil, err
@@ -457,7 +459,7 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 		if err != nil {
 			return nil, err
 		}
-		given.unreachable, refusing, taken, away = nil, nil, 0, 0
+		given.unreachable, refusing, taken = nil, nil, 0
 		for _, m := range members {
 			switch {
 			case slices.Contains(have, m.Name):
@@ -467,9 +469,6 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 				refusing = append(refusing, m.Name)
 			default:
 				given.unreachable = append(given.unreachable, m.Name)
-				if m.Site != "" && !m.Voter {
-					away++
-				}
 			}
 		}
 		if len(refusing)+len(given.unreachable) == 0 {
@@ -481,7 +480,7 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 			"changed: look at the log there, or seal it, and give the shares again.",
 			strings.Join(refusing, ", "))
 	}
-	if taken <= len(given.unreachable)-away {
+	if taken <= len(given.unreachable) {
 		return nil, kms.Errorf(kms.CodeUnavailable, "%s could not be reached, and would be sealed: no majority would be left. Nothing was changed: see that this node reaches the others, remove those that are gone for good, and give the shares again.",
 			strings.Join(given.unreachable, ", "))
 	}

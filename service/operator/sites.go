@@ -48,3 +48,18 @@ func changeSites(ctx context.Context, r *gate.Request, change func() (index uint
 	}
 	return r.Cluster.Sites(ctx), index, nil
 }
+
+// checkSitesPresent refuses to finish a rekey while a site is away that is kept for a failover. That site would need
+// the old shares to take over, and their holders destroy them after a rekey.
+func checkSitesPresent(r *gate.Request) error {
+	if r.Sites().Count() < 2 {
+		return nil
+	}
+	for _, s := range r.Cluster.Sites(r.Ctx).Sites {
+		if len(s.Nodes) > 0 && s.Voters == 0 && s.Up == 0 {
+			return kms.Errorf(kms.CodeConflict, "Site %s is away, and could not take over with the new shares. Nothing "+
+				"was changed: finish when it is back, or remove its nodes if they are gone for good.", s.Name)
+		}
+	}
+	return nil
+}

@@ -286,7 +286,7 @@ func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	value, _, err := r.View.Decrypt(k, header.KeyVersion, func(m *material.Key) ([]byte, error) {
+	value, _, err := r.View.DecryptAt(r.LogNow, k, header.KeyVersion, func(m *material.Key) ([]byte, error) {
 		return m.Decrypt(nil, ciphertext, context)
 	})
 	return value, err

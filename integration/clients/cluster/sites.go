@@ -32,7 +32,7 @@ func (c *Cluster) LoseSiteA(tb testing.TB, use, whileCutOff func()) {
 		return err
 	}
 	err := eventually("the bounds", func() error {
-		return atB("lockstep operator level take; lockstep operator site bound b 1h; " +
+		return atB("lockstep operator site bound b 1h; " +
 			"lockstep setting put revocation_bound " + revocationBound.String())
 	})
 	if err != nil {

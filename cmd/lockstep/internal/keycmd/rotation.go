@@ -21,7 +21,9 @@ func describeRotation(w io.Writer, s *kms.KeyRotationStatusAnswer) {
 	cli.Pairs(w, "KEY ARN", s.KeyID, "AUTOMATIC", s.KeyRotationEnabled)
 	cli.NonZeroPairs(w, "PERIOD", formatDays(s.RotationPeriodInDays), "NEXT", s.NextRotationDate)
 	cli.Row(w, "ON DEMAND", s.OnDemandRotations)
-	describeWaiting(w, s.WaitingVersions)
+	if s.WaitingVersion > 0 {
+		describeWaiting(w, []int{s.WaitingVersion})
+	}
 }
 
 func describeWaiting(w io.Writer, versions []int) {
