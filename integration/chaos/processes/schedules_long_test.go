@@ -14,18 +14,13 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
-func buildPrograms(t *testing.T) Programs {
+func TestSchedules(t *testing.T) {
 	trial, err := New(Programs{}, 1, io.Discard) // If the test must be skipped, skip it before building anything.
 	must(t, err)
 	must(t, trial.Close())
 	testcluster.Release(t, testcluster.Release1) // skips the test if the git history is missing
 	programs, err := Build(t.TempDir())
 	must(t, err)
-	return programs
-}
-
-func TestSchedules(t *testing.T) {
-	programs := buildPrograms(t)
 	var all sync.WaitGroup // t.Parallel would run only one schedule per core, but the schedules mostly wait.
 	var byBoto atomic.Int64
 	for seed, action := range map[uint64]string{6: "upgrade", 9: "empty", 11: "restore"} {
@@ -48,7 +43,11 @@ func TestSchedules(t *testing.T) {
 
 // The schedules run one after the other, because a switchover must lose no call, and needs the processor for that.
 func TestSites(t *testing.T) {
-	programs := buildPrograms(t)
+	trial, err := New(Programs{}, 1, io.Discard)
+	must(t, err)
+	must(t, trial.Close())
+	programs := Programs{Current: t.TempDir() + "/lockstep"}
+	must(t, run("go", "build", "-o", programs.Current, "../../../cmd/lockstep"))
 	for name, events := range map[string][]string{
 		"both-write":     {"site tried-within-bound", "site failed-over", "site fenced", "site switched-over"},
 		"cut-past-bound": {"site tried-within-bound", "site tried-past-bound", "slip failover-out-of-order"},
