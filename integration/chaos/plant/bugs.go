@@ -128,8 +128,10 @@ var Bugs = []Bug{
 	{Name: "used-before-arrival", Rules: []check.Rule{check.Decrypts}, Sites: true, edits: []edit{
 		{"service/keys/arrival.go", "site.Away < s.awayAfter", "OLD && !BUG"},
 	}},
-	// A new leader assumes that the lease of a node which it has not heard from lasts only for revocation_bound.
+	// A leader assumes that every lease lasts for revocation_bound, whatever bound the node's site has.
 	{Name: "site-lease-forgotten", Rules: []check.Rule{check.Revocation}, Sites: true, edits: []edit{
-		{"server/cluster/holders.go", "bound := longest(h.site)", "OLD; if BUG { bound = common }"},
+		{"server/cluster/holders.go", "bound := longest(h.site)", "OLD; if BUG { bound = n.cfg.RevocationBound() }"},
+		{"server/cluster/holders.go", "h.leaseEnd = c.leaseEnd",
+			"OLD; if BUG { h.leaseEnd = min(h.leaseEnd, c.lastPollAt+bound+time.Second/10) }"},
 	}},
 }
