@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // This file holds what the gate does differently while the node's site is cut off. That may last for days, so nothing

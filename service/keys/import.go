@@ -381,8 +381,8 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	}
 	id := q.KeyMaterialID
 	if id == "" && k.Newest().Waits() { // The caller may take the waiting material for the current one.
-		return nil, kms.Errorf(kms.CodeInvalidState, "The newest material of %s waits for other sites, and %s is still "+
-			"in use. Name the material to delete by its id.", k.ARN, k.Current().ID)
+		return nil, kms.Errorf(kms.CodeInvalidState, "The newest material of %s waits for other sites, and %s is "+
+			"still in use. Name the material to delete by its id.", k.ARN, k.Current().ID)
 	}
 	if id == "" {
 		id = k.Current().ID
