@@ -133,7 +133,8 @@ func TestSitesByThePage(t *testing.T) {
 	if h, err := b[0].Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "held (1)") {
 		t.Errorf("the deletion is not held: %+v, %v", h, err)
 	}
-	run(takeOver[1])
+	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "already taken over")
+	run(takeOver[1:]...)
 	check(t, b[2].Stop())
 	b[2].Start()
 	b[2].WaitServing()

@@ -24,7 +24,7 @@ type (
 	Site struct {
 		Name   string   `json:"name"`   // the value of its nodes' setting site
 		Nodes  []string `json:"nodes"`  // the names of its members
-		Up     int      `json:"up"`     // the number of its members that are in contact and healthy
+		Up     int      `json:"up"`     // the number of its members that are in contact, healthy and unsealed
 		Voters int      `json:"voters"` // the number of its members that vote
 		Leads  bool     `json:"leads"`  // whether the leader is at this site
 		// Critical says whether the loss of this site would leave the others without a majority of the voters.

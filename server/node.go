@@ -116,6 +116,10 @@ func (n *node) initialized(revision uint64) bool { return revision > 0 || n.dir.
 
 // errNoSealConfig returns the error that explains why the node has no seal configuration.
 func (n *node) errNoSealConfig() error {
+	if n.initialized(0) && n.cfg.Site != "" {
+		return kms.Errorf(kms.CodeUnavailable, "This node can be unsealed once it hears a leader. If the site with "+
+			"the votes is lost, see 'lockstep operator site failover --help'.")
+	}
 	if n.initialized(0) {
 		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it can be unsealed once a leader is in contact.")
 	}

@@ -77,8 +77,11 @@ var Advice = map[string]string{
 
 	"voting_replica": "it keeps its vote while the majority needs it: bring voters back or add some; or restart {} without the setting replica",
 
+	"not_joined": "the node has not joined the cluster of the others yet; it says why, and so does its log",
+
 	"no_vote": "if the node is to count again: 'lockstep operator promote {}'",
 	"joining": "wait: it has a vote once it has caught up",
 	"level":   "if nobody wants to go back to the release before any more: 'lockstep operator level hold --off'",
-	"bearing": "bring the others back, or add nodes until three or five vote: 'lockstep operator allow NAME'",
+	"bearing": "bring the others back, or add nodes until three or five vote: 'lockstep operator allow NAME'. " +
+		"A standby gets a vote with 'lockstep operator promote NAME'",
 }

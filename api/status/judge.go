@@ -25,9 +25,11 @@ func (r *Report) Warn(check, format string, args ...any) {
 // Judge summarizes the nodes' reports and adds warnings for the problems it finds.
 func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
+	initialized := false
 	for _, n := range r.Nodes {
 		if n.Health != nil && !isQuarantinedAtSite(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
+			initialized = initialized || n.Health.Initialized
 		}
 	}
 	for _, n := range r.Nodes {
@@ -45,7 +47,8 @@ func (r *Report) Judge(now time.Time) {
 		}
 		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
 		versions[h.Version] = true
-		if h.Level != nil && (r.Level == nil || h.Leader) {
+		// A node that has heard no leader since its start has not applied the level in its log.
+		if h.Level != nil && h.LagSeconds >= 0 && (r.Level == nil || h.Leader) {
 			r.Level = h.Level
 		}
 		if h.Leader {
@@ -55,6 +58,9 @@ func (r *Report) Judge(now time.Time) {
 		case h.Sealed && h.Initialized:
 			r.Warn("sealed", "%s is sealed", h.Name)
 		case isCutOff(h) && h.Reason == string(kms.CodeNoQuorum): // judgeCutOff reports it.
+		case h.Reason == string(kms.CodeNotInitialized) && initialized:
+			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
+			r.replaceLastAdvice("not_joined")
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}

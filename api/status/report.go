@@ -58,6 +58,8 @@ func (n *Node) State() string {
 		return "not initialized"
 	case isQuarantinedAtSite(h):
 		return h.Reason
+	case h.Sealed && n.SealStatus.Threshold == 0: // The node learns the threshold from a leader.
+		return "sealed"
 	case h.Sealed:
 		return fmt.Sprintf("sealed (%d/%d)", n.SealStatus.Progress, n.SealStatus.Threshold)
 	case isCutOff(h):

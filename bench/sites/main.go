@@ -125,7 +125,7 @@ func (l layout) awaitPlaced(ctx context.Context, c *lab.Cluster) error {
 	defer cancel()
 	for poll := time.Tick(100 * time.Millisecond); ; <-poll {
 		// This is refused until every member has reported its release.
-		_ = c.Call(ctx, http.MethodPost, c.Nodes[0].URL+"/v1/sys/level/take", "", new(struct{}))
+
 		var a kms.SitesAnswer
 		err := c.Call(ctx, http.MethodGet, c.Nodes[0].URL+"/v1/sys/sites", "", &a)
 		if err != nil || len(a.Sites) > 0 && len(a.Unplaced) == 0 {

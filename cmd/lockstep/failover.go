@@ -53,7 +53,7 @@ Nodes that take no part are left behind: keep their data directories for 'lockst
 	}
 	cmd.Flags().BoolVar(&f.drill, "drill", false, "check the shares and show what would happen; change nothing")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
-	f.addFlags(cli.Calls(cmd, "FailoverSite", "SealStatus", "Health"))
+	f.addFlags(cli.Calls(cmd, "FailoverSite", "Health"))
 	cmd.Long = strings.Replace(cmd.Long, "at any\nnode", "at the same\nnode", 1)
 	return cmd
 }
@@ -155,18 +155,33 @@ func (f *failoverCommand) leaderInSight(ctx context.Context) string {
 func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, args []string) (
 	[]kms.SensitiveString, error) {
 	q := ceremony.CollectRequest{Ceremony: ceremony.KindFailover, Site: f.site, Drill: f.drill}
-	shares, err := f.shares(ctx, c, args, q, thresholdFunc(ctx, c))
-	if _, prompts := f.terminal(); err != nil || !prompts || f.collect || len(args) > 0 || len(shares) > 1 {
-		return shares, err
+	if _, prompts := f.terminal(); !prompts || f.collect || len(args) > 0 {
+		return f.shares(ctx, c, args, q, func() (int, error) { return 0, nil })
 	}
-	// A node that has heard no leader since its start tells the threshold only to the holder of a share.
-	q.KeyShares, q.Preview = shares, true
-	seen, err := c.CollectKeyShares(ctx, q)
-	if err != nil || seen.Threshold == 1 {
-		return shares, err
+	// The node checks each share as it is typed. It also tells the threshold only then, if it has heard no leader since
+	// its start.
+	var all []kms.SensitiveString
+	for need := 1; len(all) < need; {
+		if len(all) > 0 {
+			fmt.Fprintf(f.Err, "%d of %d. ", len(all)+1, need)
+		}
+		given, err := f.readShares(nil)
+		if err != nil {
+			return nil, err
+		}
+		q.KeyShares, q.Preview = given, true
+		switch seen, err := c.CollectKeyShares(ctx, q); {
+		case kms.CodeOf(err) == kms.CodeInvalidShare:
+			fmt.Fprintln(f.Err, cli.OneLine(err))
+		case err != nil:
+			return nil, err
+		case slices.Contains(all, given[0]):
+			fmt.Fprintln(f.Err, "That share was given already.")
+		default:
+			all, need = append(all, given...), seen.Threshold
+		}
 	}
-	more, err := f.readKeyShares(nil, seen.Threshold-1)
-	return append(shares, more...), err
+	return all, nil
 }
 
 func (f *failoverCommand) confirm(plan *ceremony.FailoverAnswer) error {
@@ -213,7 +228,7 @@ func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
 	fmt.Fprintf(w, "Site %s has taken over.\n\n", a.Site)
 	printFailover(w, a)
 	next := []string{"repeat the revocations that may be missing",
-		"review the held deletions: 'lockstep operator snapshot release'",
+		"review the held deletions before you release them: 'lockstep operator snapshot release --dry-run'",
 		"keep the data directories of the nodes left behind, and merge them: 'lockstep operator snapshot merge DIR'"}
 	if len(a.Sealed) > 0 {
 		next = slices.Insert(next, 0, "unseal the nodes: 'lockstep operator unseal --cluster'")

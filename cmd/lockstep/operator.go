@@ -59,6 +59,15 @@ identity the command then names the nodes that are still sealed after a few seco
 			var result unsealResult
 			done := a.printIfSlow("Waiting for the node. After the last share it decrypts every record.")
 			result.UnsealAnswer, err = submitShares(cmd.Context(), c, r, shares)
+			// A node that has not joined yet takes no shares, but the others may be waiting for them.
+			for rest := a.Addrs(); r.Cluster && kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
+				rest = rest[1:]
+				if next, failed := a.ConnectTo(rest); failed == nil {
+					if answer, failed := submitShares(cmd.Context(), next, r, shares); !cli.IsTransient(failed) {
+						result.UnsealAnswer, err = answer, failed
+					}
+				}
+			}
 			done()
 			if err != nil {
 				return err

@@ -95,9 +95,11 @@ safe to interrupt and to repeat. To go back, switch over to the former site.`,
 			case err != nil:
 				return err
 			}
+			up := countUp(answer)
 			if answer, err = a.awaitSwitchover(cmd.Context(), c, site, answer, within); err != nil {
 				return err
 			}
+			answer = awaitReports(cmd.Context(), c, answer, up)
 			return a.Print(answer, func(w io.Writer) {
 				fmt.Fprintf(w, "Site %s has the votes, and %s leads.\n\n", site, answer.Leader)
 				statuscmd.PrintSites(w, answer)
@@ -132,6 +134,25 @@ func (a commands) awaitSwitchover(ctx context.Context, c *client.Client, site st
 		}
 	}
 	return seen, nil
+}
+
+// awaitReports gives a new leader a moment to hear from as many nodes as were up before.
+func awaitReports(ctx context.Context, c *client.Client, seen *kms.SitesAnswer, up int) *kms.SitesAnswer {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	for countUp(seen) < up && transport.Pause(ctx, switchoverPollInterval) {
+		if next, err := c.ListSites(ctx); err == nil {
+			seen = next
+		}
+	}
+	return seen
+}
+
+func countUp(seen *kms.SitesAnswer) (up int) {
+	for _, s := range seen.Sites {
+		up += s.Up
+	}
+	return up
 }
 
 func switchoverProgress(seen *kms.SitesAnswer) string {

@@ -179,7 +179,8 @@ func (n *Node) applyVerdict(q pollRequest, v verdict) {
 // advice never destroys the last copy of any data, because the majority may be wrong.
 const quarantineAdvice = "its data directory may be the only one that has what the others lack: stop the node, " +
 	"move the directory away and keep it, start the node to let it join anew, " +
-	"and compare the two with 'lockstep operator fsck --compare'"
+	"and compare the two with 'lockstep operator fsck --compare'; " +
+	"'lockstep operator snapshot merge' brings over keys that only the old one has"
 
 // quarantine takes this node out of service until the process ends.
 func (n *Node) quarantine(why string) {

@@ -70,6 +70,7 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 	}
 	all, refusal := n.surveyUntilQuiet(ctx, v)
 	if refusal = cmp.Or(refusal, checkMajorityLost(survivorsOf(all))); refusal != nil {
+		refusal = cmp.Or(n.checkNotTakenOver(q.Site), refusal)
 		if !q.Drill || rpc.KindOf(refusal) != rpc.KindRefused {
 			return nil, refusal
 		}
@@ -103,6 +104,19 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 		a.Warnings = append(a.Warnings, "not all voters have their votes yet; 'lockstep status' says why")
 	}
 	return a, nil
+}
+
+// checkNotTakenOver returns an error if the site leads since a failover, and nodes are still left behind. The operator
+// may have missed the response, so the error repeats what is left to do.
+func (n *Node) checkNotTakenOver(site string) error {
+	v, sites := n.fsm.View(), n.SitesSeen().Sites
+	if !v.FailedOver() || !slices.ContainsFunc(sites, func(s Site) bool { return s.Name == site && s.Leads }) ||
+		!slices.ContainsFunc(sites, func(s Site) bool { return len(s.LeftBehind) > 0 }) {
+		return nil
+	}
+	return rpc.Errorf(rpc.KindRefused, "site %s has already taken over, at %s, and has a leader. Repeat the "+
+		"revocations that may be missing; 'lockstep doctor' names the other steps", site,
+		time.Unix(fsm.EpochTime(v.Began()), 0).UTC().Format(time.RFC3339))
 }
 
 // checkSurvivors returns an error if the site has no survivor, or if one that the operator counts on is missing.
@@ -141,6 +155,11 @@ func describeFailover(site string, survivors []surveyReport, records map[string]
 	for _, s := range from.Servers {
 		if !slices.Contains(a.Survivors, string(s.Address)) {
 			a.LeftBehind = append(a.LeftBehind, string(s.Address))
+		}
+	}
+	for _, name := range sortedUnique(a.LeftBehind) {
+		if records[name].Site == site {
+			a.Warnings = append(a.Warnings, name+" is at site "+site+" too; without it the site has one copy less")
 		}
 	}
 	a.Voters, a.CompleteAt = chooseVoters(a.Voters, records), time.UnixMilli(complete).UTC()

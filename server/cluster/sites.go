@@ -153,7 +153,7 @@ func (n *Node) addToSite(g *leadership, s *Site, m Member, v *fsm.View) {
 	if m.Voter {
 		s.Voters++
 	}
-	if m.Healthy {
+	if m.Healthy && !m.Sealed {
 		s.Up++
 	}
 	if g == nil {

@@ -166,7 +166,7 @@ func errLeaderLives(witness, leader string) error {
 		fact = "is the leader"
 	}
 	return rpc.Errorf(rpc.KindRefused, "node %s %s, so the cluster needs no failover; "+
-		"'lockstep operator site switchover' moves the votes without loss", witness, fact)
+		"'lockstep operator site switchover SITE' moves the votes without loss", witness, fact)
 }
 
 // survivorsOf returns the reports of the nodes that can take part in a failover. The first has the furthest log.

@@ -56,7 +56,7 @@ func checkSitesPresent(r *gate.Request) error {
 		return nil
 	}
 	for _, s := range r.Cluster.Sites(r.Ctx).Sites {
-		if len(s.Nodes) > 0 && s.Voters == 0 && s.Up == 0 {
+		if len(s.Nodes) > 0 && s.Voters == 0 && s.Away {
 			return kms.Errorf(kms.CodeConflict, "Site %s is away, and could not take over with the new shares. "+
 				"Nothing was changed: finish when it is back, or remove its nodes if they are gone for good.", s.Name)
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -322,7 +323,9 @@ func (d *cluster) killAll() {
 }
 
 func (d *cluster) client(i int) *client.Client {
-	cfg := client.Config{Addrs: []string{"http://" + d.apiAddr(i)}}
+	cfg := client.Config{Addrs: []string{"http://" + d.apiAddr(i)},
+		// A client is made for each poll, and must leave no connection behind.
+		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	if s := d.secrets.Load(); s != nil {
 		cfg.AccessKeyID, cfg.SecretAccessKey = s.AccessKeyID, s.SecretAccessKey
 	}

@@ -117,11 +117,13 @@ func (d *cluster) handleControlRequest(ctx context.Context, line string) (string
 // majority, even an unsealed node cannot serve. In that case unsealNode waits until ctx ends, and returns an error
 // with the reason that the node gives. It does not wait for a node that a failover left behind.
 func (d *cluster) unsealNode(ctx context.Context, n int) error {
-	for {
+	for began := time.Now(); ; {
 		h, err := d.client(n).Health(ctx)
 		switch {
 		case err == nil && (h.CanServeCrypto || isLeftBehind(h)):
 			return nil
+		case err == nil && h.Site != "" && h.LeaderName == "" && time.Since(began) > 15*time.Second:
+			return fmt.Errorf("node-%d was started, but hears no leader and stays sealed; see 'lockstep doctor'", n)
 		case err == nil && h.Initialized && h.Sealed:
 			// Other errors are ignored. A share that another attempt has already delivered is refused as a duplicate,
 			// and the next health check shows the result.
