@@ -124,8 +124,6 @@ func (l layout) awaitPlaced(ctx context.Context, c *lab.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for poll := time.Tick(100 * time.Millisecond); ; <-poll {
-		// This is refused until every member has reported its release.
-
 		var a kms.SitesAnswer
 		err := c.Call(ctx, http.MethodGet, c.Nodes[0].URL+"/v1/sys/sites", "", &a)
 		if err != nil || len(a.Sites) > 0 && len(a.Unplaced) == 0 {
