@@ -142,7 +142,7 @@ func PrintSites(w io.Writer, all *kms.SitesAnswer) {
 		cli.Row(w, s.Name, status.SiteState(all, s), status.SiteUp(all, s), s.Voters, status.Behind(s),
 			status.Span(s.BoundSeconds), cli.JoinWords(status.SiteNodes(s)))
 	}
-	fmt.Fprintln(w, status.SiteTolerance(all))
+	fmt.Fprintln(w, cli.Cell(status.SiteTolerance(all)))
 }
 
 // AppendSites is like PrintSites, for a table that follows other output. It prints nothing if there are no sites.
