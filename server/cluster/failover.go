@@ -191,11 +191,12 @@ func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []
 	}
 	// A success closes the connection that carries the call, so only a response with an error says anything.
 	_, err = callOrRun(ctx, n, survivors[0].Name, methodFailover, q, n.serveFailover)
-	if rpc.KindOf(err) == rpc.KindRefused {
-		return 0, rpc.Errorf(rpc.KindRefused, "a leader was heard, or another failover came first. This command "+
-			"changed nothing; see 'lockstep operator site status'")
-	}
 	for n.fsm.View().Began() != q.Epoch || n.Confirm(ctx) != nil {
+		began := n.fsm.View().Began()
+		if rpc.KindOf(err) == rpc.KindRefused || began > survivors[0].Began && began != q.Epoch {
+			return 0, rpc.Errorf(rpc.KindRefused, "a leader was heard, or another failover came first; "+
+				"see 'lockstep operator site status'")
+		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
 			return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "the failover may have begun at node %s, but there is no "+
 				"leader yet; it is safe to run the command again", survivors[0].Name)

@@ -81,7 +81,8 @@ func TestInterruptedRecoveryDoesNotStart(t *testing.T) {
 	a.stop()
 	for _, writes := range []int{2, 2, 2, 3} {
 		dying := storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return failingAfterStore{s, &writes} }}
-		if a.withLog(dying, func(log *storage.LogStore) error { _, err := recoverLog(a.cfg.Dir, log, true); return err }) == nil {
+		try := func(log *storage.LogStore) error { _, err := recoverLog(a.cfg.Dir, log, true, nil); return err }
+		if a.withLog(dying, try) == nil {
 			t.Fatal("it was not interrupted")
 		}
 		if _, err := Open(t.Context(), a.cfg); !strings.Contains(fmt.Sprint(err), "operator recover --data-dir "+path) {

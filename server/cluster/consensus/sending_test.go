@@ -90,7 +90,7 @@ func TestDiskThatFailsDuringTheStartIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	if _, err := recoverLog(cfg.Dir, log, false); !strings.Contains(fmt.Sprint(err), syscall.EIO.Error()) {
+	if _, err := recoverLog(cfg.Dir, log, false, nil); !strings.Contains(fmt.Sprint(err), syscall.EIO.Error()) {
 		t.Errorf("a recovery: %v", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(rpc.Encode(Node{Schema: 1, Name: "a", NodeID: "1", KeyHash: make([]byte, 32),
-		Retired: []retiredNode{{"2", 3}}}))
+		Retired: []retiredNode{{ID: "2", At: 3}}}))
 	f.Add(rpc.Encode(keysRecord{Schema: 1, Name: "~a", Keys: []formerKey{{Hash: make([]byte, 32), Removed: true}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		decodeKeys(b)
