@@ -75,6 +75,10 @@ audit:
 #client_certificates: false
 #issuer_hosts: []
 
+# Where the proxies of external key stores may be, and their CAs.
+#key_store_hosts: []
+#key_store_ca_file: ""
+
 # A replica serves everything and has no vote.
 #replica: false
 

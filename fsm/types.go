@@ -38,6 +38,7 @@ const (
 	KindMount         Kind = 23
 	KindAuthMount     Kind = 24
 	KindRevocations   Kind = 25
+	KindKeyStore      Kind = 26
 )
 
 // numKinds is one more than the highest kind, so that arrays can be indexed by kind.
@@ -55,6 +56,7 @@ var kindNames = [...]string{
 	KindOldestTerm: "oldest keyring term", KindSecret: "secret", KindSecretValue: "secret value",
 	KindMount:     "mount",
 	KindAuthMount: "auth mount", KindRevocations: "list of revoked sessions",
+	KindKeyStore: "key store",
 }
 
 // String returns the kind's name, for messages.

@@ -611,7 +611,7 @@ func (n *tenant) seesItself(t *testing.T, other *tenant) {
 	}
 }
 
-// hasNoKeyStores checks that no external key store can be created, changed or listed, under any name.
+// hasNoKeyStores checks that the tenant neither sees nor changes a key store.
 func (n *tenant) hasNoKeyStores(t *testing.T, cl *client.Client) {
 	t.Helper()
 	ctx, id := background(t), "cks-"+rand.Text()
@@ -628,7 +628,11 @@ func (n *tenant) hasNoKeyStores(t *testing.T, cl *client.Client) {
 		"create": created, "update": cl.UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: id}),
 		"delete": cl.DeleteCustomKeyStore(ctx, one), "connect": cl.ConnectCustomKeyStore(ctx, one), "disconnect": cl.DisconnectCustomKeyStore(ctx, one),
 	} {
-		if kms.CodeOf(err) != kms.CodeUnsupported {
+		want := kms.CodeCustomKeyStoreNotFound
+		if what == "create" { // The default type is AWS_CLOUDHSM.
+			want = kms.CodeUnsupported
+		}
+		if kms.CodeOf(err) != want {
 			t.Errorf("%s a key store: %v", what, err)
 		}
 	}

@@ -92,7 +92,31 @@ const (
 	// the node had an internal error; search its log for the request id
 	CodeInternal Code = "internal"
 
-	CodeCustomKeyStoreNotFound Code = "custom_key_store_not_found" // key stores outside the cluster are not supported
+	CodeCustomKeyStoreNotFound Code = "custom_key_store_not_found" // the key store does not exist
+	// the key store's connection does not allow the operation
+	CodeKeyStoreState Code = "custom_key_store_invalid_state"
+	// another key store has this name
+	CodeKeyStoreNameInUse Code = "custom_key_store_name_in_use"
+	// the key store cannot be deleted while it has keys
+	CodeKeyStoreHasKeys Code = "custom_key_store_has_keys"
+	// the key store's proxy did not encrypt or decrypt; the message says why, and a retry may succeed
+	CodeKeyStoreFailed Code = "custom_key_store_failed"
+	// another key store has this endpoint and path
+	CodeXksURIInUse Code = "xks_proxy_uri_in_use"
+	// the proxy does not serve this node, or key_store_hosts does not allow its address
+	CodeXksUnreachable Code = "xks_proxy_unreachable"
+	// the proxy rejects the credential
+	CodeXksCredential Code = "xks_proxy_incorrect_credential"
+	// the proxy's path or TLS certificate is wrong
+	CodeXksConfiguration Code = "xks_proxy_invalid_configuration"
+	// the proxy's response does not follow the specification
+	CodeXksResponse Code = "xks_proxy_invalid_response"
+	// another key of the key store uses this external key
+	CodeXksKeyInUse Code = "xks_key_in_use"
+	// the proxy does not know the external key
+	CodeXksKeyNotFound Code = "xks_key_not_found"
+	// the external key is not an enabled AES-256 key that encrypts and decrypts
+	CodeXksKeyInvalid Code = "xks_key_invalid_configuration"
 )
 
 // Class groups codes by what a caller can do about them.
@@ -132,6 +156,11 @@ var classByCode = map[Code]Class{
 	CodeNotInitialized: ClassUnavailable, CodeSealed: ClassUnavailable, CodeNoLease: ClassUnavailable,
 	CodeNoQuorum: ClassUnavailable, CodeCannotConfirm: ClassUnavailable, CodeAuditBlocked: ClassUnavailable,
 	CodeUnavailable: ClassUnavailable, CodeOutcomeUnknown: ClassUnknown, CodeInternal: ClassInternal,
+
+	CodeKeyStoreState: ClassState, CodeKeyStoreNameInUse: ClassState, CodeKeyStoreHasKeys: ClassState,
+	CodeKeyStoreFailed: ClassState, CodeXksURIInUse: ClassState, CodeXksUnreachable: ClassInvalid,
+	CodeXksCredential: ClassInvalid, CodeXksConfiguration: ClassInvalid, CodeXksResponse: ClassInvalid,
+	CodeXksKeyInUse: ClassState, CodeXksKeyNotFound: ClassInvalid, CodeXksKeyInvalid: ClassInvalid,
 }
 
 // Codes returns all error codes, in no particular order. Tests iterate over them.
@@ -228,13 +257,14 @@ func CodeOf(err error) Code {
 // of these codes are also used for requests that are invalid in any state. IsRefusal returns true for those errors too,
 // although they need no confirmation.
 func IsRefusal(err error) bool {
-	if err == nil {
+	if err == nil || errors.Is(err, ErrKeyStore) {
 		return false
 	}
 	switch c := AsError(err).Code; c {
 	case CodeUnauthenticated, CodeAccessDenied, CodeNotFound, CodeKeyDisabled, CodeInvalidState, CodeInvalidKeyUsage,
 		CodeAlreadyExists, CodeLimitExceeded, CodeIncorrectKey, CodeInvalidCiphertext, CodeInvalidTag, CodeUnsupported,
 		CodeInvalidGrantID, CodeInvalidGrantToken, CodeInvalidImportToken, CodeExpiredImportToken, CodeIncorrectKeyMaterial, CodeDryRun,
+		CodeKeyStoreState, CodeKeyStoreNameInUse, CodeKeyStoreHasKeys, CodeXksURIInUse, CodeXksKeyInUse,
 		CodeInvalidIdentityToken, CodeDeleteConflict, CodeValidation, CodeMalformedPolicy, CodeCustomKeyStoreNotFound, CodeLevelNotTaken:
 		return true
 	default:

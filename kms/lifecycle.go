@@ -3,10 +3,9 @@ package kms
 // StateRule names the set of key states in which an operation is allowed. Every operation that acts on a key has a
 // StateRule. CheckState implements the table at https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html.
 //
-// Lockstep never puts a key in the states Creating, Updating or Unavailable. AWS KMS uses the first two while a change
-// spreads between regions, but all regions of a cluster change in one transaction. Unavailable is for keys in key
-// stores outside the cluster. CheckState still handles these three states, in case an import tool or a later release
-// uses them. It follows AWS KMS, except that an unavailable key can be neither enabled nor disabled.
+// Lockstep never stores the states Creating, Updating or Unavailable. AWS KMS uses the first two while a change spreads
+// between regions, but all regions of a cluster change in one transaction. A key counts as Unavailable while its key
+// store is not connected. Changes to such a key are checked against the state that is stored.
 type StateRule uint8
 
 // These are the state rules, each with the operations that use it.

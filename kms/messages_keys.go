@@ -14,10 +14,10 @@ type (
 		Tags                           map[string]string `json:"tags,omitempty" is:"later,Tags"`
 		Policy                         PolicyDocument    `json:"policy,omitempty" is:"later,KeyPolicy"`
 		BypassPolicyLockoutSafetyCheck bool              `json:"bypass_policy_lockout_safety_check,omitempty" is:"noted"`
-		// CustomKeyStoreID is rejected if set, because key stores outside the cluster are not supported.
-		CustomKeyStoreID string `json:"custom_key_store_id,omitempty" is:"later,StoreText"`
-		// XksKeyID is rejected if set, because external key stores are not supported.
-		XksKeyID string `json:"xks_key_id,omitempty" is:"later,StoreText"`
+		// CustomKeyStoreID is the key store of a key with the origin EXTERNAL_KEY_STORE.
+		CustomKeyStoreID string `json:"custom_key_store_id,omitempty" is:"noted,later,StoreText"`
+		// XksKeyID is the id by which that key store's proxy knows the external key.
+		XksKeyID string `json:"xks_key_id,omitempty" is:"noted,later,StoreText"`
 		// AliasName is the name of an alias to create together with the key.
 		AliasName string `json:"alias_name,omitempty" is:"later,AliasName" since:"2"`
 	}
@@ -105,6 +105,11 @@ type (
 		PinnedVersion int `json:"pinned_version,omitzero"`
 		// WaitingVersions lists the versions that decrypt, but do not encrypt or sign until other sites have them.
 		WaitingVersions []int `json:"waiting_versions,omitempty"`
+
+		// CustomKeyStoreID is the key store of a key with the origin EXTERNAL_KEY_STORE.
+		CustomKeyStoreID string `json:"custom_key_store_id,omitempty"`
+		// XksKeyID is the id by which that key store's proxy knows the external key.
+		XksKeyID string `json:"xks_key_id,omitempty"`
 	}
 
 	// KeyAnswer is the response of an operation that creates, reads or changes one key.

@@ -20,8 +20,8 @@ type ConnectionState string
 // ConnectionStates lists every connection state that AWS KMS defines.
 var ConnectionStates = []ConnectionState{"CONNECTED", "CONNECTING", "FAILED", "DISCONNECTED", "DISCONNECTING"}
 
-// Requests and responses for key stores outside the cluster, as AWS KMS defines them. Such key stores are not
-// supported, so the only successful response is an empty listing. Source: the AWS KMS API reference for
+// Requests and responses for key stores outside the cluster, as AWS KMS defines them. Only external key stores
+// with the connectivity PUBLIC_ENDPOINT are served. Source: the AWS KMS API reference for
 // CreateCustomKeyStore and the related operations.
 type (
 	// XksProxyAuthenticationCredential is the credential that signs requests to an external key store proxy.
@@ -30,8 +30,8 @@ type (
 		RawSecretAccessKey SensitiveString `json:"raw_secret_access_key" is:"required,StoreText"`
 	}
 
-	// CreateCustomKeyStoreRequest requests a key store that is backed by a CloudHSM cluster (the default) or by an
-	// external key store (XKS) proxy.
+	// CreateCustomKeyStoreRequest requests a key store that is backed by an external key store (XKS) proxy. Its
+	// type must be EXTERNAL_KEY_STORE, because the default, AWS_CLOUDHSM, is refused.
 	CreateCustomKeyStoreRequest struct {
 		CustomKeyStoreName               string                            `json:"custom_key_store_name" is:"required,noted,StoreText"`
 		XksProxyAuthenticationCredential *XksProxyAuthenticationCredential `json:"xks_proxy_authentication_credential,omitempty"`
@@ -101,10 +101,11 @@ type (
 		CloudHsmClusterID      string                 `json:"cloud_hsm_cluster_id,omitempty"`
 		TrustAnchorCertificate string                 `json:"trust_anchor_certificate,omitempty"`
 		XksProxyConfiguration  *XksProxyConfiguration `json:"xks_proxy_configuration,omitempty"`
+		// ConnectionErrorMessage says why the connection failed, and what to do.
+		ConnectionErrorMessage string `json:"connection_error_message,omitempty"`
 	}
 
-	// DescribeCustomKeyStoresAnswer is one page of key stores. The page is always empty, because custom key stores are
-	// not supported.
+	// DescribeCustomKeyStoresAnswer is one page of key stores.
 	DescribeCustomKeyStoresAnswer struct {
 		CustomKeyStores []CustomKeyStoreEntry `json:"custom_key_stores"`
 		NextMarker      string                `json:"next_marker,omitempty"`

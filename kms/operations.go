@@ -108,10 +108,15 @@ func cryptoOp[Request, Answer any](name string, usage KeyUsage) *Operation {
 	return o
 }
 
-// keyStoreOp declares an operation on custom key stores. Lockstep has no key stores outside the cluster, so the
-// operation is authorized and then refused.
+// keyStoreOp declares an operation on custom key stores.
 func keyStoreOp[Request any](name string) *Operation {
 	return op[Request, Empty](Operation{Name: name, Action: "kms:" + name, Source: sourceKMS, Resource: ResourceAccount, Mutates: true})
+}
+
+// revoking marks o as an operation that can take access away.
+func revoking(o *Operation) *Operation {
+	o.Revokes = true
+	return o
 }
 
 // crossAccount lets an operation accept keys of other accounts, as its AWS reference page specifies under
@@ -222,10 +227,10 @@ var (
 
 	OpCreateCustomKeyStore = op[CreateCustomKeyStoreRequest, CreateCustomKeyStoreAnswer](Operation{
 		Name: "CreateCustomKeyStore", Action: "kms:CreateCustomKeyStore", Source: sourceKMS, Resource: ResourceAccount, Mutates: true, Created: true})
-	OpUpdateCustomKeyStore     = keyStoreOp[UpdateCustomKeyStoreRequest]("UpdateCustomKeyStore")
+	OpUpdateCustomKeyStore     = revoking(keyStoreOp[UpdateCustomKeyStoreRequest]("UpdateCustomKeyStore"))
 	OpDeleteCustomKeyStore     = keyStoreOp[CustomKeyStoreRequest]("DeleteCustomKeyStore")
 	OpConnectCustomKeyStore    = keyStoreOp[CustomKeyStoreRequest]("ConnectCustomKeyStore")
-	OpDisconnectCustomKeyStore = keyStoreOp[CustomKeyStoreRequest]("DisconnectCustomKeyStore")
+	OpDisconnectCustomKeyStore = revoking(keyStoreOp[CustomKeyStoreRequest]("DisconnectCustomKeyStore"))
 	OpDescribeCustomKeyStores  = op[DescribeCustomKeyStoresRequest, DescribeCustomKeyStoresAnswer](Operation{
 		Name: "DescribeCustomKeyStores", Action: "kms:DescribeCustomKeyStores", Source: sourceKMS, Resource: ResourceAccount})
 

@@ -24,7 +24,7 @@ const (
 var KeyStates = []KeyState{StateCreating, StateEnabled, StateDisabled, StatePendingDeletion, StatePendingImport,
 	StatePendingReplicaDeletion, StateUnavailable, StateUpdating}
 
-// The origins. Those for key stores outside the cluster are recognized but not supported.
+// The origins. AWS_CLOUDHSM is recognized but not supported.
 const (
 	OriginAWSKMS           Origin = "AWS_KMS"
 	OriginExternal         Origin = "EXTERNAL"
@@ -144,6 +144,8 @@ type Key struct {
 
 	Transit *Transit `cbor:"31,keyasint,omitempty"` // nil if the other fields tell Vault's clients enough
 	Pinned  uint32   `cbor:"32,keyasint,omitempty"` // set if PinnedVersion is not the key's oldest version
+
+	External *ExternalKey `cbor:"33,keyasint,omitempty"` // set if the origin is EXTERNAL_KEY_STORE
 }
 
 // Manager reports whether the key is customer managed or AWS managed.

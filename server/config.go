@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/settings"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keystore"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -45,6 +46,9 @@ type Config struct {
 	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests by a faster parser than net/http"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
+
+	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"hosts, addresses and CIDRs, each with an optional port, where nodes may reach the proxies of external key stores; when empty, nowhere"`
+	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"PEM file with the CAs of those proxies; when empty, the system's CAs"`
 
 	PeerListen string   `yaml:"peer_listen" help:"address that serves the other nodes (one port: Raft, RPC, gossip)"`
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
@@ -311,6 +315,9 @@ func (c *Config) Validate() error {
 	}
 	if _, err := oidc.ParseReach(c.IssuerHosts); err != nil {
 		bad("issuer_hosts: %w", err)
+	}
+	if _, err := keystore.ParseReach(c.KeyStoreHosts); err != nil {
+		bad("key_store_hosts: %w", err)
 	}
 	if c.ClientCertificates && c.APITLS.CertFile == "" {
 		bad("client_certificates: certificates come with TLS only; set api_tls")

@@ -23,7 +23,7 @@ func (c *Config) load(path string, lookupEnv func(string) (string, bool), flags 
 	}
 	if base != "" {
 		for _, p := range []*string{&c.DataDir, &c.Audit.File, &c.APITLS.CAFile, &c.APITLS.CertFile, &c.APITLS.KeyFile,
-			&c.PeerTLS.CAFile, &c.PeerTLS.CertFile, &c.PeerTLS.KeyFile} {
+			&c.PeerTLS.CAFile, &c.PeerTLS.CertFile, &c.PeerTLS.KeyFile, &c.KeyStoreCAFile} {
 			*p = below(base, *p)
 		}
 	}

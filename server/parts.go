@@ -111,6 +111,10 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 	if err != nil {
 		return nil, err
 	}
+	keyStores, err := s.openKeyStores(reach)
+	if err != nil {
+		return nil, err
+	}
 	now := time.Now
 	if hooks.Clock != nil {
 		now = hooks.Clock.Wall
@@ -142,6 +146,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Observer:        n.metrics,
 		Watch:           watch,
 		OIDC:            issuers,
+		KeyStores:       keyStores,
 		LoopbackIssuers: cfg.Dev,
 		Logger:          s.logs.Of("service"),
 	}), nil

@@ -280,7 +280,8 @@ func TestIdempotency(t *testing.T) {
 		}
 	}
 	for op, r := range servicetest.ValidRequests {
-		if op.Mutates && (op.Resource == kms.ResourceSecret || op.Resource == kms.ResourceMount) {
+		if op.Mutates && (op.Resource == kms.ResourceSecret || op.Resource == kms.ResourceMount) ||
+			slices.Contains(servicetest.StoreChanges, op) {
 			s := w.NewSubject(t, w.Alice, op, "alias/"+op.Name)
 			rows = append(rows, row{w.Alice, op, func() any { return r.Request(s) }, differing(r, s)})
 		}
@@ -322,7 +323,7 @@ func TestIdempotency(t *testing.T) {
 // differing returns a different request for the same operation, which refers to an object with another name.
 func differing(r servicetest.ValidRequest, s *servicetest.Subject) any {
 	other := *s
-	other.Identity = "other"
+	other.Identity, other.Store = "other", "other"
 	return r.Request(&other)
 }
 

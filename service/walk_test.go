@@ -240,8 +240,10 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				return w.Do(w.Bob, op, request)
 			}
 			answer, err := ask(name)
-			if slices.Contains(servicetest.UnsupportedOps, op) { // Every caller gets the same refusal.
-				servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
+			if op == kms.OpCreateCustomKeyStore { // It names nothing that exists.
+				continue
+			} else if slices.Contains(servicetest.StoreChanges, op) {
+				servicetest.Want(t, op.Name, err, kms.CodeCustomKeyStoreNotFound)
 				continue
 			}
 			switch op {

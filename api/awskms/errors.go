@@ -1,6 +1,7 @@
 package awskms
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/lockstep-kms/lockstep/api/aws"
@@ -52,6 +53,18 @@ var exceptions = map[kms.Code]exception{
 	kms.CodeAccessDenied:           clientException("AccessDeniedException"),
 	kms.CodeNotFound:               clientException("NotFoundException"),
 	kms.CodeCustomKeyStoreNotFound: clientException("CustomKeyStoreNotFoundException"),
+	kms.CodeKeyStoreState:          clientException("CustomKeyStoreInvalidStateException"),
+	kms.CodeKeyStoreNameInUse:      clientException("CustomKeyStoreNameInUseException"),
+	kms.CodeKeyStoreHasKeys:        clientException("CustomKeyStoreHasCMKsException"),
+	kms.CodeKeyStoreFailed:         clientException("KMSInvalidStateException"),
+	kms.CodeXksURIInUse:            clientException("XksProxyUriInUseException"),
+	kms.CodeXksUnreachable:         clientException("XksProxyUriUnreachableException"),
+	kms.CodeXksCredential:          clientException("XksProxyIncorrectAuthenticationCredentialException"),
+	kms.CodeXksConfiguration:       clientException("XksProxyInvalidConfigurationException"),
+	kms.CodeXksResponse:            clientException("XksProxyInvalidResponseException"),
+	kms.CodeXksKeyInUse:            clientException("XksKeyAlreadyInUseException"),
+	kms.CodeXksKeyNotFound:         clientException("XksKeyNotFoundException"),
+	kms.CodeXksKeyInvalid:          clientException("XksKeyInvalidConfigurationException"),
 	kms.CodeMethodNotAllowed:       clientException("UnknownOperationException"),
 	kms.CodeKeyDisabled:            clientException("DisabledException"),
 	kms.CodeInvalidState:           clientException("KMSInvalidStateException"),
@@ -108,6 +121,9 @@ func exceptionOf(err error) (exception, string) {
 	}
 	if e == errReservedAlias {
 		x.name = "NotAuthorizedException"
+	}
+	if e.Code == kms.CodeInvalidCiphertext && errors.Is(e, kms.ErrKeyStore) {
+		x = exceptions[kms.CodeKeyStoreFailed] // AWS KMS reports it like any other error of a proxy.
 	}
 	if x.omitMessage || e.Unexplained {
 		return x, ""

@@ -211,6 +211,9 @@ func toKeyMetadata(k *kms.KeyMetadata) keyMetadata {
 		EncapsulationAlgorithms: k.EncapsulationAlgorithms, MacAlgorithms: k.MacAlgorithms, MultiRegion: k.MultiRegion,
 		PendingDeletionWindowInDays: k.PendingDeletionWindowInDays, CurrentKeyMaterialID: k.CurrentKeyMaterialID,
 	}
+	if k.XksKeyID != "" {
+		m.CustomKeyStoreID, m.XksKeyConfiguration = k.CustomKeyStoreID, &xksKey{k.XksKeyID}
+	}
 	if c := k.MultiRegionConfiguration; c != nil {
 		m.MultiRegionConfiguration = &multiRegion{MultiRegionKeyType: c.MultiRegionKeyType, PrimaryKey: regionalKey(c.PrimaryKey),
 			ReplicaKeys: paging.Each(c.ReplicaKeys, func(k kms.RegionalKey) regionalKey { return regionalKey(k) })}

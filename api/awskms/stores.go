@@ -6,7 +6,6 @@ import (
 )
 
 // These are the requests and responses of the operations on custom key stores, which keep keys outside the cluster.
-// Lockstep does not support such stores: listing them returns an empty list, and the other operations fail.
 type (
 	xksCredential struct {
 		AccessKeyID        *kms.SensitiveString `json:"AccessKeyId" is:"required,XksAccessKey"`

@@ -176,18 +176,17 @@ func aliasRoutes() []Route {
 func storeRoutes() []Route {
 	return []Route{
 		opRoute(kms.OpCreateCustomKeyStore, "POST", "/v1/custom-key-stores",
-			"Is always refused, because custom key stores are not supported.",
-			"Fails with kms.CodeUnsupported, because custom key stores are not supported."),
+			"Creates a disconnected external key store, after checking its proxy."),
 		opRoute(kms.OpDescribeCustomKeyStores, "GET", "/v1/custom-key-stores",
-			"Returns an empty list, because custom key stores are not supported."),
+			"Lists key stores with their connection states."),
 		opRoute(kms.OpUpdateCustomKeyStore, "PUT", "/v1/custom-key-stores/{store}",
-			"Is always refused, because custom key stores are not supported."),
+			"Changes the name, address or credential of a key store."),
 		opRoute(kms.OpDeleteCustomKeyStore, "DELETE", "/v1/custom-key-stores/{store}",
-			"Is always refused, because custom key stores are not supported."),
+			"Deletes a disconnected key store that has no keys."),
 		opRoute(kms.OpConnectCustomKeyStore, "POST", "/v1/custom-key-stores/{store}/connect-custom-key-store",
-			"Is always refused, because custom key stores are not supported."),
+			"Checks the proxy of a key store, which is then CONNECTED or FAILED."),
 		opRoute(kms.OpDisconnectCustomKeyStore, "POST", "/v1/custom-key-stores/{store}/disconnect-custom-key-store",
-			"Is always refused, because custom key stores are not supported."),
+			"Makes the keys of a key store unavailable until it is connected again."),
 	}
 }
 

@@ -52,6 +52,11 @@ func ParseReach(places []string) (r Reach, err error) {
 	return r, nil
 }
 
+// Allows reports whether a host may be contacted at an address that its name resolved to.
+func (r *Reach) Allows(ctx context.Context, host string, at netip.AddrPort) bool {
+	return r.checkAddress(ctx, host, at) == nil
+}
+
 // checkAddress returns an error if an issuer may not be contacted at an address. The parameter host is the host as
 // written in the URL, before it was resolved.
 func (r *Reach) checkAddress(ctx context.Context, host string, at netip.AddrPort) error {

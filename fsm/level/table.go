@@ -35,6 +35,7 @@ var Table = []*Feature{
 	WaitingVersions,
 	TransitKeys,
 	Sites,
+	KeyStores,
 }
 
 // These are the features of level 2.
@@ -154,3 +155,7 @@ var TransitKeys = &Feature{Name: "Vault's key types, rotations and HMAC keys", L
 var WaitingVersions = &Feature{Name: "Keys and secrets that wait for other sites", Level: 3, Fields: []string{
 	"kms.Material.WaitingSince"}, Values: []string{"setting site_away_after", "setting acknowledge_sites"},
 	Calls: []string{"site.arrivals", "site.stored"}}
+
+// KeyStores covers external key stores and their keys.
+var KeyStores = &Feature{Name: "External key stores", Level: 3, Records: []fsm.Kind{fsm.KindKeyStore},
+	Fields: []string{"kms.Key.External", "kms.ExternalKey.Store", "kms.ExternalKey.ID"}}

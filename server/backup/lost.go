@@ -15,7 +15,7 @@ import (
 // lostKinds lists the kinds of records whose loss a restore reports. Irreplaceable kinds come first.
 var lostKinds = []fsm.Kind{
 	fsm.KindKey, fsm.KindSecret, fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy,
-	fsm.KindProvider, fsm.KindAlias, fsm.KindGrant, fsm.KindMount, fsm.KindAuthMount,
+	fsm.KindProvider, fsm.KindAlias, fsm.KindGrant, fsm.KindMount, fsm.KindAuthMount, fsm.KindKeyStore,
 }
 
 // findLost reports to the callback everything that a restore would lose. It compares the current state (now) with the
@@ -62,6 +62,8 @@ func describeLoss(is, was any) ceremony.Difference {
 		d.What, d.Name = "alias", is.Name
 	case *kms.Mount:
 		d.What, d.Name = "mount", is.Path
+	case *kms.KeyStore:
+		d.What, d.Name = "key store", is.ID
 	case *kms.Grant:
 		d.What, d.Name = "grant", is.ID
 	}

@@ -19,6 +19,7 @@ import (
 var revivedKinds = []fsm.Kind{
 	fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindAlias, fsm.KindIdentity, fsm.KindCredential,
 	fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret, fsm.KindSetting, fsm.KindMount, fsm.KindAuthMount,
+	fsm.KindKeyStore,
 }
 
 // findRevived reports to the callback everything that a restore would bring back. These are the keys, access keys and
@@ -61,6 +62,8 @@ func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 		for _, body := range []any{inA, inB} {
 			if c, is := body.(*kms.Credential); is {
 				clear(c.Secret)
+			} else if s, is := body.(*kms.KeyStore); is {
+				clear(s.Secret)
 			}
 		}
 		return true
@@ -121,6 +124,8 @@ func describeRevival(was, is any) (what, name, how string) {
 		return "secret", was.Name, back(how)
 	case *kms.Mount:
 		return "mount", was.Path, back("has its earlier settings again")
+	case *kms.KeyStore:
+		return "key store", was.ID, back("is " + string(was.State) + ", with the address and credential of then")
 	case *kms.Policy:
 		return "policy of key", was.KeyID, back("is as it was then")
 	}

@@ -42,6 +42,7 @@ type Metrics struct {
 	crypto   *cryptoCounters
 	uses     *keyUses
 	pending  *pendingUses
+	stores   *keyStores
 
 	doorRefused    *prometheus.CounterVec
 	scheduled      *prometheus.CounterVec
@@ -80,7 +81,7 @@ func New(o Options) *Metrics {
 		o.LostLines = func() uint64 { return 0 }
 	}
 	m := &Metrics{
-		registry: prometheus.NewRegistry(), now: o.Now,
+		registry: prometheus.NewRegistry(), now: o.Now, stores: newKeyStores(),
 		requests: newRequests(o.Doors), crypto: newCryptoCounters(), uses: newKeyUses(o.Keys, o.Now),
 		pending: newPendingUses(min(o.Keys, 1)*maxPendingDeletionSeries, o.ToBeDeleted),
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
@@ -107,7 +108,7 @@ func New(o Options) *Metrics {
 		m.scheduled.WithLabelValues(event, outcomeError)
 	}
 	m.registry.MustRegister(m.requests.total, m.requests.duration, m.crypto.total, m.uses, m.pending, m.doorRefused,
-		m.scheduled, m.withoutSite,
+		m.scheduled, m.withoutSite, m.stores, m.stores.calls, m.stores.duration,
 		m.appendDuration, m.appendEntries, m.auditDuration, m.auditFailed, m.pendingRefused,
 		&stateCollector{read: o.State, now: o.Now}, buildInfo(o), lostLines(o),
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -19,7 +19,7 @@ import (
 // earlier kinds. Policies are read together with their keys. Material and usage records are read on demand; the builder
 // only has to drop decrypted material whose record is gone.
 var indexedKinds = [...]fsm.Kind{
-	fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider,
+	fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindKeyStore,
 	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindSecret, fsm.KindMount, fsm.KindPolicy,
 }
 
@@ -38,6 +38,7 @@ type builder struct {
 	settings       *btree.Map[string, *Setting]
 	secrets        *btree.Map[string, fsm.ID]
 	mounts         *btree.Map[string, *mountEntry]
+	stores         *btree.Map[string, *storeEntry]
 	unreadable     *btree.Map[string, struct{}]
 	due            *btree.BTreeG[dueItem]
 	waiting        *btree.BTreeG[dueItem]
@@ -71,6 +72,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		settings:    btree.NewMap[string, *Setting](treeDegree),
 		secrets:     btree.NewMap[string, fsm.ID](treeDegree),
 		mounts:      btree.NewMap[string, *mountEntry](treeDegree),
+		stores:      btree.NewMap[string, *storeEntry](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),
 		due:         btree.NewBTreeGOptions(dueLess, treeOptions),
 		waiting:     btree.NewBTreeGOptions(dueLess, treeOptions),
@@ -168,6 +170,8 @@ func (b *builder) put(f *loadedRecord) {
 		b.putSecret(f, body)
 	case *kms.Mount:
 		b.putMount(f, body)
+	case *kms.KeyStore:
+		b.putStore(f, body)
 	}
 }
 
@@ -427,6 +431,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		settings:        b.settings.Copy(),
 		secrets:         b.secrets.Copy(),
 		mounts:          b.mounts.Copy(),
+		stores:          b.stores.Copy(),
 		unreadable:      b.unreadable.Copy(),
 		due:             b.due.Copy(),
 		waiting:         b.waiting.Copy(),

@@ -107,6 +107,8 @@ func newBody(kind fsm.Kind) (any, bool) {
 		return new(kms.Secret), true
 	case fsm.KindSecretValue:
 		return new(kms.SecretValue), true
+	case fsm.KindKeyStore:
+		return new(kms.KeyStore), true
 	case fsm.KindMount:
 		return new(kms.Mount), true
 	}
@@ -156,6 +158,9 @@ func checkKey(k *kms.Key) error {
 	}
 	if len(k.Materials) == 0 && k.Origin != kms.OriginExternal {
 		return errors.New("the key has no material")
+	}
+	if (k.External != nil) != (k.Origin == kms.OriginExternalKeyStore) {
+		return errors.New("the origin of the key and its external key disagree")
 	}
 	last := uint32(0)
 	for i := range k.Materials {
@@ -207,6 +212,9 @@ func Write(b *seal.Barrier, ref fsm.Ref, revision uint64, body any, scopes ...fs
 	size := 512
 	if m, ok := body.(*Material); ok {
 		size += len(m.Plain) + len(m.HMAC)
+	}
+	if s, ok := body.(*kms.KeyStore); ok {
+		size += len(s.Name) + len(s.Endpoint) + len(s.Path) + len(s.ErrorMessage)
 	}
 	plain, err := Marshal(body, size)
 	if err != nil {

@@ -18,6 +18,10 @@ func (b *builder) dropRecord(ref fsm.Ref) {
 		b.dropMount(ref.ID)
 		return
 	}
+	if ref.Kind == fsm.KindKeyStore {
+		b.dropStore(ref.ID)
+		return
+	}
 	if ref.Kind == fsm.KindGrant {
 		b.dropGrant(ref.ID)
 		return

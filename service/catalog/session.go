@@ -181,8 +181,15 @@ func (h *handles) find(version uint32, merged string) *handle {
 // until its record is changed or deleted, or the node is sealed.
 //
 // The error is CodeUnavailable if the record cannot be decrypted or has since been deleted, CodeUnsupported if FIPS
-// mode does not cover the key spec, or CodeSealed.
+// mode does not cover the key spec or the key is in an external key store, or CodeSealed.
 func (v *View) Material(k *Key, version uint32) (*material.Key, error) {
+	if k.External != nil {
+		return nil, ErrExternalKey(k)
+	}
+	return v.material(k, version)
+}
+
+func (v *View) material(k *Key, version uint32) (*material.Key, error) {
 	if one := k.handles.find(version, ""); one != nil && one.err == nil {
 		return one.material, nil
 	}

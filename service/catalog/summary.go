@@ -35,12 +35,12 @@ func (g *KeySummary) AppendID(text []byte) []byte {
 	return text
 }
 
-func (g *KeySummary) fill(item keyItem, now int64) {
+func (g *KeySummary) fill(v *View, item keyItem, now int64) {
 	p := item.packed
 	g.item, g.Raw, g.KeyKind, g.Labels = item, item.raw(), p.class.KeyKind, p.labels
-	// Only keys with imported material can expire.
-	if k := p.unpacked.Load(); k != nil && p.class.origin == kms.OriginExternal {
-		g.State = k.StateAt(now)
+	// Only keys with imported material can expire, and only those in key stores can be unavailable.
+	if k := p.unpacked.Load(); k != nil && p.class.origin != kms.OriginAWSKMS {
+		g.State = v.KeyState(&k.Key, now)
 	}
 }
 
@@ -64,7 +64,7 @@ func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*Ke
 					g.Aliases = append(g.Aliases, a.name)
 				}
 			}
-			g.fill(item, now)
+			g.fill(v, item, now)
 			return !keyLess(pivot, item) || yield(&g)
 		})
 	}

@@ -27,6 +27,7 @@ type View struct {
 	credentials     *btree.Map[string, *Credential]
 	settings        *btree.Map[string, *Setting]
 	mounts          *btree.Map[string, *mountEntry]
+	stores          *btree.Map[string, *storeEntry]
 	secrets         *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
 	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
 	due             *btree.BTreeG[dueItem]       // keys on which the scheduler must act

@@ -115,6 +115,10 @@ func checkUsableAs(r *gate.Request, k *catalog.Key, usage kms.KeyUsage) error {
 		if state == kms.StatePendingDeletion || state == kms.StatePendingReplicaDeletion {
 			r.NotePendingDeletion(k)
 		}
+		if state == kms.StateUnavailable && k.External != nil {
+			return kms.Errorf(kms.CodeInvalidState, "%s is unavailable. Its key store %s is not connected.", k.ARN,
+				k.External.Store)
+		}
 		return err
 	}
 	if r.Op.Usage != "" && usage != r.Op.Usage {
@@ -217,6 +221,9 @@ func encryptWithKey(r *gate.Request, k *catalog.Key, a kms.EncryptionAlgorithm, 
 	if a != kms.AlgorithmSymmetricDefault && len(plaintext) > material.MaxOAEP(k.Spec, a) {
 		return nil, kms.Errorf(kms.CodeValidation, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a, k.Spec, material.MaxOAEP(k.Spec, a))
 	}
+	if k.External != nil {
+		return encryptExternal(r, k, context, plaintext)
+	}
 	m, err := currentMaterial(r, k)
 	if err != nil {
 		return nil, err
@@ -242,6 +249,10 @@ func decryptWithKey(r *gate.Request, k *catalog.Key, s decryptInput) ([]byte, km
 	}
 	if s.isVaultText() {
 		return decryptVaultText(r, k, s)
+	}
+	if k.External != nil {
+		plaintext, err := decryptExternal(r, k, s)
+		return plaintext, k.Current(), err
 	}
 	header, err := material.ParseHeader(s.ciphertext)
 	if err != nil {
@@ -499,7 +510,7 @@ func checkRandom(r *gate.Request, q *kms.GenerateRandomRequest) error {
 	}
 	if id := q.CustomKeyStoreID; id != "" {
 		return cmp.Or(validate.Named("StoreText").CheckText("customKeyStoreId", id),
-			keys.ErrKeyStoresUnsupported("leave CustomKeyStoreId out"))
+			error(kms.Errorf(kms.CodeUnsupported, "Key stores make no random bytes: leave CustomKeyStoreId out.")))
 	}
 	r.NoteInt("numberOfBytes", *q.NumberOfBytes)
 	return validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", *q.NumberOfBytes)

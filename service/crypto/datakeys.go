@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keys"
 	"github.com/lockstep-kms/lockstep/service/material"
@@ -96,6 +97,9 @@ func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (an
 	}
 	if err != nil {
 		return nil, err
+	}
+	if k.External != nil { // AWS KMS refuses this too.
+		return nil, catalog.ErrExternalKey(k)
 	}
 	if q.DryRun {
 		return nil, gate.OrDryRun(material.CheckSupported(q.KeyPairSpec))

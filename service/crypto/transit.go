@@ -253,6 +253,13 @@ func transitEncryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, pla
 	if err := checkTransitContext(k, q); err != nil {
 		return answer, err
 	}
+	if k.External != nil {
+		if answer.Version = int(k.Current().Version); cmp.Or(q.KeyVersion, answer.Version) != answer.Version {
+			return TransitAnswer{}, errNoVersion(r, k, q.KeyVersion)
+		}
+		answer.Bytes, err = encryptExternal(r, k, q.EncryptionContext, plaintext)
+		return answer, err
+	}
 	version, m, err := chosenVersion(r, k, q.KeyVersion)
 	if err != nil {
 		return answer, err

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/keystore"
 )
 
 // Node is the gate's interface to this node's consensus layer. Errors are *kms.Error.
@@ -160,6 +161,8 @@ type Config struct {
 
 	OIDC            *oidc.Verifier // verifies web identity tokens; nil accepts none
 	LoopbackIssuers bool           // allows OIDC issuers on loopback addresses to use plain HTTP
+
+	KeyStores *keystore.Client // calls the proxies of external key stores; nil reaches none
 
 	Now    func() time.Time // default time.Now; for audit records only
 	Logger *slog.Logger     // nil discards all output

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/fairqueue"
+	"github.com/lockstep-kms/lockstep/service/keystore"
 )
 
 // Limits and timeouts of the gate.
@@ -67,6 +68,9 @@ func New(c Config, t *Table) *Gate {
 	}
 	if c.Sites == nil {
 		c.Sites = noSites{}
+	}
+	if c.KeyStores == nil {
+		c.KeyStores = keystore.New(keystore.Config{})
 	}
 	t.prepareFields()
 	return &Gate{Config: c, Table: t, rsaKeygenQueue: newRSAKeygenQueue(),

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -21,6 +22,8 @@ func Itemized(u *Handler) { u.itemized = true }
 // instead. The other items are still served.
 func (r *Request) ItemOutcome(err error) (outcome, end error) {
 	switch err = WithoutCreate(err); {
+	case errors.Is(err, kms.ErrKeyStore): // The other items may have other keys.
+		return err, nil
 	case !kms.IsRefusal(err):
 		return nil, err
 	case r.confirmed:

@@ -83,6 +83,8 @@ type decision struct {
 	item         any // message of the current item of a batch; see StartItem
 	itemsCharged int // index of the last item that was counted against the caller's quota
 
+	proxyWait time.Duration // time spent in CallProxy
+
 	sawContext bool // A policy or a grant has read the encryption context.
 
 	// collectGuards makes the request fill the three fields below with the records that authorize it. The request's

@@ -126,13 +126,13 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 	return nil, kms.ARN(r.Partition, s, "key/"+id), err
 }
 
-// KeyState returns the present state of k. A key with expired material counts as pending import. Only imported material
-// expires, so other keys are spared the system call that reads the clock.
+// KeyState returns the present state of k. It can differ from the stored one only for imported material and in key
+// stores, so other keys are spared the system call that reads the clock.
 func (r *Request) KeyState(k *catalog.Key) kms.KeyState {
-	if k.Origin != kms.OriginExternal {
+	if k.Origin == kms.OriginAWSKMS {
 		return k.State
 	}
-	return k.StateAt(r.LogNow())
+	return r.View.KeyState(&k.Key, r.LogNow())
 }
 
 // AllowMissingKey checks whether the caller may learn that a key does not exist. That is allowed if the caller could

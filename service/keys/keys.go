@@ -127,7 +127,7 @@ func unusedDaysCondition(f *gate.Facts, name string) (policy.Values, bool) {
 // Metadata returns the response that describes key k.
 func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 	now := r.LogNow()
-	state := k.StateAt(now)
+	state := r.View.KeyState(k, now)
 	m := kms.KeyMetadata{
 		KeyID:       k.ID,
 		ARN:         kms.ARN(r.Partition, k.Scope, "key/"+k.ID),
@@ -160,7 +160,9 @@ func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 			m.EncapsulationAlgorithms = spec.Encapsulation
 		}
 	}
-	if k.Spec == kms.SymmetricDefault {
+	if k.External != nil {
+		m.CustomKeyStoreID, m.XksKeyID = k.External.Store, k.External.ID
+	} else if k.Spec == kms.SymmetricDefault {
 		m.CurrentKeyMaterialID = k.Current().ID
 	}
 	switch state {
@@ -201,11 +203,8 @@ func describeExpiry(m *kms.KeyMetadata, k *kms.Key, now int64) {
 }
 
 func checkCreateKey(r *gate.Request, q *kms.CreateKeyRequest) error {
-	if q.Origin == kms.OriginCloudHSM || q.Origin == kms.OriginExternalKeyStore {
-		return ErrKeyStoresUnsupported("origin is AWS_KMS or EXTERNAL")
-	}
-	if q.CustomKeyStoreID != "" || q.XksKeyID != "" {
-		return ErrKeyStoresUnsupported("leave CustomKeyStoreId and XksKeyId out")
+	if err := checkKeyStoreFields(q); err != nil {
+		return err
 	}
 	spec, usage, origin, err := specUsageAndOrigin(q)
 	r.Note("keySpec", string(spec))
@@ -263,6 +262,12 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 		return nil, err
 	}
 	c := &gate.Change{Event: "key.created"}
+	if k.Origin == kms.OriginExternalKeyStore {
+		k.External = &kms.ExternalKey{Store: q.CustomKeyStoreID, ID: q.XksKeyID}
+		if err := claimExternalKey(r, c, *k.External); err != nil {
+			return nil, err
+		}
+	}
 	if err := writePolicy(r, c, k, "", document); err != nil {
 		return nil, err
 	}
@@ -339,7 +344,7 @@ func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	if err := writeKey(r, c, k); err != nil {
 		return err
 	}
-	if k.Origin != kms.OriginAWSKMS || k.Replica() {
+	if k.Origin == kms.OriginExternal || k.Replica() {
 		return nil
 	}
 	plain, err := r.Generate(k.Spec)
@@ -364,7 +369,7 @@ func writeKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 		return err
 	}
 	ids := r.View.IDs()
-	return c.Put(r, ids.Key(k.Scope, k.ID), k, ids.KeysOf(k.Scope.Account))
+	return c.Put(r, ids.Key(k.Scope, k.ID), k, ids.ScopesOfKey(k)...)
 }
 
 // writeMaterial writes the record for one version of a key's material.

@@ -42,7 +42,7 @@ func checkRotatable(k *catalog.Key, onDemand bool) error {
 	switch {
 	case k.Spec != kms.SymmetricDefault:
 		return kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec).WithoutText()
-	case k.ImportsRotations() && !onDemand:
+	case k.ImportsRotations() && !onDemand, k.External != nil:
 		return kms.Errorf(kms.CodeUnsupported, "%s origin is %s which is not valid for this operation.", k.ARN, k.Origin)
 	case k.Replica():
 		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)

@@ -1,162 +1,164 @@
 package keys_test
 
 import (
+	"encoding/json"
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// TestKeyStoresAreNotServed checks that key store requests are refused as unsupported, but only after validation errors
-// are reported.
-func TestKeyStoresAreNotServed(t *testing.T) {
-	w := newWorld(t, servicetest.Options{})
-	const unserved = "unsupported_operation: Key stores outside the cluster are not served: "
-	one := func(id string) *kms.CustomKeyStoreRequest { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: id} }
-	index := w.State().Index()
-	rows := []servicetest.ErrorCase{
-		{"whole", kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest(), kms.CodeUnsupported, unserved},
-		{"a name only", kms.OpCreateCustomKeyStore, &kms.CreateCustomKeyStoreRequest{CustomKeyStoreName: "n"}, kms.CodeUnsupported, unserved},
-		{"whole", kms.OpUpdateCustomKeyStore, servicetest.UpdateStoreRequest(), kms.CodeUnsupported, unserved},
-		{"nothing new", kms.OpUpdateCustomKeyStore, &kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved},
-		{"no id", kms.OpUpdateCustomKeyStore, &kms.UpdateCustomKeyStoreRequest{}, kms.CodeValidation, "Value at 'customKeyStoreId' failed to satisfy constraint: Member must not be null"},
-
-		{"all", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{Limit: 1000}, "", ""},
-		{"id", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: "cks-1"}, kms.CodeCustomKeyStoreNotFound, "cks-1 does not exist."},
-		{"name", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreName: "n"}, kms.CodeCustomKeyStoreNotFound, "n does not exist."},
-		{"both", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: "cks-1", CustomKeyStoreName: "n"}, kms.CodeValidation, "not by both"},
-		{"long id", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
-		{"long name", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreName: strings.Repeat("ä", 257)}, kms.CodeValidation, "customKeyStoreName"},
-		{"limit", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{Limit: 1001}, kms.CodeValidation, "limit"},
-		{"marker", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{Marker: "AAAA"}, kms.CodeInvalidMarker, ""},
-
-		{"key in a store", kms.OpCreateKey, &kms.CreateKeyRequest{CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
-		{"key of a proxy", kms.OpCreateKey, &kms.CreateKeyRequest{XksKeyID: "k-1_.2"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
-		{"origin too", kms.OpCreateKey, &kms.CreateKeyRequest{Origin: kms.OriginExternalKeyStore, CustomKeyStoreID: "cks-1", XksKeyID: "k"}, kms.CodeUnsupported, unserved + "origin is"},
-		{"key, long store", kms.OpCreateKey, &kms.CreateKeyRequest{CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
-		{"key, long proxy's", kms.OpCreateKey, &kms.CreateKeyRequest{XksKeyID: strings.Repeat("i", 257)}, kms.CodeValidation, "xksKeyId"},
-		{"random of a store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1),
-			CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
-		{"random, long store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1),
-			CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
-	}
-	for _, op := range []*kms.Operation{kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore} {
-		rows = append(rows,
-			servicetest.ErrorCase{"any", op, one(strings.Repeat("i", 256)), kms.CodeUnsupported, unserved},
-			servicetest.ErrorCase{"none", op, one(""), kms.CodeValidation,
-				"Value at 'customKeyStoreId' failed to satisfy constraint: Member must not be null"},
-			servicetest.ErrorCase{"long", op, one(strings.Repeat("i", 257)), kms.CodeValidation,
-				"Member must have length less than or equal to 256"})
-	}
-	w.RunErrorCases(t, rows)
-	if w.State().Index() != index {
-		t.Error("something was written")
-	}
-	answer := w.Must(t, w.Alice, kms.OpDescribeCustomKeyStores,
-		&kms.DescribeCustomKeyStoresRequest{}).(*kms.DescribeCustomKeyStoresAnswer)
-	if answer.CustomKeyStores == nil || len(answer.CustomKeyStores) != 0 || answer.NextMarker != "" {
-		t.Errorf("the key stores are %+v", answer)
-	}
+func describeStore(t *testing.T, do servicetest.Caller, s *kms.CustomKeyStoreRequest) kms.CustomKeyStoreEntry {
+	q := &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: s.CustomKeyStoreID}
+	return do.Must(t, kms.OpDescribeCustomKeyStores, q).(*kms.DescribeCustomKeyStoresAnswer).CustomKeyStores[0]
 }
 
-// TestKeyStoreMembers checks that only required fields and the length of audited fields are validated.
-func TestKeyStoreMembers(t *testing.T) {
-	const null, most = "Member must not be null", "Member must have length less than or equal to 256"
-	long := strings.Repeat("a", 257)
-	w := newWorld(t, servicetest.Options{})
+func TestKeyStoreSettings(t *testing.T) {
+	old := servicetest.NewWorld(t, servicetest.Options{})
+	old.TakeLevel()
+	old.WantRefused(t, "at level 2", old.As(old.Alice), kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("a"),
+		kms.CodeLevelNotTaken)
+
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	store := do.NewStore(t, "a")
+	type request = kms.CreateCustomKeyStoreRequest
 	for i, row := range []struct {
-		member, value, words string // member is the name of the Go field; a field of the credential follows a dot
+		code   kms.Code
+		change func(*request)
 	}{
-		{"CustomKeyStoreName", long, most},
-		{"CustomKeyStoreName", "", null},
-		{"NewCustomKeyStoreName", long, most},
-		{"CustomKeyStoreID", long, most},
-		{"CustomKeyStoreID", "", null},
-		{"CustomKeyStoreType", long, most},
-		{"CloudHsmClusterID", long, most},
-		{"XksProxyUriEndpoint", long, most},
-		{"XksProxyUriPath", long, most},
-		{"XksProxyVpcEndpointServiceName", long, most},
-		{"XksProxyVpcEndpointServiceOwner", long, most},
-		{"XksProxyConnectivity", long, most},
-		{"XksProxyAuthenticationCredential.AccessKeyID", "", null},
-		{"XksProxyAuthenticationCredential.AccessKeyID", long, most},
-		{"XksProxyAuthenticationCredential.RawSecretAccessKey", "", null},
-		{"XksProxyAuthenticationCredential.RawSecretAccessKey", long, most},
+		{kms.CodeUnsupported, func(q *request) { q.CustomKeyStoreType = "" }},
+		{kms.CodeUnsupported, func(q *request) { q.KeyStorePassword = servicetest.XKSSecret }},
+		{kms.CodeUnsupported, func(q *request) { q.XksProxyConnectivity = "VPC_ENDPOINT_SERVICE" }},
+		{kms.CodeValidation, func(q *request) { q.XksProxyAuthenticationCredential = nil }},
+		{kms.CodeValidation, func(q *request) { q.XksProxyAuthenticationCredential.RawSecretAccessKey += "!" }},
+		{kms.CodeValidation, func(q *request) { q.XksProxyUriEndpoint = "http://xks.example" }},
+		{kms.CodeValidation, func(q *request) { q.XksProxyUriEndpoint += "/admin?" }},
+		{kms.CodeValidation, func(q *request) { q.XksProxyUriPath = "/../kms/xks/v1" }},
+		{kms.CodeKeyStoreNameInUse, func(q *request) { q.CustomKeyStoreName = "a" }},
+		{kms.CodeXksURIInUse, func(q *request) {
+			q.XksProxyUriEndpoint, q.XksProxyUriPath = "https://XKS.example:443", "/a/kms/xks/v1"
+		}},
 	} {
-		for op, request := range map[*kms.Operation]any{kms.OpCreateCustomKeyStore: servicetest.CreateStoreRequest(),
-			kms.OpUpdateCustomKeyStore: servicetest.UpdateStoreRequest()} {
-			v := reflect.ValueOf(request).Elem()
-			field := ""
-			for name := range strings.SplitSeq(row.member, ".") {
-				if v = reflect.Indirect(v).FieldByName(name); !v.IsValid() {
-					break
-				}
-				field += "." + strings.ToLower(name[:1]) + strings.ReplaceAll(name[1:], "ID", "Id")
-			}
-			if !v.IsValid() {
-				continue // Only the other request has this field.
-			}
-			v.SetString(row.value)
-			_, err := w.Do(w.Alice, op, request)
-			text := fmt.Sprintf("validation: 1 validation error detected: Value at '%s' failed to satisfy constraint: %s", field[1:], row.words)
-			if err == nil || err.Error() != text {
-				t.Errorf("row %d, %s: %v\nwant %s", i, op.Name, err, text)
-			}
-		}
+		q := servicetest.CreateStoreRequest("b")
+		row.change(q)
+		w.WantRefused(t, fmt.Sprint("row ", i), do, kms.OpCreateCustomKeyStore, q, row.code)
 	}
-	_, err := w.Do(w.Alice, kms.OpCreateCustomKeyStore, &kms.CreateCustomKeyStoreRequest{CustomKeyStoreName: "\xff"})
-	servicetest.Want(t, "not UTF-8", err, kms.CodeInvalidRequest)
-}
+	move := &kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: store.CustomKeyStoreID,
+		XksProxyUriEndpoint: "https://other.example:8443"}
+	w.WantRefused(t, "moved while connected", do, kms.OpUpdateCustomKeyStore, move, kms.CodeKeyStoreState)
+	do.Must(t, kms.OpDisconnectCustomKeyStore, store)
+	do.Must(t, kms.OpUpdateCustomKeyStore, move)
+	shown, _ := json.Marshal(describeStore(t, do, store))
+	if !strings.Contains(string(shown), move.XksProxyUriEndpoint) ||
+		servicetest.ContainsSecret(append(shown, w.Lines()...), servicetest.XKSSecret) ||
+		servicetest.ContainsSecret(w.Lines(), servicetest.XKSAccessKey) {
+		t.Errorf("the store has not moved, or its credential shows: %s", shown)
+	}
 
-// TestKeyStoresNeedRights checks that the operations need a policy that allows them, and that a denied caller learns
-// nothing else.
-func TestKeyStoresNeedRights(t *testing.T) {
-	w := newWorld(t, servicetest.Options{})
-	ops := append([]*kms.Operation{kms.OpDescribeCustomKeyStores}, servicetest.UnsupportedOps...)
-	for i, op := range ops {
-		carl := w.NewUserOf(t, w.Alice, fmt.Sprintf("carl-%d", i), servicetest.Permit(op.Action, "*"))
-		for _, other := range ops {
-			code := kms.CodeAccessDenied
-			if other == op {
-				code = servicetest.ExpectedCode(op)
-			}
-			_, err := w.Do(carl, other, servicetest.Requests("", "", nil)[other])
-			servicetest.Want(t, fmt.Sprintf("%s by who may %s", other.Name, op.Action), err, code)
+	for i := range 9 {
+		do.NewStore(t, fmt.Sprint(i))
+	}
+	w.WantRefused(t, "the 11th", do, kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("b"),
+		kms.CodeLimitExceeded)
+	w.As(w.Bob).NewStore(t, "a")
+	page := &kms.DescribeCustomKeyStoresRequest{Limit: 7}
+	for _, want := range []int{7, 3} {
+		a := do.Must(t, kms.OpDescribeCustomKeyStores, page).(*kms.DescribeCustomKeyStoresAnswer)
+		if page.Marker = a.NextMarker; len(a.CustomKeyStores) != want {
+			t.Errorf("a page has %d stores, want %d", len(a.CustomKeyStores), want)
 		}
 	}
 }
 
-// TestKeyStoresInTheAuditRecord checks that the audit record names the key store and shows no credential, whether or
-// not the request is valid.
-func TestKeyStoresInTheAuditRecord(t *testing.T) {
-	w := newWorld(t, servicetest.Options{})
-	for op, request := range map[*kms.Operation]any{kms.OpCreateCustomKeyStore: servicetest.CreateStoreRequest(),
-		kms.OpUpdateCustomKeyStore: servicetest.UpdateStoreRequest()} {
-		_, err := w.Do(w.Alice, op, request)
-		servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
-		records := w.Records()
-		last := records[len(records)-1]
-		parameters := fmt.Sprint(last["requestParameters"])
-		for _, text := range []string{"ustomKeyStoreName:näme", "xksProxyUriEndpoint:https://xks.example", "xksProxyConnectivity:VPC_ENDPOINT_SERVICE"} {
-			if !strings.Contains(parameters, text) {
-				t.Errorf("%s: %s is missing in %s", op.Name, text, parameters)
-			}
+func TestKeyStoreWithAFailingProxy(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	store := do.NewStore(t, "a")
+	update := &kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: store.CustomKeyStoreID, XksProxyUriPath: "/kms/xks/v1"}
+	for _, row := range []struct {
+		status     int
+		code       kms.Code
+		connection string
+	}{
+		{401, kms.CodeXksCredential, "INVALID_CREDENTIALS"},
+		{403, kms.CodeXksUnreachable, "XKS_PROXY_ACCESS_DENIED"},
+		{404, kms.CodeXksConfiguration, "XKS_PROXY_INVALID_CONFIGURATION"},
+		{503, kms.CodeXksUnreachable, "XKS_PROXY_NOT_REACHABLE"},
+		{200, kms.CodeXksResponse, "XKS_PROXY_INVALID_RESPONSE"},
+	} {
+		w.Proxy.SetFault(keystoretest.Fail(row.status, ""))
+		w.WantRefused(t, "create", do, kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("b"), row.code)
+		w.WantRefused(t, "update", do, kms.OpUpdateCustomKeyStore, update, row.code)
+		w.WantRefused(t, "key", do, kms.OpCreateKey, servicetest.KeyIn(store, "k"), kms.CodeKeyStoreState)
+		do.Must(t, kms.OpConnectCustomKeyStore, store)
+		if s := describeStore(t, do, store); s.ConnectionState != kms.StoreConnected || s.ConnectionErrorCode != "" {
+			t.Fatalf("connected twice: %+v", s)
 		}
-		if last["readOnly"] != false || last["errorCode"] != string(kms.CodeUnsupported) {
-			t.Errorf("%s is recorded as %v", op.Name, last)
+		do.Must(t, kms.OpDisconnectCustomKeyStore, store)
+		do.Must(t, kms.OpConnectCustomKeyStore, store)
+		if s := describeStore(t, do, store); s.ConnectionState != "FAILED" || s.ConnectionErrorCode != row.connection {
+			t.Errorf("status %d: %+v", row.status, s)
 		}
+		w.Proxy.SetFault(nil)
+		w.WantRefused(t, "failed", do, kms.OpConnectCustomKeyStore, store, kms.CodeKeyStoreState)
+		do.Must(t, kms.OpDisconnectCustomKeyStore, store)
+		do.Must(t, kms.OpConnectCustomKeyStore, store)
 	}
-	wrong := servicetest.CreateStoreRequest()
-	wrong.XksProxyAuthenticationCredential.RawSecretAccessKey += kms.SensitiveString(strings.Repeat("!", 256))
-	_, err := w.Do(w.Alice, kms.OpCreateCustomKeyStore, wrong)
-	servicetest.Want(t, "wrong", err, kms.CodeValidation)
-	for _, secret := range []string{servicetest.HSMPassword, servicetest.XKSAccessKey, servicetest.XKSSecret} {
-		if servicetest.ContainsSecret(w.Lines(), secret) || strings.Contains(err.Error(), secret) {
-			t.Errorf("%s shows", secret)
-		}
+}
+
+func TestKeyStoreOutlivesItsKeys(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	store := do.NewStore(t, "a")
+	w.WantRefused(t, "connected", do, kms.OpDeleteCustomKeyStore, store, kms.CodeKeyStoreState)
+	key, other := do.NewKey(t, servicetest.KeyIn(store, "k")).KeyID, servicetest.KeyIn(store, "other")
+	w.WantRefused(t, "twice", do, kms.OpCreateKey, servicetest.KeyIn(store, "k"), kms.CodeXksKeyInUse)
+	w.WantRefused(t, "a path", do, kms.OpCreateKey, servicetest.KeyIn(store, "../k"), kms.CodeValidation)
+	w.WantRefused(t, "Bob", w.As(w.Bob), kms.OpCreateKey, other, kms.CodeCustomKeyStoreNotFound)
+	w.Proxy.SetFault(keystoretest.Fail(404, "KeyNotFoundException"))
+	w.WantRefused(t, "unknown", do, kms.OpCreateKey, other, kms.CodeXksKeyNotFound)
+	for name, value := range map[string]any{"keySpec": "AES_128", "keyStatus": "DISABLED", "keyUsage": nil} {
+		w.Proxy.SetFault(keystoretest.Set(name, value))
+		w.WantRefused(t, name, do, kms.OpCreateKey, other, kms.CodeXksKeyInvalid)
 	}
+
+	do.Must(t, kms.OpDisconnectCustomKeyStore, store)
+	w.WantRefused(t, "disconnected", do, kms.OpCreateKey, other, kms.CodeKeyStoreState)
+	servicetest.Want(t, "unavailable", servicetest.TryEncrypt(w.Node, w.Alice, key), kms.CodeInvalidState)
+	do.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	do.WantState(t, key, kms.StateUnavailable)
+	do.Must(t, kms.OpConnectCustomKeyStore, store)
+	do.WantState(t, key, kms.StateDisabled)
+
+	do.Must(t, kms.OpDisconnectCustomKeyStore, store)
+	w.ScheduleDeletion(t, key, 7)
+	w.WantRefused(t, "pending deletion", do, kms.OpDeleteCustomKeyStore, store, kms.CodeKeyStoreHasKeys)
+	w.Advance(8 * 24 * time.Hour)
+	w.Must(t, w.Root, kms.OpRelease, servicetest.ValidRequests[kms.OpRelease].Request(nil))
+	w.MustRunDue(t, w.Node)
+	do.Must(t, kms.OpDeleteCustomKeyStore, store)
+	w.WantRefused(t, "deleted", do, kms.OpConnectCustomKeyStore, store, kms.CodeCustomKeyStoreNotFound)
+}
+
+func TestKeyStoreRaces(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	second := w.Cluster.Node(servicetest.Options{})
+	rival := servicetest.Caller(func(op *kms.Operation, q any) (any, error) { return second.Do(w.Alice, op, q) })
+	race := func(op *kms.Operation, request any, code kms.Code, first func()) {
+		t.Helper()
+		w.SetFaults(servicetest.BeforeFirstProposal(first))
+		_, err := do(op, request)
+		servicetest.Want(t, op.Name, err, code)
+	}
+	a, b := do.NewStore(t, "a"), do.NewStore(t, "b")
+	key := servicetest.KeyIn(a, "k")
+	race(kms.OpCreateKey, key, kms.CodeXksKeyInUse, func() { rival.NewKey(t, key) })
+	race(kms.OpCreateKey, servicetest.KeyIn(b, "k"), kms.CodeCustomKeyStoreNotFound, func() {
+		rival.Must(t, kms.OpDisconnectCustomKeyStore, b)
+		rival.Must(t, kms.OpDeleteCustomKeyStore, b)
+	})
+	race(kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("c"), kms.CodeKeyStoreNameInUse,
+		func() { rival.NewStore(t, "c") })
 }

@@ -33,7 +33,8 @@ type Header struct {
 // succeeds. An unknown version or algorithm, or a short input, gives the same error as any invalid ciphertext in
 // Decrypt.
 func ParseHeader(ciphertext []byte) (Header, error) {
-	if len(ciphertext) < Overhead || ciphertext[0] != version1 || ciphertext[1] != algorithmAEAD {
+	if len(ciphertext) < Overhead || ciphertext[0] != version1 ||
+		ciphertext[1] != algorithmAEAD && ciphertext[1] != algorithmExternal {
 		return Header{}, errInvalidCiphertext()
 	}
 	return Header{
@@ -90,8 +91,8 @@ func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte
 		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
 	}
 	header, err := ParseHeader(ciphertext)
-	if err != nil {
-		return nil, err
+	if err != nil || ciphertext[1] != algorithmAEAD {
+		return nil, errInvalidCiphertext()
 	}
 	aad, err := associatedData(header, context)
 	if err != nil {

@@ -155,6 +155,9 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	}
 	p.keys = append(p.keys, k)
 	p.noteAdded("key", m.keyARN(k), "comes back, %s", k.State)
+	if err := m.restoreKeyStore(r, p, k); err != nil {
+		return err
+	}
 
 	if policy := r.View.IDs().Policy(k.Scope, k.ID); !k.DefaultPolicy {
 		if err := m.copyRecord(r, p, policy); kms.CodeOf(err) == kms.CodeSealed {
@@ -217,7 +220,7 @@ func (m *merger) writeKeys(r *gate.Request, p *plan, offer *backupMaterial) erro
 	p.Writes = append(p.Writes, materials.Writes...)
 	for _, k := range p.keys {
 		ids := r.View.IDs()
-		if err := p.Put(r, ids.Key(k.Scope, k.ID), k, ids.KeysOf(k.Scope.Account)); err != nil {
+		if err := p.Put(r, ids.Key(k.Scope, k.ID), k, ids.ScopesOfKey(k)...); err != nil {
 			return err
 		}
 	}

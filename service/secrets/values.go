@@ -47,6 +47,9 @@ func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias strin
 	if k.Spec != kms.SymmetricDefault {
 		return kms.Errorf(kms.CodeInvalidKeyUsage, "%s key spec is %s: secrets need a symmetric encryption key.", k.ARN, k.Spec)
 	}
+	if k.External != nil {
+		return kms.Errorf(kms.CodeUnsupported, "%s is in an external key store: secrets need another key.", k.ARN)
+	}
 	r.NoteOnlyKeyUsed(k)
 	return kms.CheckState(kms.StatesUse, r.KeyState(k), k.ARN)
 }

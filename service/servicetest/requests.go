@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"maps"
-	"slices"
 	"strings"
 	"testing"
 
@@ -28,6 +27,7 @@ type Subject struct {
 	Identity  string // name for the user, group, role, policy or secret that the request refers to
 	accessKey string // access key id of the user named Identity
 	webToken  string
+	Store     string // id of a key store
 
 	share kms.SensitiveString // a key share of the cluster
 }
@@ -226,18 +226,14 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpUndeleteSecretVersions: {prepare: prepareSecret, Request: secretVersionsRequest},
 	kms.OpDestroySecretVersions:  {prepare: prepareSecret, Request: secretVersionsRequest},
 
-	kms.OpCreateCustomKeyStore: {Request: func(*Subject) any { return CreateStoreRequest() }},
-	kms.OpUpdateCustomKeyStore: {Request: func(*Subject) any { return UpdateStoreRequest() }},
-	kms.OpDeleteCustomKeyStore: {Request: func(*Subject) any {
-		return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
+	kms.OpCreateCustomKeyStore: {prepare: takeNewestLevel, Request: func(s *Subject) any {
+		return CreateStoreRequest(s.Identity)
 	}},
-	kms.OpConnectCustomKeyStore: {Request: func(*Subject) any {
-		return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
-	}},
-	kms.OpDisconnectCustomKeyStore: {Request: func(*Subject) any {
-		return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
-	}},
-	kms.OpDescribeCustomKeyStores: {Request: func(*Subject) any { return &kms.DescribeCustomKeyStoresRequest{} }},
+	kms.OpUpdateCustomKeyStore:     {prepare: prepareStore, Request: updateStoreRequest},
+	kms.OpDeleteCustomKeyStore:     {prepare: prepareDisconnectedStore, Request: storeRequest},
+	kms.OpConnectCustomKeyStore:    {prepare: prepareDisconnectedStore, Request: storeRequest},
+	kms.OpDisconnectCustomKeyStore: {prepare: prepareStore, Request: storeRequest},
+	kms.OpDescribeCustomKeyStores:  {Request: func(*Subject) any { return &kms.DescribeCustomKeyStoresRequest{} }},
 
 	kms.OpGetCallerIdentity: {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpCreateAccount: {Request: func(*Subject) any {
@@ -324,17 +320,10 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpSeal:            {Request: func(*Subject) any { return &kms.SealRequest{} }},
 }
 
-// UnsupportedOps lists the operations that fail as unsupported for every authorized caller.
-var UnsupportedOps = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore,
-	kms.OpDeleteCustomKeyStore,
-	kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore}
-
 // ExpectedCode returns the error code to expect for the operation's entry in ValidRequests, or "" if that request
 // succeeds.
 func ExpectedCode(op *kms.Operation) kms.Code {
 	switch {
-	case slices.Contains(UnsupportedOps, op):
-		return kms.CodeUnsupported
 	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // These need a higher level than a new World has.
 		return kms.CodeLevelNotTaken
 	case op == kms.OpRekeyProve, op == kms.OpRekeyFinish, op == kms.OpRekeyCancel, op == kms.OpRemoveAutoUnseal:
@@ -474,36 +463,4 @@ func mountRequest(s *Subject) any { return &kms.MountRequest{Path: "team/" + s.I
 func prepareMount(t *testing.T, w *World, who Credentials, s *Subject) {
 	takeNewestLevel(t, w, who, s)
 	w.Must(t, who, kms.OpCreateMount, createMount(s))
-}
-
-// These are the credentials in the request that CreateStoreRequest returns.
-const (
-	HSMPassword  = "kmsPswd-of-hsm"
-	XKSAccessKey = "ABCDEFGHIJKLMNOPQRST234567"
-	XKSSecret    = "0123456789abcdefghijklmnopqrstuvwxyzABCDEF+/="
-)
-
-// CreateStoreRequest returns a request in which every field is set and is valid on its own.
-func CreateStoreRequest() *kms.CreateCustomKeyStoreRequest {
-	return &kms.CreateCustomKeyStoreRequest{
-		CustomKeyStoreName: "näme", CustomKeyStoreType: "EXTERNAL_KEY_STORE",
-		CloudHsmClusterID: "cluster-a23b4cdefgh", TrustAnchorCertificate: "-----BEGIN CERTIFICATE-----",
-		KeyStorePassword:    HSMPassword,
-		XksProxyUriEndpoint: "https://xks.example", XksProxyUriPath: "/pre/fix/kms/xks/v1", XksProxyConnectivity: "VPC_ENDPOINT_SERVICE",
-		XksProxyVpcEndpointServiceName: "com.amazonaws.vpce.us-east-1.vpce-svc-0e0f", XksProxyVpcEndpointServiceOwner: "111122223333",
-		XksProxyAuthenticationCredential: &kms.XksProxyAuthenticationCredential{AccessKeyID: XKSAccessKey,
-			RawSecretAccessKey: XKSSecret},
-	}
-}
-
-// UpdateStoreRequest is like CreateStoreRequest, for an update request.
-func UpdateStoreRequest() *kms.UpdateCustomKeyStoreRequest {
-	q := CreateStoreRequest()
-	return &kms.UpdateCustomKeyStoreRequest{
-		CustomKeyStoreID: "cks-1", NewCustomKeyStoreName: q.CustomKeyStoreName,
-		CloudHsmClusterID: q.CloudHsmClusterID, KeyStorePassword: q.KeyStorePassword,
-		XksProxyUriEndpoint: q.XksProxyUriEndpoint, XksProxyUriPath: q.XksProxyUriPath, XksProxyConnectivity: q.XksProxyConnectivity,
-		XksProxyVpcEndpointServiceName: q.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: q.XksProxyVpcEndpointServiceOwner,
-		XksProxyAuthenticationCredential: q.XksProxyAuthenticationCredential,
-	}
 }

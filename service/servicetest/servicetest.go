@@ -44,6 +44,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
+	"github.com/lockstep-kms/lockstep/service/keystore"
+	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
 )
 
 // Operator is the id of a new Cluster's operator account.
@@ -71,6 +73,8 @@ type Cluster struct {
 	Root  Credentials // access key of the operator account's root
 	seal  seal.Config
 	share secret.Bytes
+
+	Proxy keystoretest.Proxy // serves every external key store
 
 	mu    sync.Mutex
 	log   []*raft.Log // guarded by mu
@@ -298,6 +302,7 @@ func (c *Cluster) Node(o Options) *Node {
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
 		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites,
+		KeyStores: keystore.New(keystore.Config{Transport: &c.Proxy}),
 	})
 	if !o.Sealed {
 		n.Unseal()

@@ -66,6 +66,10 @@ var (
 var accountAliasPattern = &Pattern{`^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$`,
 	regexp.MustCompile(`\A[a-z0-9](-?[a-z0-9])*\z`)}
 
+// endpointPattern is the pattern for a proxy's endpoint. Error messages show AWS's expression, which allows no port.
+var endpointPattern = &Pattern{`^https://[a-zA-Z0-9.-]+$`,
+	regexp.MustCompile(`\Ahttps://[a-zA-Z0-9.-]+(:[1-9][0-9]{0,4})?\z`)}
+
 const constraintText = "Keys and values of a grant constraint have at most 384 characters, keys at least one."
 
 // shapes maps the names used in tags to the constraints of AWS's service models. Some models allow more than AWS really
@@ -159,7 +163,7 @@ var shapes = map[string]*Shape{
 	"TrustAnchor":   {Min: 1, Max: 5000},
 	"StorePassword": {Min: 7, Max: 32, Secret: true},
 	"XksKey":        {Min: 1, Max: 128, Pattern: pattern(`^[a-zA-Z0-9-_.]+$`)},
-	"XksEndpoint":   {Min: 10, Max: 128, Pattern: pattern(`^https://[a-zA-Z0-9.-]+$`)},
+	"XksEndpoint":   {Min: 10, Max: 128, Pattern: endpointPattern},
 	"XksPath": {Min: 10, Max: 128, Pattern: pattern(
 		`^(/[a-zA-Z0-9\/_-]+/kms/xks/v\d{1,2})$|^(/kms/xks/v\d{1,2})$`)},
 	"XksVpc": {Min: 20, Max: 64, Pattern: pattern(
@@ -240,8 +244,8 @@ var shapes = map[string]*Shape{
 	"Grant": {Pattern: pattern(`[0-9a-f]{64}`), Code: kms.CodeInvalidGrantID,
 		Message: "A grant id has 64 lower-case hexadecimal digits."},
 	"GrantOperations": {Min: 1, Max: len(kms.GrantOperations)},
-	// StoreText is for the fields of custom key store requests. A rough limit is enough, because the service does not
-	// support those requests. The AWS KMS door checks AWS's exact constraints.
+	// StoreText is for the fields of custom key store requests. It bounds what reaches the audit record. The
+	// handlers and the AWS KMS door check AWS's exact constraints.
 	"StoreText":        {Max: 256},
 	"TagFilters":       {Max: 50},
 	"FilterValues":     {Max: 20},

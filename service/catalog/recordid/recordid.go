@@ -184,6 +184,33 @@ func (i IDs) Mount(account, path string) fsm.Ref { return i.ref(fsm.KindMount, "
 // MountsOf returns the ID of the set of an account's mounts.
 func (i IDs) MountsOf(account string) fsm.ScopeID { return i.scope("mounts", account) }
 
+// KeyStore returns the reference to a key store's record.
+func (i IDs) KeyStore(s kms.Scope, id string) fsm.Ref {
+	return i.ref(fsm.KindKeyStore, "key store", s.Account, s.Region, id)
+}
+
+// KeyStoresOf returns the ID of the set of an account's key stores in a region.
+func (i IDs) KeyStoresOf(s kms.Scope) fsm.ScopeID { return i.scope("key stores", s.Account, s.Region) }
+
+// KeysIn returns the ID of the set of a key store's keys.
+func (i IDs) KeysIn(s kms.Scope, store string) fsm.ScopeID {
+	return i.scope("keys in", s.Account, s.Region, store)
+}
+
+// KeysWith returns the ID of the set of the keys that use an external key.
+func (i IDs) KeysWith(s kms.Scope, key kms.ExternalKey) fsm.ScopeID {
+	return i.scope("keys with", s.Account, s.Region, key.Store, key.ID)
+}
+
+// ScopesOfKey returns the IDs of all sets that a key's record belongs to.
+func (i IDs) ScopesOfKey(k *kms.Key) []fsm.ScopeID {
+	all := []fsm.ScopeID{i.KeysOf(k.Scope.Account)}
+	if k.External != nil {
+		all = append(all, i.KeysIn(k.Scope, k.External.Store), i.KeysWith(k.Scope, *k.External))
+	}
+	return all
+}
+
 // Hash returns a keyed hash of label and parts. It is used for values that must be reproducible but not guessable, such
 // as transaction IDs, request hashes and pagination markers. Hash adds a prefix to the label, so a result never equals
 // the ID of a record or a scope.

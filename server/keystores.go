@@ -1,0 +1,117 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/metrics"
+	"github.com/lockstep-kms/lockstep/service/keystore"
+)
+
+const (
+	keyStoreCheckInterval = time.Minute
+	keyStoreChecksAtOnce  = 8
+)
+
+// openKeyStores returns the client for external key stores, and starts checking the health of the connected ones.
+func (s *Server) openKeyStores(issuers oidc.Reach) (*keystore.Client, error) {
+	n := s.node
+	reach, err := keystore.ParseReach(n.cfg.KeyStoreHosts)
+	if err != nil {
+		return nil, err
+	}
+	reach.Node = issuers.Node
+	roots, err := keyStoreRoots(n.cfg.KeyStoreCAFile)
+	if err != nil {
+		return nil, fmt.Errorf("key_store_ca_file: %w", err)
+	}
+	client := keystore.New(keystore.Config{Reach: reach, Roots: roots, Observe: n.metrics.KeyStoreCall,
+		MaxCalls: max(1, n.cfg.Limits.MaxConcurrent/4)})
+	n.metrics.WatchKeyStores(func() (all []metrics.KeyStore) {
+		if v := n.catalog.View(); v != nil {
+			for store := range v.AllKeyStores() {
+				all = append(all, metrics.KeyStore{KeyStore: store, Status: client.Status(store.ID)})
+			}
+		}
+		return all
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for tick.Wait(ctx, keyStoreCheckInterval) {
+			n.checkKeyStores(ctx, client)
+		}
+	}()
+	s.closeOnShutdown("key stores", func() error {
+		cancel()
+		<-done
+		client.Close()
+		return nil
+	})
+	return client, nil
+}
+
+func keyStoreRoots(file string) (*x509.CertPool, error) {
+	if file == "" {
+		return nil, nil
+	}
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("%s holds no certificate in PEM format", file)
+	}
+	return roots, nil
+}
+
+// checkKeyStores feeds the metrics and the log. It never changes a store's state, because other nodes may reach a proxy
+// that this one cannot.
+func (n *node) checkKeyStores(ctx context.Context, client *keystore.Client) {
+	v := n.catalog.View()
+	if v == nil {
+		return
+	}
+	var checks errgroup.Group
+	checks.SetLimit(keyStoreChecksAtOnce)
+	connected := map[string]bool{}
+	for store := range v.AllKeyStores() {
+		if store.State == kms.StoreConnected && ctx.Err() == nil {
+			connected[store.ID] = true
+			checks.Go(func() error { n.checkKeyStore(client, store.Scope, store.ID); return nil })
+		}
+	}
+	_ = checks.Wait() // The checks return no errors.
+	client.KeepOnly(connected)
+	n.metrics.ForgetDeletedKeyStores()
+}
+
+func (n *node) checkKeyStore(client *keystore.Client, scope kms.Scope, id string) {
+	hold, err := n.catalog.Hold()
+	if err != nil {
+		return
+	}
+	defer hold.Release()
+	store, err := hold.View().OpenKeyStore(scope, id)
+	if err != nil {
+		return // It was deleted meanwhile.
+	}
+	defer secret.Wipe(store.Secret)
+	err = client.CheckHealth(keystore.Call{Store: store, Operation: "KmsHealthCheck", RequestID: rand.Text()})
+	if err != nil {
+		n.log.Warn("an external key store failed its health check", "key_store", id, "account", scope.Account,
+			"error", err)
+	}
+}

@@ -1,0 +1,40 @@
+package gate
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keystore"
+)
+
+// maxProxyWait is the total time after which a request, such as a batch, gets no further call to a proxy.
+const maxProxyWait = 3 * keystore.Timeout
+
+// CallProxy runs a function that makes one call to the proxy of a key store. The request gives up its turn on a CPU
+// core meanwhile. It keeps its hold on the catalog, but no call begins once the node is being sealed, so sealing waits
+// for keystore.Timeout at most.
+func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystore.Call) error) error {
+	if err := r.hold.Sealing(); err != nil {
+		return err
+	}
+	if r.Ctx.Err() != nil {
+		return r.errContextEnded()
+	}
+	if r.proxyWait >= maxProxyWait {
+		return kms.Errorf(kms.CodeThrottled, "The request has waited %s for external key stores. Send what is left in "+
+			"another request.", maxProxyWait).WithCause(kms.ErrKeyStore)
+	}
+	hadTurn, began := r.releaseTurn != nil, time.Now()
+	r.endTurn()
+	err := call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
+		RequestID: cmp.Or(r.Call.RequestID, "-")})
+	r.proxyWait += time.Since(began)
+	if hadTurn { // TakeTurn would start the batch over whenever the state has changed, so it might never end.
+		var ok bool
+		if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
+			return r.errContextEnded()
+		}
+	}
+	return err
+}

@@ -1,0 +1,60 @@
+package keys
+
+import (
+	"cmp"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keystore"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+// checkKeyStoreFields validates the fields of a CreateKey that concern key stores.
+func checkKeyStoreFields(q *kms.CreateKeyRequest) error {
+	external := q.Origin == kms.OriginExternalKeyStore
+	switch {
+	case q.Origin == kms.OriginCloudHSM:
+		return errCloudHSM()
+	case external != (q.CustomKeyStoreID != "") || external != (q.XksKeyID != ""):
+		return kms.Errorf(kms.CodeValidation, "Origin EXTERNAL_KEY_STORE, CustomKeyStoreId and XksKeyId go together.")
+	case !external:
+		return nil
+	case cmp.Or(q.KeySpec, kms.SymmetricDefault) != kms.SymmetricDefault:
+		return kms.Errorf(kms.CodeUnsupported, "An external key store holds only keys of spec SYMMETRIC_DEFAULT.")
+	case q.MultiRegion:
+		return kms.Errorf(kms.CodeUnsupported, "An external key store holds no multi-Region keys.")
+	case q.XksKeyID == "." || q.XksKeyID == "..":
+		return kms.Errorf(kms.CodeValidation, "An XksKeyId is a segment of a path, and so cannot be %q.", q.XksKeyID)
+	}
+	return validate.Named("XksKey").CheckText("xksKeyId", q.XksKeyID)
+}
+
+// claimExternalKey checks that a new key can use the external key, and lets c fail if that changes in the cluster.
+func claimExternalKey(r *gate.Request, c *gate.Change, key kms.ExternalKey) error {
+	s, err := openStore(r, c, key.Store)
+	if err != nil {
+		return err
+	}
+	defer secret.Wipe(s.Secret)
+	if s.State != kms.StoreConnected {
+		return errStoreState(s, "connect it first")
+	}
+	users := r.View.IDs().KeysWith(r.Scope, key)
+	if r.View.Members(users) > 0 {
+		return kms.Errorf(kms.CodeXksKeyInUse, "Another key in %s uses the external key %s.", s.ID, key.ID)
+	}
+	c.ScopeGuards = append(c.ScopeGuards, fsm.ScopeGuard{Scope: users, Below: 1})
+	err = r.CallProxy(s, func(proxy *keystore.Client, call keystore.Call) error {
+		call.KeyID = key.ID
+		return proxy.CheckKey(call)
+	})
+	switch keystore.FaultOf(err) {
+	case keystore.KeyNotFound:
+		return keystore.Explain(err, kms.CodeXksKeyNotFound)
+	case keystore.KeyUnusable:
+		return keystore.Explain(err, kms.CodeXksKeyInvalid)
+	}
+	return keystore.Explain(err, kms.CodeKeyStoreState)
+}

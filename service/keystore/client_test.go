@@ -1,0 +1,166 @@
+package keystore
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
+)
+
+func callTo(endpoint, account, id string) Call {
+	return Call{KeyID: "k", Store: &kms.KeyStore{ID: id, Scope: kms.Scope{Account: account}, Endpoint: endpoint,
+		Path: "/kms/xks/v1", AccessKeyID: "A", Secret: []byte("s")}}
+}
+
+func TestConnections(t *testing.T) {
+	var connections atomic.Int64
+	server := httptest.NewUnstartedServer(&keystoretest.Proxy{})
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			connections.Add(1)
+		}
+	}
+	server.StartTLS()
+	defer server.Close()
+	roots, call := x509.NewCertPool(), callTo(server.URL, "a", "s")
+	roots.AddCert(server.Certificate())
+	client := func(hosts ...string) *Client {
+		reach, err := ParseReach(hosts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return New(Config{Reach: reach, Roots: roots})
+	}
+	node := client("127.0.0.1")
+	node.config.Reach.Node = func(context.Context, netip.AddrPort) bool { return true }
+	for i, c := range []*Client{client(), client("10.0.0.0/8", "xks.example"), client("127.0.0.1:1"), node} {
+		if err := c.CheckHealth(call); FaultOf(err) != Unreachable || connections.Load() != 0 {
+			t.Fatalf("client %d: %v", i, err)
+		}
+	}
+	c := client(server.Listener.Addr().String())
+	defer c.Close()
+	for want := range int64(2) {
+		for range 5 {
+			if err := c.CheckKey(call); err != nil || connections.Load() != want+1 {
+				t.Fatalf("%d connections: %v", connections.Load(), err)
+			}
+		}
+		server.CloseClientConnections()
+	}
+	err := c.CheckHealth(call)
+	if s := c.Status("s"); !s.Healthy || s.Managers.Active != 1 || !s.CertificateEnd.Equal(server.Certificate().NotAfter) {
+		t.Errorf("%+v, %v", s, err)
+	}
+	c.config.Roots = x509.NewCertPool()
+	if err := c.CheckHealth(call); FaultOf(err) != BadTLS || c.Status("s").Healthy {
+		t.Errorf("an unknown CA: %v", err)
+	}
+}
+
+// TestReach only judges addresses, and connects to none.
+func TestReach(t *testing.T) {
+	r, err := ParseReach([]string{"xks.example", "10.0.0.0/8:8443", "[fd01::1]:443", "fd02::/16"})
+	for address, want := range map[string]bool{"10.1.1.1:8443": true, "10.1.1.1:443": false, "[fd01::1]:443": true,
+		"[fd02::1]:1": true} {
+		if r.allows(t.Context(), "other", netip.MustParseAddrPort(address)) != want {
+			t.Errorf("%s: want %t (%v)", address, want, err)
+		}
+	}
+	if r.allows(t.Context(), "xks.example", netip.MustParseAddrPort("[fe80::1]:443")) {
+		t.Error("a listed name leads to a link-local address")
+	}
+	for _, entry := range []string{"", "https://xks.example", "xks.example:0", ":443"} {
+		if _, err := ParseReach([]string{entry}); err == nil {
+			t.Errorf("%q is accepted", entry)
+		}
+	}
+}
+
+func TestHangingProxiesHoldFewCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var proxy keystoretest.Proxy
+		var calls sync.WaitGroup
+		proxy.SetFault(keystoretest.Hang)
+		c := New(Config{Transport: &proxy, MaxCalls: 16})
+		flood := func(account string, store int, want int64) {
+			t.Helper()
+			for range 10 {
+				calls.Go(func() { _ = c.CheckKey(callTo("https://x", account, fmt.Sprint(store))) })
+			}
+			synctest.Wait()
+			if got := proxy.Calls.Swap(0); got != want {
+				t.Errorf("store %d gets %d calls, want %d", store, got, want)
+			}
+		}
+		flood("a", 1, 4)
+		flood("a", 2, 4)
+		flood("a", 3, 0)
+		flood("b", 4, 4)
+		flood("c", 5, 4)
+		flood("d", 6, 0)
+		calls.Wait()
+		flood("a", 1, 1)
+		calls.Wait()
+		proxy.SetFault(nil)
+		if err := c.CheckKey(callTo("https://x", "a", "1")); err != nil {
+			t.Fatal(err)
+		}
+		proxy.Calls.Store(0)
+		proxy.SetFault(keystoretest.Hang)
+		flood("a", 1, 4)
+		calls.Wait()
+	})
+}
+
+type cannedResponse struct {
+	status int
+	body   []byte
+}
+
+func (c cannedResponse) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: c.status, Body: io.NopCloser(bytes.NewReader(c.body))}, nil
+}
+
+func FuzzResponse(f *testing.F) {
+	inner, block := []byte("inner"), make([]byte, 16)
+	for _, ciphertext := range [][]byte{[]byte("outer"), []byte("cut"), inner} {
+		integrity := sha256.Sum256(slices.Concat(block, ciphertext, block))
+		body, _ := json.Marshal(map[string][]byte{"initializationVector": block, "ciphertext": ciphertext,
+			"authenticationTag": block, "ciphertextDataIntegrityValue": integrity[:]})
+		f.Add(200, body)
+	}
+	f.Add(200, []byte(`{"ekmFleetDetails":[{"healthStatus":"DEGRADED"}],"keySpec":"AES_256","plaintext":""}`))
+	f.Add(400, []byte(`{"errorName":"InvalidCiphertextException"}`))
+	f.Fuzz(func(t *testing.T, status int, body []byte) {
+		c, call := New(Config{Transport: cannedResponse{status, body}}), callTo("https://x", "a", "s")
+		o, err := c.Encrypt(call, nil, inner)
+		if err == nil && (!o.WellFormed() || len(o.Ciphertext) != len(inner) || bytes.Equal(o.Ciphertext, inner)) {
+			t.Errorf("%+v is accepted", o)
+		}
+		decrypted := c.Decrypt(call, nil, o, func([]byte) bool { return true })
+		for _, err := range []error{err, decrypted, c.CheckHealth(call), c.CheckKey(call)} {
+			if FaultOf(err) == "" && (err != nil || status != 200) {
+				t.Errorf("status %d: %v", status, err)
+			}
+		}
+	})
+}

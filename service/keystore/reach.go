@@ -1,0 +1,99 @@
+package keystore
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+)
+
+// Reach says where proxies may be contacted. Tenants choose the endpoints, so addresses are judged as those of OpenID
+// Connect issuers are: at the moment of connecting. The zero value allows none.
+type Reach struct {
+	places []place
+
+	// Node reports whether a node of the cluster listens at an address. It may be nil.
+	Node func(ctx context.Context, at netip.AddrPort) bool
+}
+
+type place struct {
+	hosts oidc.Reach
+	port  uint16 // 0 means any
+}
+
+// ParseReach parses a list of host names, addresses and CIDRs, each with or without a port.
+func ParseReach(entries []string) (r Reach, err error) {
+	for _, entry := range entries {
+		var p place
+		if host, port, err := net.SplitHostPort(entry); err == nil {
+			n, err := strconv.ParseUint(port, 10, 16)
+			if err != nil || n == 0 {
+				return Reach{}, fmt.Errorf("%q is not HOST or HOST:PORT", entry)
+			}
+			entry, p.port = host, uint16(n)
+		}
+		if p.hosts, err = oidc.ParseReach([]string{entry}); err != nil {
+			return Reach{}, err
+		}
+		r.places = append(r.places, p)
+	}
+	return r, nil
+}
+
+func (r Reach) allows(ctx context.Context, host string, at netip.AddrPort) bool {
+	return slices.ContainsFunc(r.places, func(p place) bool {
+		p.hosts.Node = r.Node
+		return (p.port == 0 || p.port == at.Port()) && p.hosts.Allows(ctx, host, at)
+	})
+}
+
+func errNotAllowed() *Error {
+	return failed(Unreachable, "is at an address that this node may not connect to. An operator lists the allowed "+
+		"ones in the setting key_store_hosts of every node")
+}
+
+// dial connects to a proxy. It may outlast the call that needed the connection, which then serves the next call.
+func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil || len(c.config.Reach.places) == 0 {
+		return nil, errNotAllowed()
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*Timeout)
+	defer cancel()
+	d := net.Dialer{ControlContext: func(ctx context.Context, _, address string, _ syscall.RawConn) error {
+		if at, err := netip.ParseAddrPort(address); err != nil || !c.config.Reach.allows(ctx, host, at) {
+			return errNotAllowed()
+		}
+		return nil
+	}}
+	plain, err := d.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(plain, &tls.Config{ServerName: host, RootCAs: c.config.Roots, MinVersion: tls.VersionTLS12})
+	if err := conn.HandshakeContext(ctx); err != nil {
+		plain.Close()
+		return nil, &Error{BadTLS, describeTLS(err), err}
+	}
+	return conn, nil
+}
+
+func describeTLS(err error) string {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "has a TLS certificate that this node does not trust. An operator adds its CA to key_store_ca_file"
+	case errors.As(err, new(x509.HostnameError)):
+		return "has a TLS certificate for another host than the key store's endpoint"
+	case errors.As(err, new(x509.CertificateInvalidError)):
+		return "has a TLS certificate that has expired or is not valid"
+	}
+	return "did not complete a handshake of TLS 1.2 or 1.3"
+}
