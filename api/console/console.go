@@ -45,6 +45,7 @@ var pages = []page{
 	{"/ui/cluster/shares", "shares", "Cluster", showShares, nil},
 	{"/ui/keys", "keys", "Keys", showKeys, nil},
 	{"/ui/keys/new", "key-new", "Keys", showNewKey, createKey},
+	{storesPath, "key-stores", "Keys", showStores, changeStore},
 	{"/ui/keys/{region}/{key}", "key", "Keys", showKey, changeKey},
 	{"/ui/keys/{region}/{key}/policy", "key-policy", "Keys", showKeyPolicy, nil},
 	{"/ui/keys/{region}/{key}/grants", "key-grants", "Keys", showGrants, changeKey},
@@ -69,7 +70,7 @@ var pages = []page{
 // while it is short of memory.
 var essentialPages = []string{signInPath, unsealPath, "/ui/keys/{region}/{key}", "/ui/keys/{region}/{key}/access",
 	"/ui/keys/{region}/{key}/retire", "/ui/access/identity", "/ui/access/policy", "/ui/access/edit",
-	"/ui/keys/{region}/{key}/policy", "/ui/keys/{region}/{key}/grants", "/ui/access/delete"}
+	"/ui/keys/{region}/{key}/policy", "/ui/keys/{region}/{key}/grants", "/ui/access/delete", storesPath}
 
 // Service executes operations for the console. It is implemented by *service.Service.
 type Service = door.Service

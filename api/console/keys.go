@@ -21,7 +21,8 @@ func showKeys(v *visit) error {
 		slices.SortStableFunc(a.Keys, func(a, b kms.FoundKey) int { return cmp.Compare(name(a), name(b)) })
 	}
 	v.Data["Specs"] = servedSpecs()
-	v.Data["States"] = []kms.KeyState{kms.StateEnabled, kms.StateDisabled, kms.StatePendingDeletion, kms.StatePendingImport, kms.StatePendingReplicaDeletion}
+	v.Data["States"] = []kms.KeyState{kms.StateEnabled, kms.StateDisabled, kms.StatePendingDeletion,
+		kms.StatePendingImport, kms.StatePendingReplicaDeletion, kms.StateUnavailable}
 	return nil
 }
 
@@ -39,7 +40,7 @@ func showNewKey(v *visit) error {
 	}
 	v.Data["Kinds"], v.Data["Usages"] = kinds, kms.KeyUsages
 	if !v.isPost() { // A link must not be able to give anybody access to the key.
-		for _, name := range []string{"admin", "admins", "user", "users"} {
+		for _, name := range []string{"admin", "admins", "user", "users", "external"} {
 			v.form.Del(name)
 		}
 	}
@@ -56,6 +57,9 @@ func createKeyRequest(v *visit) (r *kms.CreateKeyRequest, err error) {
 	usage, spec, _ := strings.Cut(v.Field("kind"), " ")
 	r = &kms.CreateKeyRequest{AliasName: aliasName(v.Field("alias")), Description: v.Field("description"), KeyUsage: kms.KeyUsage(usage), KeySpec: kms.KeySpec(spec),
 		MultiRegion: v.Field("multi") != ""}
+	if store := v.Field("store"); store != "" {
+		r.Origin, r.CustomKeyStoreID, r.XksKeyID = kms.OriginExternalKeyStore, store, v.Field("external")
+	}
 	r.Policy, err = newKeyPolicy(v, cmp.Or(r.KeySpec, kms.SymmetricDefault), cmp.Or(r.KeyUsage, kms.EncryptDecrypt))
 	tags, tagsErr := parsePairs(v.Text("tags"))
 	r.Tags = tags
@@ -111,7 +115,7 @@ func showKey(v *visit) error {
 	v.loadPart("Usage", kms.OpGetKeyLastUsage, key)
 	v.loadPart("Tags", kms.OpListResourceTags, &kms.KeyListRequest{KeyID: k.KeyID})
 	rotation := &kms.KeyRotationStatusAnswer{}
-	if k.KeySpec == kms.SymmetricDefault {
+	if k.KeySpec == kms.SymmetricDefault && k.CustomKeyStoreID == "" {
 		v.loadPart("Rotation", kms.OpGetKeyRotationStatus, key)
 		v.loadPart("Rotations", kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: k.KeyID, Limit: 1000})
 		v.showEquivalent(kms.OpRotateKeyOnDemand, key)

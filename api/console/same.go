@@ -35,7 +35,8 @@ var commands = func() map[*kms.Operation]string {
 
 		kms.OpSearchKeys: "key search {Query} --state {KeyState} --key-spec {KeySpec}",
 		kms.OpCreateKey: "key create --alias {AliasName} --description {Description} --key-spec {KeySpec} " +
-			"--key-usage {KeyUsage} --tag {Tags} --multi-region={MultiRegion} --policy=<{Policy}",
+			"--key-usage {KeyUsage} --tag {Tags} --multi-region={MultiRegion} --policy=<{Policy} " +
+			"--custom-key-store-id {CustomKeyStoreID} --xks-key-id {XksKeyID}",
 		kms.OpDescribeKey:          "key describe {KeyID}",
 		kms.OpListAliases:          "alias list --key {KeyID}",
 		kms.OpGetKeyLastUsage:      "key last-usage {KeyID}",
@@ -61,6 +62,15 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpGetPublicKey:         "key public-key {KeyID}",
 		kms.OpCreateGrant: "grant create {KeyID} --grantee {GranteePrincipal} --operation {Operations} " +
 			"--context-subset {Constraints} --retiring {RetiringPrincipal} --name {Name}",
+
+		kms.OpDescribeCustomKeyStores:  "custom-key-store list",
+		kms.OpConnectCustomKeyStore:    "custom-key-store connect {CustomKeyStoreID}",
+		kms.OpDisconnectCustomKeyStore: "custom-key-store disconnect {CustomKeyStoreID}",
+		kms.OpDeleteCustomKeyStore:     "custom-key-store delete {CustomKeyStoreID}",
+		kms.OpCreateCustomKeyStore: "custom-key-store create {CustomKeyStoreName} " +
+			"--xks-endpoint {XksProxyUriEndpoint} --xks-path {XksProxyUriPath}",
+		kms.OpUpdateCustomKeyStore: "custom-key-store update {CustomKeyStoreID} --name {NewCustomKeyStoreName} " +
+			"--xks-endpoint {XksProxyUriEndpoint} --xks-path {XksProxyUriPath}",
 
 		kms.OpListSecrets:            "secret list {Prefix}",
 		kms.OpDescribeSecret:         "secret describe {Name}",

@@ -283,12 +283,12 @@ var fieldDocs = map[string]fieldDoc{
 	"code":        {"The error code. Codes are never renamed, but a release may add new ones.", "not_found"},
 	"request_id":  {"The id of the request in the node's log and in the audit trail.", nil},
 
-	// Custom key stores, which are not supported
+	// Custom key stores
 	"custom_key_store_id":                  {"The id of the key store.", nil},
 	"custom_key_store_name":                {"The name of the key store.", nil},
 	"new_custom_key_store_name":            {"The new name of the key store.", nil},
 	"custom_key_store_type":                {"The kind of system that holds the keys.", nil},
-	"custom_key_stores":                    {"Always empty, because custom key stores are not supported.", nil},
+	"custom_key_stores":                    {"The key stores of this page.", nil},
 	"cloud_hsm_cluster_id":                 {"The id of the CloudHSM cluster.", nil},
 	"trust_anchor_certificate":             {"The trust anchor certificate of the CloudHSM cluster.", nil},
 	"key_store_password":                   {"The password of the CloudHSM user kmsuser.", nil},

@@ -187,7 +187,7 @@ func keyCommands() map[string]commandTest {
 	}
 }
 
-// storeCommands returns the tests for external key stores, with the responses of a release that supports them.
+// storeCommands returns the tests for external key stores.
 func storeCommands() map[string]commandTest {
 	one := &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
 	credential := &kms.XksProxyAuthenticationCredential{AccessKeyID: "XKS", RawSecretAccessKey: "the secret"}
@@ -205,7 +205,7 @@ func storeCommands() map[string]commandTest {
 			&kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: "cks-1", XksProxyUriEndpoint: "https://x", XksProxyUriPath: "/kms/xks/v1",
 				XksProxyConnectivity: "VPC_ENDPOINT_SERVICE", XksProxyVpcEndpointServiceName: "s", XksProxyVpcEndpointServiceOwner: "111122223333", XksProxyAuthenticationCredential: credential}, "cks-1 is changed.\n", ""},
 		"store delete":     {"custom-key-store delete cks-1", "", kms.OpDeleteCustomKeyStore, one, "cks-1 is deleted.\n", "{}"},
-		"store connect":    {"custom-key-store connect cks-1", "", kms.OpConnectCustomKeyStore, one, "cks-1 is being connected.\n", "{}"},
+		"store connect":    {"custom-key-store connect cks-1", "", kms.OpConnectCustomKeyStore, one, "cks-1 is connected.\n", "{}"},
 		"store disconnect": {"custom-key-store disconnect cks-1", "", kms.OpDisconnectCustomKeyStore, one, "cks-1 is disconnected.\n", "{}"},
 		"store list":       {"custom-key-store list --limit 5", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{Limit: 5}, "cks-1         hsm   AWS_CLOUDHSM  CONNECTED  2026-01-02T03:04:05Z", `"custom_key_stores": [`},
 		"store by id":      {"custom-key-store list --id cks-1", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: "cks-1"}, "hsm", ""},

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/keystore"
 )
 
 // allFamilies returns every metric of the product, each with all of its labels.
@@ -25,6 +26,11 @@ func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
 	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")
 	m.PendingDeletion("key")
+	m.KeyStoreCall("cks-1", "encrypt", "", time.Millisecond)
+	m.WatchKeyStores(func() []KeyStore {
+		status := keystore.Status{Checked: true, CertificateEnd: now}
+		return []KeyStore{{&kms.KeyStore{State: kms.StoreConnected}, status}}
+	})
 	m.DoorRefused("rest", kms.CodeNotFound)
 	m.AuditWritten("stdout", time.Millisecond, nil)
 	all := gathered(t, m)

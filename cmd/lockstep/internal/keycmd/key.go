@@ -55,9 +55,13 @@ func (a commands) create() *cobra.Command {
 		Example: `  lockstep key create --description "invoices" --alias alias/invoices
   lockstep key create --key-spec ECC_NIST_P256 --key-usage SIGN_VERIFY
   lockstep key create --origin EXTERNAL   # 'lockstep key import' gives it your own material
+  lockstep key create --custom-key-store-id cks-1234567890abcdef0 --xks-key-id payroll
   lockstep key create -o json
   lockstep key create --idempotency-key order-4711   # repeating it creates nothing more`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if r.Origin == "" && r.CustomKeyStoreID != "" {
+				r.Origin = kms.OriginExternalKeyStore
+			}
 			if policyFile != "" {
 				if r.Policy, err = a.ReadPolicy(policyFile); err != nil {
 					return err
@@ -77,6 +81,9 @@ func (a commands) create() *cobra.Command {
 		"what the key is for (default ENCRYPT_DECRYPT, for symmetric keys)")
 	cli.EnumVar(cmd, &r.Origin, "origin", kms.Origins,
 		"where the material comes from (default AWS_KMS: made by the node; EXTERNAL: imported)")
+	f.StringVar(&r.CustomKeyStoreID, "custom-key-store-id", "", "external key store for the key, with --xks-key-id")
+	f.StringVar(&r.XksKeyID, "xks-key-id", "", "id of an AES-256 key at that key store's proxy")
+	cmd.MarkFlagsRequiredTogether("custom-key-store-id", "xks-key-id")
 	f.BoolVar(&r.MultiRegion, "multi-region", false, "make a multi-Region primary key")
 	f.StringToStringVar(&r.Tags, "tag", nil, "tag as `NAME=VALUE`, repeatable")
 	f.StringVar(&policyFile, "policy", "", "JSON file with the key policy (default: defer to the account's identity policies)")
@@ -108,6 +115,7 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 		"ORIGIN", k.Origin, "DESCRIPTION", k.Description, "CREATED", k.CreatedAt)
 	cli.NonZeroPairs(w, "ALGORITHMS", algorithms(k), "MATERIAL", k.CurrentKeyMaterialID, "MATERIAL EXPIRES", k.ValidTo,
 		"DELETED ON", k.DeletionDate, "DELETION WINDOW", formatDays(int(k.PendingDeletionWindowInDays)))
+	cli.NonZeroPairs(w, "KEY STORE", k.CustomKeyStoreID, "EXTERNAL KEY", k.XksKeyID)
 	describeWaiting(w, k.WaitingVersions)
 	if k.MinDecryptionVersion > 0 {
 		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))

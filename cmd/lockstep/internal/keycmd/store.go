@@ -1,7 +1,9 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -13,19 +15,40 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const storeHelp = `Custom key stores are not supported. These commands exist for compatibility with AWS KMS: the cluster
-validates and authorizes the request, then returns unsupported_operation. The list of key stores is empty.`
+const storeHelp = `A key in an external key store encrypts twice: in the cluster, and with a key in your HSM or key
+manager, which nodes reach through its XKS proxy. Create a key store, connect it, and then create keys in it with
+'lockstep key create --custom-key-store-id ID --xks-key-id ID'.
+
+The nodes' setting key_store_hosts must allow the proxy's address. AWS CloudHSM and VPC endpoint services are not
+supported.`
 
 func (a commands) store() *cobra.Command {
-	return cli.Group("custom-key-store", "Custom key stores (not supported)", storeHelp,
-		a.storeCreate(), a.storeUpdate(),
-		a.singleStoreCommand("delete", "Delete a key store", "deleted", (*client.Client).DeleteCustomKeyStore,
-			"DeleteCustomKeyStore"),
-		a.storeList(),
-		a.singleStoreCommand("connect", "Connect a key store", "being connected",
-			(*client.Client).ConnectCustomKeyStore, "ConnectCustomKeyStore"),
-		a.singleStoreCommand("disconnect", "Disconnect a key store", "disconnected",
+	return cli.Group("custom-key-store", "Keep keys under an HSM, in external key stores", storeHelp,
+		a.storeCreate(), a.storeUpdate(), a.storeList(),
+		a.singleStoreCommand("delete", "Delete a disconnected key store that has no keys", "deleted",
+			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore"),
+		a.singleStoreCommand("connect", "Check a key store's proxy, and make its keys available", "connected",
+			connectStore, "ConnectCustomKeyStore"),
+		a.singleStoreCommand("disconnect", "Make a key store's keys unavailable; nothing is lost", "disconnected",
 			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore"))
+}
+
+// connectStore reads the state back, because the operation succeeds even if the connection fails.
+func connectStore(c *client.Client, ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...client.Option) error {
+	if err := c.ConnectCustomKeyStore(ctx, r, opts...); err != nil {
+		return err
+	}
+	a, err := c.DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: r.CustomKeyStoreID})
+	if err != nil {
+		return fmt.Errorf("the connection was tried, but its outcome cannot be read: %w", err)
+	}
+	for _, s := range a.CustomKeyStores {
+		if s.ConnectionState == kms.StoreFailed {
+			return fmt.Errorf("%s: %s Run 'lockstep custom-key-store disconnect %s' before you update or connect it",
+				kms.Printable(s.ConnectionErrorCode), kms.Printable(s.ConnectionErrorMessage), r.CustomKeyStoreID)
+		}
+	}
+	return nil
 }
 
 // storeBackend holds the flags that say where a key store keeps its keys. Secrets are read from files, so that they do
@@ -38,16 +61,18 @@ type storeBackend struct {
 
 func (b *storeBackend) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&b.request.CloudHsmClusterID, "cloud-hsm-cluster-id", "", "id of a CloudHSM cluster")
-	f.StringVar(&b.passwordFile, "password-file", "", "file with the password of its kmsuser, - for standard input")
-	f.StringVar(&b.request.XksProxyUriEndpoint, "xks-endpoint", "", "https://HOST of an external key store proxy")
-	f.StringVar(&b.request.XksProxyUriPath, "xks-path", "", "path of its API: [/PREFIX]/kms/xks/v1")
+	f.StringVar(&b.request.CloudHsmClusterID, "cloud-hsm-cluster-id", "", "for CloudHSM (not supported)")
+	f.StringVar(&b.passwordFile, "password-file", "", "for CloudHSM (not supported)")
+	f.StringVar(&b.request.XksProxyUriEndpoint, "xks-endpoint", "", "https://HOST[:PORT] of the proxy")
+	f.StringVar(&b.request.XksProxyUriPath, "xks-path", "", "path of the proxy's API, if it is not /kms/xks/v1")
 	cli.EnumVar(cmd, &b.request.XksProxyConnectivity, "xks-connectivity", kms.XksProxyConnectivities,
-		"how it is reached: PUBLIC_ENDPOINT or VPC_ENDPOINT_SERVICE")
-	f.StringVar(&b.request.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "name of its VPC endpoint service")
-	f.StringVar(&b.request.XksProxyVpcEndpointServiceOwner, "xks-vpc-owner", "", "account of its VPC endpoint service")
-	f.StringVar(&b.accessKeyID, "xks-access-key-id", "", "access key id of its credential, with --xks-secret-file")
-	f.StringVar(&b.secretFile, "xks-secret-file", "", "file with the secret of its credential, - for standard input")
+		"only PUBLIC_ENDPOINT, the default, is supported")
+	f.StringVar(&b.request.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "for a VPC (not supported)")
+	f.StringVar(&b.request.XksProxyVpcEndpointServiceOwner, "xks-vpc-owner", "", "for a VPC (not supported)")
+	f.StringVar(&b.accessKeyID, "xks-access-key-id", "",
+		"access key id of the proxy's credential, with --xks-secret-file")
+	f.StringVar(&b.secretFile, "xks-secret-file", "",
+		"file with the secret of that credential, - for standard input")
 	cmd.MarkFlagsRequiredTogether("xks-access-key-id", "xks-secret-file")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "xks-secret-file")
 }
@@ -81,9 +106,10 @@ func (a commands) storeCreate() *cobra.Command {
 	var b storeBackend
 	var anchorFile string
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Create a key store", Args: cli.Exactly("NAME"), Long: storeHelp,
-		Example: `  lockstep custom-key-store create hsm --cloud-hsm-cluster-id cluster-1a23b4cdefg --trust-anchor-file customerCA.crt --password-file kmsuser.txt
-  lockstep custom-key-store create elsewhere --type EXTERNAL_KEY_STORE --xks-endpoint https://xks.example --xks-path /kms/xks/v1 --xks-connectivity PUBLIC_ENDPOINT --xks-access-key-id ABCDEFGHIJKLMNOPQRST --xks-secret-file xks.txt`,
+		Use: "create NAME", Short: "Create a key store", Args: cli.Exactly("NAME"),
+		Long: "Check a proxy, and create a disconnected key store for it.\n\n" + storeHelp,
+		Example: "  lockstep custom-key-store create hsm --xks-endpoint https://xks.example " +
+			"--xks-access-key-id ABCDEFGHIJKLMNOPQRST --xks-secret-file xks.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := b.readSecrets(a); err != nil {
 				return err
@@ -96,16 +122,25 @@ func (a commands) storeCreate() *cobra.Command {
 				b.request.TrustAnchorCertificate = string(pem)
 			}
 			b.request.CustomKeyStoreName = args[0]
+			if r := &b.request; r.CloudHsmClusterID == "" {
+				r.CustomKeyStoreType = cmp.Or(r.CustomKeyStoreType, kms.ExternalKeyStore)
+				r.XksProxyConnectivity = cmp.Or(r.XksProxyConnectivity, kms.PublicEndpoint)
+				r.XksProxyUriPath = cmp.Or(r.XksProxyUriPath, "/kms/xks/v1")
+				if r.XksProxyUriEndpoint == "" || r.XksProxyAuthenticationCredential == nil {
+					return errors.New("a key store needs --xks-endpoint, --xks-access-key-id and --xks-secret-file")
+				}
+			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).CreateCustomKeyStore, &b.request,
 				func(w io.Writer, answer *kms.CreateCustomKeyStoreAnswer) {
-					cli.Pairs(w, "KEY STORE ID", answer.CustomKeyStoreID)
+					cli.Pairs(w, "KEY STORE ID", answer.CustomKeyStoreID, "STATE", kms.StoreDisconnected,
+						"NEXT", "lockstep custom-key-store connect "+answer.CustomKeyStoreID)
 				})
 		},
 	}
 	cli.EnumVar(cmd, &b.request.CustomKeyStoreType, "type", kms.CustomKeyStoreTypes,
-		"AWS_CLOUDHSM (default) or EXTERNAL_KEY_STORE")
+		"only EXTERNAL_KEY_STORE, the default, is supported")
 	b.addFlags(cmd)
-	cmd.Flags().StringVar(&anchorFile, "trust-anchor-file", "", "PEM file with the certificate that the CloudHSM cluster was initialized with")
+	cmd.Flags().StringVar(&anchorFile, "trust-anchor-file", "", "for CloudHSM (not supported)")
 	return cli.Calls(a.WriteFlags(cmd), "CreateCustomKeyStore")
 }
 
@@ -113,7 +148,9 @@ func (a commands) storeUpdate() *cobra.Command {
 	var b storeBackend
 	var name string
 	cmd := &cobra.Command{
-		Use: "update KEY-STORE-ID", Short: "Change a key store", Args: cli.Exactly("KEY-STORE-ID"), Long: storeHelp,
+		Use: "update KEY-STORE-ID", Short: "Change a key store", Args: cli.Exactly("KEY-STORE-ID"),
+		Long: `Change the name, address or credential of a key store. New settings are tried at the proxy first, and
+must lead to the same external keys. To change the endpoint, disconnect the key store.`,
 		Example: "  lockstep custom-key-store update cks-1234567890abcdef0 --name other",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := b.readSecrets(a); err != nil {
@@ -144,7 +181,8 @@ type storeMethod = func(*client.Client, context.Context, *kms.CustomKeyStoreRequ
 // resulting state, as the output words it, such as "deleted".
 func (a commands) singleStoreCommand(verb, short, done string, method storeMethod, operation string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: verb + " KEY-STORE-ID", Short: short, Args: cli.Exactly("KEY-STORE-ID"), Long: storeHelp,
+		Use: verb + " KEY-STORE-ID", Short: short, Args: cli.Exactly("KEY-STORE-ID"),
+		Long:    short + ".\n\n" + storeHelp,
 		Example: "  lockstep custom-key-store " + verb + " cks-1234567890abcdef0",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse(method),
@@ -159,7 +197,8 @@ func (a commands) storeList() *cobra.Command {
 	var r kms.DescribeCustomKeyStoresRequest
 	page := cli.Page{Limit: &r.Limit, Marker: &r.Marker}
 	cmd := &cobra.Command{
-		Use: "list", Short: "List key stores", Args: cobra.NoArgs, Long: storeHelp,
+		Use: "list", Short: "List key stores", Args: cobra.NoArgs,
+		Long:    "List key stores. With --id or --name, show the proxy of one, and why its connection failed.",
 		Example: "  lockstep custom-key-store list\n  lockstep custom-key-store list --name hsm",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.List(cmd.Context(), a.App, (*client.Client).DescribeCustomKeyStores, &r, page,
@@ -167,6 +206,10 @@ func (a commands) storeList() *cobra.Command {
 					return &all.CustomKeyStores, &all.NextMarker
 				},
 				func(w io.Writer, stores []kms.CustomKeyStoreEntry) {
+					if len(stores) == 1 && cmp.Or(r.CustomKeyStoreID, r.CustomKeyStoreName) != "" {
+						describeStore(w, stores[0])
+						return
+					}
 					cli.Row(w, "KEY STORE ID", "NAME", "TYPE", "STATE", "CREATED")
 					cli.Spare(w, "CREATED")
 					for _, s := range stores {
@@ -180,4 +223,13 @@ func (a commands) storeList() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("id", "name")
 	cli.PageFlags(cmd, page)
 	return cli.Calls(cmd, "DescribeCustomKeyStores")
+}
+
+func describeStore(w io.Writer, s kms.CustomKeyStoreEntry) {
+	cli.Pairs(w, "KEY STORE ID", s.CustomKeyStoreID, "NAME", s.CustomKeyStoreName, "STATE", s.ConnectionState,
+		"CREATED", s.CreationDate)
+	if p := s.XksProxyConfiguration; p != nil {
+		cli.Pairs(w, "ENDPOINT", p.UriEndpoint, "PATH", p.UriPath, "ACCESS KEY ID", string(p.AccessKeyID))
+	}
+	cli.NonZeroPairs(w, "ERROR", s.ConnectionErrorCode, "REASON", s.ConnectionErrorMessage)
 }
