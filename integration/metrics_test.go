@@ -122,7 +122,8 @@ func metricNames(expr string) (all []string) {
 // labelValues holds the values that an expression may compare each label with.
 var labelValues = map[string][]string{
 	"outcome": {"ok", "invalid", "unauthenticated", "denied", "not_found", "method_not_allowed", "state", "precondition", "too_large", "throttled",
-		"internal", "unavailable", "outcome_unknown"},
+		"internal", "unavailable", "outcome_unknown", "invalid_ciphertext"},
+	"operation": {"health"},
 	"event":     kms.ScheduledEvents,
 	"key_state": {"Enabled", "Disabled", "PendingDeletion", "PendingReplicaDeletion", "PendingImport"},
 	"directory": {"data", "audit", "audit:/mnt"},
@@ -233,11 +234,14 @@ func panels(t *testing.T) map[string][]panel {
 // A real cluster exports every metric that an alert, a dashboard or the table of metrics names.
 func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	t.Parallel()
+	proxy := startKeyStoreProxy(t)
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+		proxy.allow(c)
 		c.Site = "a"
 		c.Backup.Schedule, c.Backup.To, c.AutoUnseal = time.Hour, t.TempDir(), "file:"+filepath.Join(t.TempDir(), "none")
 	}})
 	generateTraffic(t, c)
+	proxy.connect(t, c)
 	all := families(t, c)
 	named := 0
 	check := func(where, expr string) {

@@ -354,32 +354,32 @@ func (c *Client) DeleteAlias(ctx context.Context, r *kms.DeleteAliasRequest, opt
 	return c.call(ctx, c.routes["DeleteAlias"][0], r, new(kms.Empty), opts)
 }
 
-// CreateCustomKeyStore fails with kms.CodeUnsupported, because custom key stores are not supported.
+// CreateCustomKeyStore creates a disconnected external key store, after checking its proxy.
 func (c *Client) CreateCustomKeyStore(ctx context.Context, r *kms.CreateCustomKeyStoreRequest, opts ...Option) (*kms.CreateCustomKeyStoreAnswer, error) {
 	return do[kms.CreateCustomKeyStoreAnswer](ctx, c, c.routes["CreateCustomKeyStore"][0], r, opts)
 }
 
-// DescribeCustomKeyStores returns an empty list, because custom key stores are not supported.
+// DescribeCustomKeyStores lists key stores with their connection states.
 func (c *Client) DescribeCustomKeyStores(ctx context.Context, r *kms.DescribeCustomKeyStoresRequest, opts ...Option) (*kms.DescribeCustomKeyStoresAnswer, error) {
 	return do[kms.DescribeCustomKeyStoresAnswer](ctx, c, c.routes["DescribeCustomKeyStores"][0], r, opts)
 }
 
-// UpdateCustomKeyStore is always refused, because custom key stores are not supported.
+// UpdateCustomKeyStore changes the name, address or credential of a key store.
 func (c *Client) UpdateCustomKeyStore(ctx context.Context, r *kms.UpdateCustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UpdateCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// DeleteCustomKeyStore is always refused, because custom key stores are not supported.
+// DeleteCustomKeyStore deletes a disconnected key store that has no keys.
 func (c *Client) DeleteCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// ConnectCustomKeyStore is always refused, because custom key stores are not supported.
+// ConnectCustomKeyStore checks the proxy of a key store, which is then CONNECTED or FAILED.
 func (c *Client) ConnectCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["ConnectCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// DisconnectCustomKeyStore is always refused, because custom key stores are not supported.
+// DisconnectCustomKeyStore makes the keys of a key store unavailable until it is connected again.
 func (c *Client) DisconnectCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DisconnectCustomKeyStore"][0], r, new(kms.Empty), opts)
 }

@@ -1589,3 +1589,200 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 20m
         exp_samples: []
+  - name: LockstepKeyStoreUnhealthy fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_healthy{job="lockstep",instance="a",key_store="cks-1"}'
+        values: '0x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyStoreUnhealthy"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKeyStoreUnhealthy
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: lockstep, instance: a, key_store: cks-1}
+            exp_annotations:
+              summary: "Key store cks-1 fails the health checks of a"
+              description: "The store's keys probably neither encrypt nor decrypt at this node. Other keys are not affected."
+              runbook: "The node's log has the cause. If only some nodes fail, compare their key_store_hosts, key_store_ca_file and routes."
+  - name: LockstepKeyStoreUnhealthy is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_healthy{job="lockstep",instance="a",key_store="cks-1"}'
+        values: '1x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: LockstepKeyStoreUnhealthy
+        eval_time: 20m
+        exp_alerts: []
+  - name: LockstepKeyStoreErrors fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_requests_total{job="lockstep",instance="a",key_store="cks-1",outcome="ok"}'
+        values: '0+90x200'
+      - series: 'lockstep_key_store_requests_total{job="lockstep",instance="a",key_store="cks-1",outcome="timed_out"}'
+        values: '0+10x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyStoreErrors"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKeyStoreErrors
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, instance: a, key_store: cks-1}
+            exp_annotations:
+              summary: "Over 5% of the calls of a to key store cks-1 fail"
+              description: "Callers of the store's keys get errors."
+              runbook: "The label outcome of lockstep_key_store_requests_total says why, and 'lockstep audit search --error custom_key_store_failed' says for whom."
+  - name: LockstepKeyStoreErrors is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_requests_total{job="lockstep",instance="a",key_store="cks-1",outcome="ok"}'
+        values: '0+90x200'
+      - series: 'lockstep_key_store_requests_total{job="lockstep",instance="a",key_store="cks-1",outcome="invalid_ciphertext"}'
+        values: '0+10x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: LockstepKeyStoreErrors
+        eval_time: 20m
+        exp_alerts: []
+  - name: LockstepKeyStoreSlow fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_request_duration_seconds_bucket{job="lockstep",instance="a",key_store="cks-1",operation="encrypt",le="0.25"}'
+        values: '0+80x200'
+      - series: 'lockstep_key_store_request_duration_seconds_bucket{job="lockstep",instance="a",key_store="cks-1",operation="encrypt",le="1.0"}'
+        values: '0+100x200'
+      - series: 'lockstep_key_store_request_duration_seconds_bucket{job="lockstep",instance="a",key_store="cks-1",operation="encrypt",le="+Inf"}'
+        values: '0+100x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyStoreSlow"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKeyStoreSlow
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, instance: a, key_store: cks-1}
+            exp_annotations:
+              summary: "A tenth of the calls of a to key store cks-1 take over 250 ms"
+              description: "Calls fail when they take a second."
+              runbook: "Check the load of the proxy and its key manager, and the network between the node and the proxy."
+  - name: LockstepKeyStoreSlow is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_request_duration_seconds_bucket{job="lockstep",instance="a",key_store="cks-1",operation="encrypt",le="0.25"}'
+        values: '0+95x200'
+      - series: 'lockstep_key_store_request_duration_seconds_bucket{job="lockstep",instance="a",key_store="cks-1",operation="encrypt",le="1.0"}'
+        values: '0+100x200'
+      - series: 'lockstep_key_store_request_duration_seconds_bucket{job="lockstep",instance="a",key_store="cks-1",operation="encrypt",le="+Inf"}'
+        values: '0+100x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: LockstepKeyStoreSlow
+        eval_time: 20m
+        exp_alerts: []
+  - name: LockstepKeyStoreCertificateExpiring fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_certificate_expiry_timestamp_seconds{job="lockstep",instance="a",key_store="cks-1"}'
+        values: '1123200x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyStoreCertificateExpiring"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKeyStoreCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, key_store: cks-1}
+            exp_annotations:
+              summary: "The certificate of the proxy of key store cks-1 ends within 14 days"
+              description: "From then on the store's keys neither encrypt nor decrypt."
+              runbook: "Renew it at the proxy. If its CA changes, first add the new CA to key_store_ca_file and restart the nodes one at a time."
+  - name: LockstepKeyStoreCertificateExpiring is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_certificate_expiry_timestamp_seconds{job="lockstep",instance="a",key_store="cks-1"}'
+        values: '1296000x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: LockstepKeyStoreCertificateExpiring
+        eval_time: 20m
+        exp_alerts: []
+  - name: LockstepKeyStoreCredentialOld fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_credential_timestamp_seconds{job="lockstep",instance="a",key_store="cks-1"}'
+        values: '-31622400x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LockstepKeyStoreCredentialOld"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKeyStoreCredentialOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, key_store: cks-1}
+            exp_annotations:
+              summary: "The credential of key store cks-1 is over a year old"
+              description: "It goes on working, but has had a long time to leak."
+              runbook: "Add a second credential at the proxy, give it to 'lockstep custom-key-store update', and then remove the first."
+  - name: LockstepKeyStoreCredentialOld is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x200'
+      - series: 'lockstep_key_store_credential_timestamp_seconds{job="lockstep",instance="a",key_store="cks-1"}'
+        values: '-25920000x200'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: LockstepKeyStoreCredentialOld
+        eval_time: 20m
+        exp_alerts: []

@@ -334,6 +334,48 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
           runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
+  - name: lockstep-key-stores
+    rules:
+      - alert: LockstepKeyStoreUnhealthy
+        expr: lockstep_key_store_healthy == 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Key store {{ $labels.key_store }} fails the health checks of {{ $labels.instance }}"
+          description: "The store's keys probably neither encrypt nor decrypt at this node. Other keys are not affected."
+          runbook: "The node's log has the cause. If only some nodes fail, compare their key_store_hosts, key_store_ca_file and routes."
+      - alert: LockstepKeyStoreErrors
+        expr: sum by (job, instance, key_store) (rate(lockstep_key_store_requests_total{outcome!~"ok|invalid_ciphertext"}[5m])) > 0.05 * sum by (job, instance, key_store) (rate(lockstep_key_store_requests_total[5m]))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 5% of the calls of {{ $labels.instance }} to key store {{ $labels.key_store }} fail"
+          description: "Callers of the store's keys get errors."
+          runbook: "The label outcome of lockstep_key_store_requests_total says why, and 'lockstep audit search --error custom_key_store_failed' says for whom."
+      - alert: LockstepKeyStoreSlow
+        expr: histogram_quantile(0.9, sum by (job, instance, key_store, le) (rate(lockstep_key_store_request_duration_seconds_bucket{operation!="health"}[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A tenth of the calls of {{ $labels.instance }} to key store {{ $labels.key_store }} take over 250 ms"
+          description: "Calls fail when they take a second."
+          runbook: "Check the load of the proxy and its key manager, and the network between the node and the proxy."
+      - alert: LockstepKeyStoreCertificateExpiring
+        expr: min by (job, key_store) (lockstep_key_store_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the proxy of key store {{ $labels.key_store }} ends within 14 days"
+          description: "From then on the store's keys neither encrypt nor decrypt."
+          runbook: "Renew it at the proxy. If its CA changes, first add the new CA to key_store_ca_file and restart the nodes one at a time."
+      - alert: LockstepKeyStoreCredentialOld
+        expr: time() - max by (job, key_store) (lockstep_key_store_credential_timestamp_seconds) > 365 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The credential of key store {{ $labels.key_store }} is over a year old"
+          description: "It goes on working, but has had a long time to leak."
+          runbook: "Add a second credential at the proxy, give it to 'lockstep custom-key-store update', and then remove the first."
   - name: lockstep-requests
     # The objective is that 99.9 % of requests are not failed by the cluster itself, over 30 days. What callers do wrong does
     # not count. An alert is raised when a long and a short window both use up the 0.1 % too fast, and the long one has more than a

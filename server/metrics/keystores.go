@@ -40,7 +40,7 @@ func newKeyStores() *keyStores {
 			"Time that the proxy of an external key store took to respond, or to fail.", requestBuckets),
 			[]string{"key_store", "operation"}),
 		state: gauge("lockstep_key_store_info",
-			"Always 1. The labels give a key store's account and connection state.", "account", "state"),
+			"Always 1. The label state is a key store's connection state.", "state"),
 		healthy: gauge("lockstep_key_store_healthy",
 			"1 if a connected key store passed this node's last health check."),
 		managers: gauge("lockstep_key_store_managers",
@@ -99,7 +99,7 @@ func (k *keyStores) Collect(out chan<- prometheus.Metric) {
 		gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{s.ID}, labels...)...)
 		}
-		gauge(k.state, 1, s.Scope.Account, string(s.State))
+		gauge(k.state, 1, string(s.State))
 		gauge(k.credential, float64(s.CredentialSet/1000))
 		if s.State != kms.StoreConnected || !s.Checked {
 			continue

@@ -48,7 +48,7 @@ func TestExternalKeyHasBothLayers(t *testing.T) {
 	dataKey := once(kms.OpGenerateDataKey,
 		&kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(32)}).(*kms.GenerateDataKeyAnswer)
 	opens(dataKey.CiphertextBlob, dataKey.Plaintext)
-	move := &kms.ReEncryptRequest{CiphertextBlob: do.Encrypt(t, w.CreateKey(w.Alice)), DestinationKeyID: key}
+	move := &kms.ReEncryptRequest{CiphertextBlob: do.Encrypt(t, w.CreateKey(w.Alice)), KeyID: key}
 	opens(once(kms.OpReEncrypt, move).(*kms.ReEncryptAnswer).CiphertextBlob, text)
 	batch := &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{{Plaintext: text}}}
 	opens(once(kms.OpEncrypt, batch).(*kms.BatchAnswer).Results[0].CiphertextBlob, text)

@@ -164,6 +164,7 @@ var healthFaults = map[keystore.Fault]struct {
 	connection string
 }{
 	keystore.Unreachable:     {kms.CodeXksUnreachable, "XKS_PROXY_NOT_REACHABLE"},
+	keystore.Throttled:       {kms.CodeXksUnreachable, "XKS_PROXY_NOT_REACHABLE"},
 	keystore.TimedOut:        {kms.CodeXksUnreachable, "XKS_PROXY_TIMED_OUT"},
 	keystore.Denied:          {kms.CodeXksUnreachable, "XKS_PROXY_ACCESS_DENIED"},
 	keystore.BadTLS:          {kms.CodeXksConfiguration, "XKS_PROXY_INVALID_TLS_CONFIGURATION"},

@@ -86,6 +86,8 @@ func TestKeyStoreWithAFailingProxy(t *testing.T) {
 		{401, kms.CodeXksCredential, "INVALID_CREDENTIALS"},
 		{403, kms.CodeXksUnreachable, "XKS_PROXY_ACCESS_DENIED"},
 		{404, kms.CodeXksConfiguration, "XKS_PROXY_INVALID_CONFIGURATION"},
+		{429, kms.CodeXksUnreachable, "XKS_PROXY_NOT_REACHABLE"},
+		{500, kms.CodeXksResponse, "XKS_PROXY_INVALID_RESPONSE"},
 		{503, kms.CodeXksUnreachable, "XKS_PROXY_NOT_REACHABLE"},
 		{200, kms.CodeXksResponse, "XKS_PROXY_INVALID_RESPONSE"},
 	} {

@@ -68,15 +68,15 @@ func FaultOf(err error) Fault {
 	return e.fault()
 }
 
-// Explain turns the failure of a call into an error for the caller. It has the given code, unless the call was
-// throttled. Other errors are returned unchanged.
+// Explain turns the failure of a call into an error for the caller. It has the given code, unless this node was
+// too busy to call. Other errors are returned unchanged.
 func Explain(err error, code kms.Code) error {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return err
 	}
 	explained := kms.Errorf(code, "The external key store proxy %s.", e.text).WithCause(e)
-	if e.Fault == Busy || e.Fault == Throttled {
+	if e.Fault == Busy {
 		explained.Code, explained.RetryAfter = kms.CodeThrottled, Timeout
 	}
 	return explained
@@ -117,7 +117,9 @@ func statusError(operation string, status int, body []byte) *Error {
 			"encryption context or external key")
 	case status == http.StatusNotFound:
 		return failed(Misconfigured, "does not know the URI path. Check the key store's path")
-	case status >= 500 && status != http.StatusNotImplemented:
+	case a.Name == "DependencyTimeoutException":
+		return failed(TimedOut, "got no response from its key manager in time. Try again")
+	case status >= http.StatusBadGateway:
 		return failed(Unreachable, fmt.Sprintf("or its key manager failed with status %d. Try again", status))
 	}
 	return invalid(fmt.Sprintf("it has status %d", status))

@@ -1,0 +1,49 @@
+package integration
+
+import (
+	"encoding/pem"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// keyStoreProxy is the proxy of an external key store, on a loopback port.
+type keyStoreProxy struct {
+	*httptest.Server
+	caFile string
+}
+
+func startKeyStoreProxy(t *testing.T) keyStoreProxy {
+	p := keyStoreProxy{httptest.NewTLSServer(&keystoretest.Proxy{}), filepath.Join(t.TempDir(), "ca.pem")}
+	t.Cleanup(p.Close)
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw})
+	if err := os.WriteFile(p.caFile, ca, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (p keyStoreProxy) allow(c *server.Config) {
+	c.KeyStoreHosts, c.KeyStoreCAFile = []string{p.Listener.Addr().String()}, p.caFile
+}
+
+// connect gives the cluster a connected key store.
+func (p keyStoreProxy) connect(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	q := servicetest.CreateStoreRequest("hsm")
+	q.XksProxyUriEndpoint = p.URL
+	a, err := c.Client().CreateCustomKeyStore(background(t), q)
+	if err == nil {
+		err = c.Client().ConnectCustomKeyStore(background(t), (*kms.CustomKeyStoreRequest)(a))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
