@@ -180,6 +180,7 @@ var responses = map[string]string{
 	"EnableKeyRotation":           "keyId",
 	"GetSessionToken":             "credentials.accessKeyId credentials.expiration",
 	"ImportKeyMaterial":           "keyId keyMaterialId",
+	"CreateCustomKeyStore":        "customKeyStoreId",
 	"PutAuthMount":                "accountId",
 	"PutKeyPolicy":                "keyId",
 	"PutSetting":                  "name value",

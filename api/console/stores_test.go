@@ -27,7 +27,7 @@ func TestKeyStorePages(t *testing.T) {
 		"&content=" + url.QueryEscape(servicetest.XKSSecret)
 	store := "store=" + regexp.MustCompile(`cks-\w+`).FindString(post(storesPath, create, "--xks-secret-file"))
 	post(storesPath, create, "has this name already")
-	s.cluster.Proxy.SetFault(keystoretest.Fail(401, ""))
+	s.cluster.Proxy.SetFault(keystoretest.Fail(401, "AuthenticationFailedException"))
 	post(storesPath, store+"&do=connect", "could not be connected")
 	s.cluster.Proxy.SetFault(nil)
 	post(storesPath, store+"&do=disconnect", "is disconnected")

@@ -143,3 +143,16 @@ func TestExternalKeyBehindAHangingProxy(t *testing.T) {
 		hanging.Wait()
 	})
 }
+
+func TestExternalKeyBehindAProxyThatMixesUpResponses(t *testing.T) {
+	w, do, key := newExternalKey(t)
+	other := &kms.DecryptRequest{CiphertextBlob: do.Encrypt(t, key)}
+	var earlier *keystoretest.Exchange
+	w.Proxy.SetFault(func(e *keystoretest.Exchange) { earlier = e })
+	do.Encrypt(t, key)
+	w.Proxy.SetFault(keystoretest.Set("plaintext", earlier.Plaintext))
+	w.WantRefused(t, "decrypt", do, kms.OpDecrypt, other, kms.CodeKeyStoreFailed)
+	w.Proxy.SetFault(func(e *keystoretest.Exchange) { e.Response = earlier.Response })
+	again := &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}
+	w.WantRefused(t, "encrypt", do, kms.OpEncrypt, again, kms.CodeKeyStoreFailed)
+}

@@ -91,7 +91,7 @@ func TestKeyStoreWithAFailingProxy(t *testing.T) {
 		{503, kms.CodeXksUnreachable, "XKS_PROXY_NOT_REACHABLE"},
 		{200, kms.CodeXksResponse, "XKS_PROXY_INVALID_RESPONSE"},
 	} {
-		w.Proxy.SetFault(keystoretest.Fail(row.status, ""))
+		w.Proxy.SetFault(keystoretest.Fail(row.status, "SomeException"))
 		w.WantRefused(t, "create", do, kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("b"), row.code)
 		w.WantRefused(t, "update", do, kms.OpUpdateCustomKeyStore, update, row.code)
 		w.WantRefused(t, "key", do, kms.OpCreateKey, servicetest.KeyIn(store, "k"), kms.CodeKeyStoreState)

@@ -97,7 +97,10 @@ func statusError(operation string, status int, body []byte) *Error {
 	var a struct {
 		Name string `json:"errorName"`
 	}
-	_ = json.Unmarshal(body, &a) // A load balancer's response has only a status.
+	if json.Unmarshal(body, &a) != nil || a.Name == "" {
+		return failed(InvalidResponse, fmt.Sprintf("or a server in front of it responded with status %d and no "+
+			"errorName. Check that it runs at the key store's endpoint and path", status))
+	}
 	aboutKey := operation != opHealth && status/100 == 4
 	switch {
 	case status == http.StatusUnauthorized:

@@ -16,17 +16,18 @@ const (
 	algorithmExternal = 2 // package aead inside, an external key's AES-GCM outside
 	externalLabel     = "lockstep/external/v1"
 
-	maxOuterMetadata = 20
-	outerTagSize     = 16
+	externalNonceSize = 16
+	maxOuterMetadata  = 20
+	outerTagSize      = 16
 )
 
 // OuterLayer is what the proxy of an external key store makes of an inner ciphertext. Callers get it in this form:
 //
-//	0         1           2        18            22    23    24
-//	+---------+-----------+--------+-------------+-----+-----+----------+---------+------------+----------+
-//	| version | algorithm | key id | key version | m   | i   | metadata | IV      | ciphertext | tag      |
-//	| 1       | 2         | 16     | u32         | u8  | u8  | m bytes  | i bytes | 92 + n     | 16 bytes |
-//	+---------+-----------+--------+-------------+-----+-----+----------+---------+------------+----------+
+//	0         1           2        18            22      38   39   40
+//	+---------+-----------+--------+-------------+-------+----+----+----------+----+------------+-----+
+//	| version | algorithm | key id | key version | nonce | m  | i  | metadata | IV | ciphertext | tag |
+//	| = 1     | = 2       | 16     | u32         | 16    | u8 | u8 | m        | i  | 92 + n     | 16  |
+//	+---------+-----------+--------+-------------+-------+----+----+----------+----+------------+-----+
 type OuterLayer struct{ Metadata, IV, Ciphertext, Tag []byte }
 
 // WellFormed reports whether the parts have sizes that the XKS specification allows.
@@ -48,19 +49,21 @@ func NewInnerLayer(k *Key, h Header) InnerLayer {
 	return InnerLayer{k, header}
 }
 
-// associatedData returns what both layers authenticate: header | SHA-256(canonical context). The context is hashed
-// because a proxy need not accept the largest one, and has no use for its text.
-func (l InnerLayer) associatedData(context map[string]string) ([]byte, error) {
+// associatedData returns what both layers authenticate: header | nonce | SHA-256(canonical context). The nonce exposes
+// a proxy that responds with the result of another request. The context is hashed because a proxy need not accept the
+// largest one.
+func (l InnerLayer) associatedData(nonce []byte, context map[string]string) ([]byte, error) {
 	canonical, err := AppendContext(nil, context)
 	digest := sha256.Sum256(canonical)
-	return slices.Concat(l.header, digest[:]), err
+	return slices.Concat(l.header, nonce, digest[:]), err
 }
 
 // Encrypt encrypts plaintext, and has wrap encrypt the result with the external key. The material is not locked while
 // wrap runs. Its result must be well-formed.
 func (l InnerLayer) Encrypt(context map[string]string, plaintext []byte,
 	wrap func(aad, inner []byte) (OuterLayer, error)) ([]byte, error) {
-	aad, err := l.associatedData(context)
+	nonce := []byte(randomBytes(externalNonceSize))
+	aad, err := l.associatedData(nonce, context)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +80,7 @@ func (l InnerLayer) Encrypt(context map[string]string, plaintext []byte,
 		return nil, err
 	}
 	sizes := []byte{byte(len(o.Metadata)), byte(len(o.IV))}
-	return slices.Concat(l.header, sizes, o.Metadata, o.IV, o.Ciphertext, o.Tag), nil
+	return slices.Concat(l.header, nonce, sizes, o.Metadata, o.IV, o.Ciphertext, o.Tag), nil
 }
 
 // Parse returns what the proxy needs to remove the outer layer. A malformed ciphertext gives CodeInvalidCiphertext.
@@ -86,7 +89,7 @@ func (l InnerLayer) Parse(context map[string]string, ciphertext []byte) (o Outer
 	if !ok {
 		return OuterLayer{}, nil, errInvalidCiphertext()
 	}
-	aad, err = l.associatedData(context)
+	aad, err = l.associatedData(ciphertext[HeaderSize:][:externalNonceSize], context)
 	return o, aad, err
 }
 
@@ -104,12 +107,12 @@ func (l InnerLayer) Open(aad, inner []byte) ([]byte, error) {
 }
 
 func (l InnerLayer) split(b []byte) (o OuterLayer, ok bool) {
-	const metadata = HeaderSize + 2
+	const metadata = HeaderSize + externalNonceSize + 2
 	if len(b) < metadata || !slices.Equal(b[:HeaderSize], l.header) {
 		return o, false
 	}
-	iv := metadata + int(b[HeaderSize])
-	body, tag := iv+int(b[HeaderSize+1]), len(b)-outerTagSize
+	iv := metadata + int(b[metadata-2])
+	body, tag := iv+int(b[metadata-1]), len(b)-outerTagSize
 	if size := tag - body - aead.Overhead; size < 0 || size > MaxExternalPlaintext {
 		return o, false
 	}

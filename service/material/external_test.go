@@ -54,6 +54,7 @@ func TestExternalGolden(t *testing.T) {
 		}
 		o, _, _ := v.layer().Parse(v.Context, v.Ciphertext)
 		made, err := v.layer().Encrypt(v.Context, v.Plaintext, func(_, _ []byte) (OuterLayer, error) { return o, nil })
+		copy(made[HeaderSize:][:externalNonceSize], v.Ciphertext[HeaderSize:])
 		if !bytes.Equal(made, v.Ciphertext) {
 			t.Errorf("vector %d is laid out as %x, %v", i, made, err)
 		}
@@ -66,11 +67,11 @@ func TestExternalGolden(t *testing.T) {
 
 func FuzzExternal(f *testing.F) {
 	v := externalVectors(f)[1]
-	for i := range HeaderSize + 3 {
+	for i := range HeaderSize + externalNonceSize + 3 {
 		changed := bytes.Clone(v.Ciphertext)
 		changed[i] ^= 0x81
 		f.Add(changed)
-		f.Add(v.Ciphertext[:7*i])
+		f.Add(v.Ciphertext[:4*i])
 	}
 	f.Fuzz(func(t *testing.T, ciphertext []byte) {
 		if _, err := v.open(ciphertext); (err == nil) != bytes.Equal(ciphertext, v.Ciphertext) {

@@ -14,8 +14,11 @@ func (m *merger) restoreKeyStore(r *gate.Request, p *plan, k *kms.Key) error {
 	}
 	ids := r.View.IDs()
 	ref, all := ids.KeyStore(k.Scope, k.External.Store), ids.KeyStoresOf(k.Scope)
-	if p.Guard(r.View.Guard(ref)); r.View.Has(ref) {
+	if p.Guard(r.View.Guard(ref)); r.View.Has(ref) || m.previewedStores[ref] {
 		return nil
+	}
+	if m.previewing() {
+		m.previewedStores[ref] = true
 	}
 	s, err := m.backup.OpenKeyStore(k.Scope, k.External.Store)
 	if kms.CodeOf(err) == kms.CodeSealed {
@@ -31,6 +34,6 @@ func (m *merger) restoreKeyStore(r *gate.Request, p *plan, k *kms.Key) error {
 			s.Name = s.ID
 		}
 	}
-	p.noteAdded("key store", s.ID, "comes back for key %s, disconnected", k.ID)
+	p.noteAdded("key store", s.ID, "comes back, disconnected")
 	return p.Put(r, ref, s, all)
 }

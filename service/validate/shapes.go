@@ -163,7 +163,7 @@ var shapes = map[string]*Shape{
 	"TrustAnchor":   {Min: 1, Max: 5000},
 	"StorePassword": {Min: 7, Max: 32, Secret: true},
 	"XksKey":        {Min: 1, Max: 128, Pattern: pattern(`^[a-zA-Z0-9-_.]+$`)},
-	"XksEndpoint":   {Min: 10, Max: 128, Pattern: endpointPattern},
+	"XksEndpoint":   {Min: 10, Max: 128, Pattern: endpointPattern, Message: "be https://HOST or https://HOST:PORT"},
 	"XksPath": {Min: 10, Max: 128, Pattern: pattern(
 		`^(/[a-zA-Z0-9\/_-]+/kms/xks/v\d{1,2})$|^(/kms/xks/v\d{1,2})$`)},
 	"XksVpc": {Min: 20, Max: 64, Pattern: pattern(

@@ -23,7 +23,7 @@ func TestKeyStorePage(t *testing.T) {
 		Config: hsm.Block("key_store_hosts", example, host, "/etc/lockstep/xks-ca.pem", proxy.CAFile)})
 	m, external := c.Manual(t, page), hsm.Run("lockstep key create -o json | jq -r .key.key_id")
 	env := append(c.Env(), "AWS_PAGER=", "XKS_ID="+proxy.AccessKeyID, "XKS_SECRET="+proxy.SecretAccessKey,
-		"XKS_KEY="+external, "SHARES="+strings.Join(c.Shares[:3], "\n"))
+		"XKS_KEY="+external, "AWS_CONFIG_FILE="+m.Write("config", ""), "SHARES="+strings.Join(c.Shares[:3], "\n"))
 	prints := func(script, want string) {
 		t.Helper()
 		// Early versions of the AWS CLI take the endpoint only as an option.

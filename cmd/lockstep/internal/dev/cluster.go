@@ -205,7 +205,7 @@ func (d *cluster) start(i int) error {
 // inheritedEnvPrefixes lists the LOCKSTEP_* variables, by prefix, that the nodes inherit from this process. These are
 // settings that can have the same value on every node.
 var inheritedEnvPrefixes = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_",
-	"LOCKSTEP_RAFT_"}
+	"LOCKSTEP_RAFT_", "LOCKSTEP_KEY_STORE_"}
 
 // nodeEnvironment returns the environment for a node. It copies this process's environment, but drops the LOCKSTEP_*
 // variables that do not match inheritedEnvPrefixes. They would override the node's configuration file.

@@ -54,7 +54,8 @@ paste next and runs until it is interrupted. Audit, lease, authorization and mut
 nodes are on as anywhere; what differs from production is that the API speaks plain HTTP on loopback
 and that the unseal shares are stored in a file next to the data.
 
-The nodes take the settings of the groups backup, limits, log and raft from the environment, such as LOCKSTEP_BACKUP_TO.
+The nodes take the settings of the groups backup, key_store, limits, log and raft from the environment, such as
+LOCKSTEP_BACKUP_TO.
 
 With --sites the nodes are at the sites a, b, c and so on. Of two sites, a has the voters and b as many replicas.
 Three or more sites share the voters. The env file then also has LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so on.
