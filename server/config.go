@@ -47,8 +47,8 @@ type Config struct {
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
 
-	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"hosts, addresses and CIDRs, each with an optional port, where nodes may reach the proxies of external key stores; when empty, nowhere"`
-	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"PEM file with the CAs of those proxies; when empty, the system's CAs"`
+	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"allowed HOST[:PORT]s and CIDRs of external key stores"`
+	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"PEM file of key stores' CAs, instead of the system's"`
 
 	PeerListen string   `yaml:"peer_listen" help:"address that serves the other nodes (one port: Raft, RPC, gossip)"`
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`

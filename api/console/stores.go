@@ -20,7 +20,8 @@ func showStores(v *visit) error {
 }
 
 func changeStore(v *visit) error {
-	store, page := &kms.CustomKeyStoreRequest{CustomKeyStoreID: v.Field("store")}, link(storesPath, "region", v.Region())
+	store := &kms.CustomKeyStoreRequest{CustomKeyStoreID: v.Field("store")}
+	page := link(storesPath, "region", v.Region())
 	switch v.Field("do") {
 	case "create", "update":
 		return saveStore(v, page)

@@ -204,12 +204,15 @@ func storeCommands() map[string]commandTest {
 		"store update proxy": {"custom-key-store update cks-1 --xks-secret-file -" + proxy, "the secret\n", kms.OpUpdateCustomKeyStore,
 			&kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: "cks-1", XksProxyUriEndpoint: "https://x", XksProxyUriPath: "/kms/xks/v1",
 				XksProxyConnectivity: "VPC_ENDPOINT_SERVICE", XksProxyVpcEndpointServiceName: "s", XksProxyVpcEndpointServiceOwner: "111122223333", XksProxyAuthenticationCredential: credential}, "cks-1 is changed.\n", ""},
-		"store delete":     {"custom-key-store delete cks-1", "", kms.OpDeleteCustomKeyStore, one, "cks-1 is deleted.\n", "{}"},
-		"store connect":    {"custom-key-store connect cks-1", "", kms.OpConnectCustomKeyStore, one, "cks-1 is connected.\n", "{}"},
-		"store disconnect": {"custom-key-store disconnect cks-1", "", kms.OpDisconnectCustomKeyStore, one, "cks-1 is disconnected.\n", "{}"},
-		"store list":       {"custom-key-store list --limit 5", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{Limit: 5}, "cks-1         hsm   AWS_CLOUDHSM  CONNECTED  2026-01-02T03:04:05Z", `"custom_key_stores": [`},
-		"store by id":      {"custom-key-store list --id cks-1", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: "cks-1"}, "hsm", ""},
-		"store by name":    {"custom-key-store list --name hsm", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreName: "hsm"}, "hsm", ""},
+		"store delete": {"custom-key-store delete cks-1", "", kms.OpDeleteCustomKeyStore, one,
+			"cks-1 is deleted.\n", "{}"},
+		"store connect": {"custom-key-store connect cks-1", "", kms.OpConnectCustomKeyStore, one,
+			"cks-1 is connected.\n", "{}"},
+		"store disconnect": {"custom-key-store disconnect cks-1", "", kms.OpDisconnectCustomKeyStore, one,
+			"cks-1 is disconnected.\n", "{}"},
+		"store list":    {"custom-key-store list --limit 5", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{Limit: 5}, "cks-1         hsm   AWS_CLOUDHSM  CONNECTED  2026-01-02T03:04:05Z", `"custom_key_stores": [`},
+		"store by id":   {"custom-key-store list --id cks-1", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: "cks-1"}, "hsm", ""},
+		"store by name": {"custom-key-store list --name hsm", "", kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreName: "hsm"}, "hsm", ""},
 	}
 }
 

@@ -44,7 +44,8 @@ func TestExternalKeyHasBothLayers(t *testing.T) {
 		}
 	}
 	text, most := []byte(servicetest.Message), make([]byte, material.MaxExternalPlaintext)
-	opens(once(kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: most}).(*kms.EncryptAnswer).CiphertextBlob, most)
+	largest := &kms.EncryptRequest{KeyID: key, Plaintext: most}
+	opens(once(kms.OpEncrypt, largest).(*kms.EncryptAnswer).CiphertextBlob, most)
 	dataKey := once(kms.OpGenerateDataKey,
 		&kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(32)}).(*kms.GenerateDataKeyAnswer)
 	opens(dataKey.CiphertextBlob, dataKey.Plaintext)
@@ -86,7 +87,8 @@ func TestExternalKeyHasNoUseForOneLayer(t *testing.T) {
 
 func TestExternalKeyBehindALyingProxy(t *testing.T) {
 	w, do, key := newExternalKey(t)
-	items := []kms.DecryptItem{{CiphertextBlob: do.Encrypt(t, key)}, {CiphertextBlob: do.Encrypt(t, w.CreateKey(w.Alice))}}
+	items := []kms.DecryptItem{{CiphertextBlob: do.Encrypt(t, key)},
+		{CiphertextBlob: do.Encrypt(t, w.CreateKey(w.Alice))}}
 	flip := func(name string) func(*keystoretest.Exchange) {
 		return func(e *keystoretest.Exchange) { e.Response[name].([]byte)[0] ^= 1 }
 	}

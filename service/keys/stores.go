@@ -127,7 +127,7 @@ func proxyURI(s *kms.KeyStore) string {
 	return strings.TrimSuffix(strings.ToLower(s.Endpoint), ":443") + s.Path
 }
 
-// applySettings changes s as q asks. It tries new settings at the proxy, so that a typing error replaces none that work.
+// applySettings changes s as q asks. It tries new settings at the proxy, so that a slip replaces none that work.
 func applySettings(r *gate.Request, c *gate.Change, s *kms.KeyStore, q *kms.UpdateCustomKeyStoreRequest) error {
 	before := proxyURI(s)
 	s.Name = cmp.Or(q.NewCustomKeyStoreName, s.Name)
@@ -186,7 +186,7 @@ func openStore(r *gate.Request, c *gate.Change, id string) (*kms.KeyStore, error
 	if errors.Is(err, catalog.ErrNotFound) {
 		for named := range r.View.KeyStores(r.Scope) {
 			if named.Name == id {
-				return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound, "Give the key store's id (cks-...), not its name.")
+				return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound, "Give the store's id (cks-...), not its name.")
 			}
 		}
 		return nil, errNoStore(id)
@@ -302,7 +302,8 @@ func describeStores(r *gate.Request, q *kms.DescribeCustomKeyStoresRequest) (any
 	}
 	var found []*kms.KeyStore
 	for s := range r.View.KeyStores(r.Scope) {
-		if s.ID > p.After && cmp.Or(q.CustomKeyStoreID, s.ID) == s.ID && cmp.Or(q.CustomKeyStoreName, s.Name) == s.Name {
+		if s.ID > p.After && cmp.Or(q.CustomKeyStoreID, s.ID) == s.ID &&
+			cmp.Or(q.CustomKeyStoreName, s.Name) == s.Name {
 			found = append(found, s)
 		}
 	}

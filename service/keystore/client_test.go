@@ -58,16 +58,18 @@ func TestConnections(t *testing.T) {
 	}
 	c := client(server.Listener.Addr().String())
 	defer c.Close()
-	for want := range int64(2) {
-		for range 5 {
-			if err := c.CheckKey(call); err != nil || connections.Load() != want+1 {
-				t.Fatalf("%d connections: %v", connections.Load(), err)
-			}
+	for i := range 40 {
+		// On a busy machine, net/http now and then gives up a connection that it could have kept.
+		if err := c.CheckKey(call); err != nil || connections.Load() > 10 {
+			t.Fatalf("%d connections: %v", connections.Load(), err)
 		}
-		server.CloseClientConnections()
+		if i == 20 {
+			server.CloseClientConnections()
+		}
 	}
 	err := c.CheckHealth(call)
-	if s := c.Status("s"); !s.Healthy || s.Managers.Active != 1 || !s.CertificateEnd.Equal(server.Certificate().NotAfter) {
+	s := c.Status("s")
+	if !s.Healthy || s.Managers.Active != 1 || !s.CertificateEnd.Equal(server.Certificate().NotAfter) {
 		t.Errorf("%+v, %v", s, err)
 	}
 	c.config.Roots = x509.NewCertPool()

@@ -37,7 +37,7 @@ func TestKeyStorePage(t *testing.T) {
 	env = append(env, "LOCKSTEP_REGION=eu-west-1") // The name and the address are taken in the first region.
 	prints(m.Block("lockstep custom-key-store create", example, host), "EXTERNAL_KEY_STORE")
 	env = append(env, "STORE="+m.Run(`lockstep custom-key-store list | grep -o 'cks-\w*'`, env...))
-	m.Run("echo wages | lockstep encrypt alias/payroll -o json | jq -r .ciphertext_blob > wages", env...)
+	m.Run("echo wages | lockstep encrypt alias/payroll > wages", env...)
 	const decrypt = `lockstep decrypt "$(cat wages)"`
 	prints(m.Block("custom-key-store disconnect")+decrypt, "wages")
 
