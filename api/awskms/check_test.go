@@ -36,8 +36,10 @@ func TestConstraints(t *testing.T) {
 		{"ListKeys", `{"Limit":1001}`, one + "Value '1001' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 1000"},
 		{"ListKeys", `{"Limit":-1,"Marker":""}`, two + "Value '-1' at 'limit' failed to satisfy constraint: Member must have value greater than or equal to 1; " +
 			"Value '' at 'marker' failed to satisfy constraint: Member must have length greater than or equal to 1"},
-		{"ListAliases", `{"Limit":101}`, one + "Value '101' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 100"},
-		{"ListResourceTags", `{"KeyId":"` + aKey + `","Limit":51}`, one + "Value '51' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 50"},
+		{"ListAliases", `{"Limit":1001}`, one +
+			"Value '1001' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 1000"},
+		{"ListResourceTags", `{"KeyId":"` + aKey + `","Limit":1001}`, one +
+			"Value '1001' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 1000"},
 		{"CreateAlias", `{"AliasName":"alias/a b","TargetKeyId":"` + aKey + `"}`,
 			one + "Value 'alias/a b' at 'aliasName' failed to satisfy constraint: Member must satisfy regular expression pattern: ^[a-zA-Z0-9:/_-]+$"},
 		{"CreateAlias", `{"AliasName":"` + long(257) + `","TargetKeyId":"` + aKey + `"}`,

@@ -1,6 +1,7 @@
 package awskms
 
 import (
+	"errors"
 	"net/http"
 	"reflect"
 	"slices"
@@ -22,6 +23,7 @@ const (
 // api describes an AWS API that this door serves. It is immutable.
 type api struct {
 	prefix       string            // prefix of the operation's name in X-Amz-Target
+	namespace    string            // what botocore puts before the prefix, unlike the other SDKs
 	scope        aws.Scope         // the signature scope that the API accepts
 	messageField string            // name of the JSON field that holds an error's message
 	errorNames   map[string]string // maps AWS KMS error names to this API's names where they differ
@@ -61,7 +63,8 @@ func bind[In, Q, A, Out any](op *kms.Operation, request func(*In) (*Q, error), a
 
 // actions returns all actions that the door serves.
 func actions() []*action {
-	return slices.Concat(cryptoActions(), keyActions(), materialActions(), grantActions(), aliasActions(), storeActions(), taggingActions())
+	return slices.Concat(cryptoActions(), keyActions(), materialActions(), grantActions(), aliasActions(),
+		storeActions(), taggingActions(), cloudTrailActions())
 }
 
 // Door serves AWS KMS's operations. It is safe for concurrent use.
@@ -75,6 +78,7 @@ func New(edge *aws.Edge) *Door {
 	d := &Door{edge: edge, actions: map[string]*action{}}
 	for _, a := range actions() {
 		d.actions[a.api.prefix+a.operation.Name] = a
+		d.actions[a.api.namespace+a.api.prefix+a.operation.Name] = a
 	}
 	return d
 }
@@ -116,6 +120,9 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, of *api, result *gate.Result, err error) {
 	x, message := exceptionOf(err)
+	if name := invalidField(""); errors.As(err, &name) {
+		x.name = string(name)
+	}
 	d.edge.Write(w, q, x.status, contentType, result, err, of.errorBody(x.name, message))
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/paging"
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
@@ -37,6 +39,9 @@ func (f *fake) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 		return nil, f.err
 	}
 	answer := f.answer
+	if c.Operation == kms.OpLookupEvents {
+		answer = &paging.CloudTrailAnswer{}
+	}
 	if answer == nil {
 		answer = reflect.New(c.Operation.AnswerType()).Interface()
 	}
@@ -52,6 +57,9 @@ func serve(f *fake, operation, body string) *httptest.ResponseRecorder {
 	prefix := "TrentService."
 	if operation == "GetResources" {
 		prefix = "ResourceGroupsTaggingAPI_20170126."
+	}
+	if operation == "LookupEvents" {
+		prefix = "CloudTrail_20131101."
 	}
 	q.Header["X-Amz-Target"] = []string{prefix + operation}
 	w := httptest.NewRecorder()
@@ -90,7 +98,8 @@ func TestEveryOperationIsServed(t *testing.T) {
 	}
 	for _, op := range kms.Operations {
 		service, _, _ := strings.Cut(op.Action, ":")
-		if theirs := (service == "kms" || service == "tag") && !slices.Contains(ours, op); theirs != served[op] {
+		theirs := slices.Contains([]string{"kms", "tag", "cloudtrail"}, service) && !slices.Contains(ours, op)
+		if theirs != served[op] {
 			t.Errorf("%s is AWS's: %v, and in actions: %v. What AWS does not have stands in ours", op.Name, theirs, served[op])
 		}
 	}
@@ -107,6 +116,7 @@ func fullBody(a *action) string {
 
 // samples holds valid values for fields that do not accept arbitrary text.
 var samples = map[string]any{
+	"ResourceOwners": []string{"SELF"}, "AttributeKey": "EventName", "EventCategory": "insight",
 	"KeyId": aKey, "TargetKeyId": aKey, "SourceKeyId": aKey, "DestinationKeyId": aKey, "AliasName": "alias/a", "PolicyName": "default",
 	"KeyMaterialId": strings.Repeat("0a", 32), "ReplicaRegion": "eu-west-1", "PrimaryRegion": "eu-west-1", "RotationPeriodInDays": 365,
 	"PendingWindowInDays": 7, "Limit": 5, "NumberOfBytes": 32, "ValidTo": 1700000000.5,
@@ -161,7 +171,8 @@ func TestEveryMemberReachesTheService(t *testing.T) {
 			continue
 		}
 		c := f.calls[0]
-		if c.Operation != a.operation || reflect.TypeOf(c.Request).Elem() != a.operation.RequestType() {
+		_, lookup := c.Request.(*paging.CloudTrailRequest)
+		if c.Operation != a.operation || !lookup && reflect.TypeOf(c.Request).Elem() != a.operation.RequestType() {
 			t.Errorf("%s: %+v", a.operation.Name, c)
 		}
 		v := reflect.ValueOf(c.Request).Elem()
@@ -178,6 +189,8 @@ func TestEveryMemberReachesTheService(t *testing.T) {
 		service := "kms"
 		if c.Operation == kms.OpGetResources {
 			service = "tagging"
+		} else if lookup {
+			service = "cloudtrail"
 		}
 		if !c.Auth.Signed || !slices.Equal(c.Auth.Services, []string{service}) || c.Door != "awskms" {
 			t.Errorf("%s: auth %+v", a.operation.Name, c.Auth)
@@ -388,6 +401,10 @@ func FuzzRequest(f *testing.F) {
 			if e := kms.AsError(err); e.Code == kms.CodeInternal || e.Code.Class() != kms.ClassInvalid && e.Code != kms.CodeNotFound {
 				t.Fatalf("%v", err)
 			}
+			return
+		}
+		switch q.(type) {
+		case *paging.CloudTrailRequest, *keys.SharedKeysRequest: // These are other messages of their operations.
 			return
 		}
 		if reflect.TypeOf(q).Elem() != a.operation.RequestType() {

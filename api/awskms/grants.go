@@ -35,7 +35,7 @@ type (
 	}
 
 	listGrantsInput struct {
-		Limit                   *int   `json:"Limit" is:"Page100"`
+		Limit                   *int   `json:"Limit" is:"Page1000"`
 		Marker                  string `json:"Marker" is:"Marker"`
 		KeyID                   string `json:"KeyId" is:"required,KeyID"`
 		GrantID                 string `json:"GrantId" is:"GrantID"`
@@ -44,7 +44,7 @@ type (
 	}
 
 	listRetirableInput struct {
-		Limit                    *int   `json:"Limit" is:"Page100"`
+		Limit                    *int   `json:"Limit" is:"Page1000"`
 		Marker                   string `json:"Marker" is:"Marker"`
 		RetiringPrincipal        string `json:"RetiringPrincipal" is:"Principal"`
 		RetiringServicePrincipal string `json:"RetiringServicePrincipal"`
@@ -97,7 +97,7 @@ type (
 
 	listAliasesInput struct {
 		KeyID  string `json:"KeyId" is:"KeyID"`
-		Limit  *int   `json:"Limit" is:"Page100"`
+		Limit  *int   `json:"Limit" is:"Page1000"`
 		Marker string `json:"Marker" is:"Marker"`
 	}
 
@@ -125,7 +125,8 @@ func grantActions() []*action {
 		bind(kms.OpListGrants,
 			func(in *listGrantsInput) (*kms.ListGrantsRequest, error) {
 				return &kms.ListGrantsRequest{KeyID: in.KeyID, GrantID: in.GrantID, GranteePrincipal: in.GranteePrincipal,
-					Limit: intOrZero(in.Limit), Marker: in.Marker}, rejectServicePrincipal(in.GranteeServicePrincipal)
+						Limit: min(intOrZero(in.Limit), maxGrantsPage), Marker: in.Marker},
+					rejectServicePrincipal(in.GranteeServicePrincipal)
 			},
 			func(_ *kms.ListGrantsRequest, a *kms.ListGrantsAnswer) *grantsOutput { return toGrantsOutput(a) }),
 		bind(kms.OpListRetirableGrants,
@@ -134,7 +135,7 @@ func grantActions() []*action {
 					return nil, errMissingField("retiringPrincipal")
 				}
 				return &kms.ListRetirableGrantsRequest{RetiringPrincipal: in.RetiringPrincipal,
-						Limit: intOrZero(in.Limit), Marker: in.Marker},
+						Limit: min(intOrZero(in.Limit), maxGrantsPage), Marker: in.Marker},
 					rejectServicePrincipal(in.RetiringServicePrincipal)
 			},
 			func(_ *kms.ListRetirableGrantsRequest, a *kms.ListGrantsAnswer) *grantsOutput {
@@ -215,7 +216,8 @@ func aliasActions() []*action {
 			}, emptyOutput[kms.DeleteAliasRequest, kms.Empty]),
 		bind(kms.OpListAliases,
 			func(in *listAliasesInput) (*kms.ListAliasesRequest, error) {
-				return &kms.ListAliasesRequest{KeyID: in.KeyID, Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
+				return &kms.ListAliasesRequest{KeyID: in.KeyID, Limit: min(intOrZero(in.Limit), maxAliasesPage),
+					Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListAliasesRequest, a *kms.ListAliasesAnswer) *aliasesOutput {
 				return &aliasesOutput{Aliases: paging.Each(a.Aliases, toAliasEntry), NextMarker: a.NextMarker,
@@ -232,8 +234,8 @@ func rejectReservedAlias(alias string) error {
 	if strings.HasPrefix(alias, kms.ManagedAliasPrefix) {
 		return errReservedAlias
 	}
-	if strings.HasPrefix(alias, kms.MountedAliasPrefix) { // AWS allows no colon in the name of an alias.
-		return kms.ValidateAliasName(kms.AliasPrefix + ":")
+	if strings.HasPrefix(alias, kms.AliasPrefix) && strings.Contains(alias, ":") { // Only a mount's aliases have one.
+		return kms.Errorf(kms.CodeInvalidAliasName, "%s contains invalid characters for an alias", alias)
 	}
 	return nil
 }

@@ -20,14 +20,7 @@ func keyActions() []*action {
 				return &kms.DescribeKeyRequest{KeyID: in.KeyID, GrantTokens: in.GrantTokens}, nil
 			},
 			func(_ *kms.DescribeKeyRequest, a *kms.KeyAnswer) *keyOutput { return toKeyOutput(a) }),
-		bind(kms.OpListKeys,
-			func(in *listInput) (*kms.ListRequest, error) {
-				return &kms.ListRequest{Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
-			},
-			func(_ *kms.ListRequest, a *kms.ListKeysAnswer) *keysOutput {
-				return &keysOutput{Keys: paging.Each(a.Keys, func(k kms.KeyEntry) keyEntry { return keyEntry{KeyID: k.KeyID, KeyARN: k.ARN} }),
-					NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
-			}),
+		listKeysAction(),
 		bind(kms.OpEnableKey, toKeyRequest, emptyOutput[kms.KeyRequest, kms.KeyAnswer]),
 		bind(kms.OpDisableKey, toKeyRequest, emptyOutput[kms.KeyRequest, kms.KeyAnswer]),
 		bind(kms.OpScheduleKeyDeletion,
@@ -79,7 +72,8 @@ func keyActions() []*action {
 			}, emptyOutput[kms.UntagResourceRequest, kms.Empty]),
 		bind(kms.OpListResourceTags,
 			func(in *tagsInput) (*kms.KeyListRequest, error) {
-				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
+				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: min(intOrZero(in.Limit), maxTagsPage),
+					Marker: in.Marker}, nil
 			},
 			func(_ *kms.KeyListRequest, a *kms.ListResourceTagsAnswer) *tagsOutput {
 				return &tagsOutput{Tags: paging.Each(a.Tags, func(t kms.Tag) tag { return tag{TagKey: t.Key, TagValue: t.Value} }),

@@ -10,6 +10,8 @@ import (
 
 // shapeNames maps AWS's names for the structures inside requests and responses to their types.
 var shapeNames = map[string]reflect.Type{
+	"LookupAttribute": reflect.TypeFor[lookupAttribute](), "Event": reflect.TypeFor[event](),
+	"Resource":      reflect.TypeFor[eventResource](),
 	"RecipientInfo": reflect.TypeFor[recipient](), "Tag": reflect.TypeFor[tag](),
 	"TagFilter": reflect.TypeFor[tagFilter](), "ResourceTagMapping": reflect.TypeFor[resourceTags](), "GetResources.Tag": reflect.TypeFor[resourceTag](),
 	"GrantConstraints": reflect.TypeFor[grantConstraints](),

@@ -41,8 +41,9 @@ type (
 	}
 
 	listInput struct {
-		Limit  *int   `json:"Limit" is:"Page1000"`
-		Marker string `json:"Marker" is:"Marker"`
+		Limit          *int     `json:"Limit" is:"Page1000"`
+		Marker         string   `json:"Marker" is:"Marker"`
+		ResourceOwners []string `json:"ResourceOwners" is:"ResourceOwners"`
 	}
 
 	scheduleDeletionInput struct {
@@ -75,7 +76,7 @@ type (
 
 	tagsInput struct {
 		KeyID  string `json:"KeyId" is:"required,KeyID"`
-		Limit  *int   `json:"Limit" is:"Page50"`
+		Limit  *int   `json:"Limit" is:"Page1000"`
 		Marker string `json:"Marker" is:"Marker"`
 	}
 

@@ -97,5 +97,8 @@ func (q *Query) Show(line []byte) []byte {
 	if rec.Read(line) != nil || !q.matches(&rec) {
 		return nil
 	}
-	return q.redact(line, &rec)
+	if shown := q.redact(line, &rec); q.Attributes.match(shown) {
+		return shown
+	}
+	return nil
 }

@@ -32,6 +32,8 @@ type Query struct {
 	EventID   string
 	Account   string // recipientAccountId, or the account of a resource
 	ReadOnly  *bool
+	// A node of release 2 or earlier ignores Attributes. Show applies them to the lines that such a node finds.
+	Attributes *Attributes
 
 	// Visible is the account on whose behalf the search runs. The search finds only records that name this account, as
 	// recipientAccountId or as the account of a resource. The field All lifts this restriction and shows every record
@@ -461,7 +463,7 @@ func (s *search) readHits(c *chunk) error {
 			continue
 		}
 		shown := s.q.redact(line, &s.rec)
-		if shown == nil {
+		if shown == nil || !s.q.Attributes.match(shown) {
 			continue
 		}
 		if n := len(s.page.Hits); n == s.q.Limit || n > 0 && s.pageBytes+len(shown) > s.q.Bytes {

@@ -303,7 +303,8 @@ func addImportedMaterial(k *catalog.Key, changed *kms.Key, m *kms.Material, how 
 	case len(k.Materials) > 0 && k.Spec != kms.SymmetricDefault:
 		return false, errIncorrectMaterial()
 	case k.Announced != nil:
-		return false, kms.Errorf(kms.CodeInvalidState, "%s has the key material %s pending rotation already, so %s cannot be imported: rotate to it or delete it first.", k.ARN, k.Announced.ID, m.ID)
+		return false, kms.Errorf(kms.CodeInvalidState, "New key material (id: %s) cannot be imported into KMS key %s, "+
+			"because another key material (id: %s) is pending rotation.", m.ID, k.ARN, k.Announced.ID)
 	}
 	m.Version = k.NextVersion()
 	addNewMaterial(changed, *m)

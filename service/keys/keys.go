@@ -62,6 +62,7 @@ func keyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDescribeKey] = gate.Read(nil, DescribeKey, CreatesManagedKey("kms:DescribeKey"))
 	all[kms.OpGetKeyLastUsage] = gate.Read(nil, getKeyLastUsage)
 	all[kms.OpListKeys] = gate.Read(nil, listKeys)
+	all[kms.OpListKeys].AddAlternate(gate.Read(nil, listSharedKeys))
 	all[kms.OpSearchKeys] = gate.Read(checkSearchKeys, searchKeys)
 	all[kms.OpEnableKey] = gate.Write(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
 	all[kms.OpDisableKey] = gate.Write(nil, setState(kms.StateDisabled, "key.disabled"), replayKey,

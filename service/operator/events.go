@@ -62,6 +62,7 @@ func errTooManyLookups() error {
 
 func (l *lookupQueues) bind(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, l.lookUp)
+	all[kms.OpLookupEvents].AddAlternate(gate.Read(nil, l.lookUpAsCloudTrail))
 	all[kms.OpDestructionStatus] = gate.Read(nil, l.destructionStatus)
 }
 
@@ -128,10 +129,8 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 	if err != nil {
 		return nil, err
 	}
-	hits, next := mergeEvents(found, ask.Query.Limit, maxPageBytes)
+	hits, next := pageOfEvents(found, ask.Query.Limit)
 	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent}
-	// Sort by time, because a node may have written the records of concurrent calls in a different order.
-	slices.SortStableFunc(hits, func(a, b index.Hit) int { return cmp.Compare(b.Time, a.Time) })
 	for i, h := range hits {
 		answer.Events[i] = h.Line
 	}
@@ -139,6 +138,14 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 		answer.NextMarker = paging.Marker(r, next.encode())
 	}
 	return answer, nil
+}
+
+// pageOfEvents returns a page of the nodes' results, newest first, and the position of the next page, if any.
+func pageOfEvents(found []eventsAnswer, limit int) ([]index.Hit, *eventPosition) {
+	hits, next := mergeEvents(found, limit, maxPageBytes)
+	// Sort by time, because a node may have written the records of concurrent calls in a different order.
+	slices.SortStableFunc(hits, func(a, b index.Hit) int { return cmp.Compare(b.Time, a.Time) })
+	return hits, next
 }
 
 // find waits for the caller's turn in the queue, and then searches the trails of all nodes.

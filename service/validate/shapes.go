@@ -69,7 +69,7 @@ var accountAliasPattern = &Pattern{`^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$`,
 const constraintText = "Keys and values of a grant constraint have at most 384 characters, keys at least one."
 
 // shapes maps the names used in tags to the constraints of AWS's service models. Some models allow more than AWS really
-// accepts, for example for page sizes and the waiting period of a deletion. Those limits come from AWS's API reference.
+// accepts, for example for the waiting period of a deletion. Those limits come from AWS's API reference.
 var shapes = map[string]*Shape{
 	"Nothing": {Forbidden: true},
 	"Policy":  {Min: 1, Max: 131072, Pattern: documentPattern},
@@ -95,6 +95,11 @@ var shapes = map[string]*Shape{
 	"SecretVersion":  {Max: 1<<31 - 1},
 	"SecretVersions": {Max: 250},
 	"Delimiter":      {Enum: []string{"/"}},
+
+	// CloudTrail.
+	"LookupValue": {Min: 1, Max: 2000},
+	"LookupAttribute": {Enum: []string{"EventId", "EventName", "ReadOnly", "Username", "ResourceType", "ResourceName",
+		"EventSource", "AccessKeyId"}},
 
 	// Mounts.
 	"MountPath": {Min: 1, Max: 128, CountBytes: true},
@@ -147,6 +152,8 @@ var shapes = map[string]*Shape{
 	"Region":          {Min: 1, Max: 32, Pattern: pattern(`^([a-z]+-){2,3}\d+$`)},
 	"KeyPairSpec":     enumShape(kms.DataKeyPairSpecs),
 	"WrappingKeySpec": enumShape(kms.WrappingKeySpecs),
+	"ResourceOwners":  {Min: 1, Max: 2, Each: "ResourceOwner"},
+	"ResourceOwner":   {Enum: []string{"SELF", "OTHER_ACCOUNTS_VIA_RAM"}},
 	"Materials":       {Enum: []string{"ALL_KEY_MATERIAL", "ROTATIONS_ONLY"}},
 	"DryRunModifiers": {Each: "DryRunModifier"},
 	"DryRunModifier":  {Enum: []string{"IGNORE_CIPHERTEXT"}},
@@ -300,7 +307,7 @@ var enumerations = map[reflect.Type]*Shape{
 	reflect.TypeFor[kms.SignatureFormat]():        enumShape(kms.SignatureFormats),
 	reflect.TypeFor[kms.EncryptionAlgorithm]():    enumShape(kms.EncryptionAlgorithms),
 	reflect.TypeFor[kms.SigningAlgorithm]():       enumShape(kms.SigningAlgorithms),
-	reflect.TypeFor[kms.MacAlgorithm]():           enumShape(kms.MacAlgorithms),
+	reflect.TypeFor[kms.MacAlgorithm]():           {Enum: macAlgorithms},
 	reflect.TypeFor[kms.KeyAgreementAlgorithm]():  enumShape(kms.KeyAgreementAlgorithms),
 	reflect.TypeFor[kms.EncapsulationAlgorithm](): enumShape(kms.EncapsulationAlgorithms),
 	reflect.TypeFor[kms.WrappingAlgorithm]():      enumShape(kms.WrappingAlgorithms),
@@ -318,6 +325,9 @@ var enumerations = map[reflect.Type]*Shape{
 		ceremony.KindRootAccessKey, ceremony.KindAutoUnsealAdd, ceremony.KindResetKeyPolicy, ceremony.KindRestore,
 		ceremony.KindMerge}),
 }
+
+// macAlgorithms has the values of kms.MacAlgorithms in the order in which AWS KMS lists them in a validation error.
+var macAlgorithms = []string{"HMAC_SHA_384", "HMAC_SHA_256", "HMAC_SHA_224", "HMAC_SHA_512"}
 
 func enumShape[T ~string](all []T) *Shape {
 	s := &Shape{}

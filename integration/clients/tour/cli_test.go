@@ -191,7 +191,7 @@ func (s *shell) keys() {
 	alias := "alias/cli/" + rand.Text()
 	s.aws("kms", "create-alias", "--alias-name", alias, "--target-key-id", id)
 	s.expectField(s.aws("kms", "describe-key", "--key-id", alias), arn, "KeyMetadata", "Arn")
-	s.expectField(s.aws("kms", "list-aliases", "--key-id", id), alias, "Aliases", "AliasName")
+	s.expectField(s.aws("kms", "list-aliases", "--key-id", id, "--page-size", "1000"), alias, "Aliases", "AliasName")
 	pages := s.aws("kms", "list-keys", "--page-size", "1")
 	if keys, _ := pages.at("Keys").([]any); !slices.ContainsFunc(keys, func(k any) bool { return answer(k.(map[string]any)).text("KeyArn") == arn }) {
 		s.t.Errorf("list-keys lacks %s in %d keys", arn, len(keys))

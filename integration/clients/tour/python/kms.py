@@ -4,6 +4,7 @@ import datetime
 import hashlib
 import json
 import os
+import re
 import uuid
 
 from recorder import Tour, check, openssl, takes
@@ -226,9 +227,7 @@ def imported_material(tour, kms):
     check(key["KeyState"] == "PendingImport" and key["Enabled"] is False and "ExpirationModel" not in key, key)
     ceremony = kms.get_parameters_for_import(KeyId=key["KeyId"], WrappingAlgorithm="RSAES_OAEP_SHA_256", WrappingKeySpec="RSA_2048")
     check(ceremony["KeyId"] == key["Arn"] and isinstance(ceremony["ParametersValidTo"], datetime.datetime), ceremony)
-    material = os.urandom(32)
-    wrapped = openssl("pkeyutl", "-encrypt", "-pubin", "-inkey", "{key}", "-keyform", "DER", "-in", "{material}", "-pkeyopt", "rsa_padding_mode:oaep",
-                      "-pkeyopt", "rsa_oaep_md:sha256", "-pkeyopt", "rsa_mgf1_md:sha256", key=ceremony["PublicKey"], material=material)
+    wrapped = random_material(ceremony)
     valid_to = datetime.datetime.now(datetime.timezone.utc).replace(microsecond=0) + datetime.timedelta(days=30)
     kms.import_key_material(KeyId=key["KeyId"], ImportToken=ceremony["ImportToken"], EncryptedKeyMaterial=wrapped,
                             ExpirationModel="KEY_MATERIAL_EXPIRES", ValidTo=valid_to)
@@ -240,6 +239,45 @@ def imported_material(tour, kms):
     kms.import_key_material(KeyId=key["KeyId"], ImportToken=ceremony["ImportToken"], EncryptedKeyMaterial=wrapped,
                             ExpirationModel="KEY_MATERIAL_DOES_NOT_EXPIRE")
     check(kms.decrypt(CiphertextBlob=sealed)["Plaintext"] == b"imported", "material that was imported again")
+    if not takes(kms, "ImportKeyMaterial", "ImportType"):
+        return
+    new = dict(KeyId=key["KeyId"], ImportToken=ceremony["ImportToken"], ImportType="NEW_KEY_MATERIAL", ValidTo=valid_to)
+    pending = kms.import_key_material(EncryptedKeyMaterial=random_material(ceremony), **new)["KeyMaterialId"]
+    error = tour.refused("KMSInvalidStateException", kms.import_key_material,
+                         EncryptedKeyMaterial=random_material(ceremony), **new)
+    # The text is that of LocalStack's emulation of AWS KMS.
+    check(re.fullmatch(rf"New key material \(id: \w{{64}}\) cannot be imported into KMS key {key['Arn']}, because "
+                       rf"another key material \(id: {pending}\) is pending rotation\.", error["Message"]), error)
+
+
+def random_material(ceremony):
+    return openssl("pkeyutl", "-encrypt", "-pubin", "-inkey", "{key}", "-keyform", "DER", "-in", "{material}",
+                   "-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:sha256",
+                   "-pkeyopt", "rsa_mgf1_md:sha256", key=ceremony["PublicKey"], material=os.urandom(32))
+
+
+def long_pages(tour, kms):
+    key = create(kms, Tags=[{"TagKey": "a", "TagValue": "1"}])["KeyId"]
+    user = tour.client("iam").create_user(UserName=uuid.uuid4().hex)["User"]["Arn"]
+    for _ in range(101):
+        kms.create_grant(KeyId=key, GranteePrincipal=user, RetiringPrincipal=user, Operations=["Encrypt"],
+                         Name=uuid.uuid4().hex)
+    for method, of in (("list_grants", {"KeyId": key}), ("list_retirable_grants", {"RetiringPrincipal": user})):
+        pages = kms.get_paginator(method).paginate(PaginationConfig={"PageSize": 1000}, **of)
+        check([len(page["Grants"]) for page in pages] == [100, 1], method)
+    kms.create_alias(AliasName="alias/" + key, TargetKeyId=key)
+    check(len(kms.list_aliases(KeyId=key, Limit=1000)["Aliases"]) == 1, "aliases")
+    check(len(kms.list_resource_tags(KeyId=key, Limit=1000)["Tags"]) == 1, "tags")
+
+
+def texts(tour, kms):
+    """The first text is moto's, and the second is from LocalStack's test test_invalid_verify_mac."""
+    key = create(kms)["KeyId"]
+    for alias in ("alias/a:b", "alias/transit:a:b"):
+        error = tour.refused("ValidationException", kms.create_alias, AliasName=alias, TargetKeyId=key)
+        check(error["Message"] == alias + " contains invalid characters for an alias", error)
+    error = tour.refused("ValidationException", kms.generate_mac, KeyId=key, Message=b"x", MacAlgorithm="INVALID")
+    check(error["Message"].endswith("value set: [HMAC_SHA_384, HMAC_SHA_256, HMAC_SHA_224, HMAC_SHA_512]"), error)
 
 
 def regions(tour, kms):
@@ -285,7 +323,8 @@ def last_use(tour, kms):
 def run():
     tour = Tour()
     kms = tour.client("kms")
-    for step in (keys_and_aliases, fast_changes, tags_and_policies, encryption, signatures, agreement, grants, rotation, imported_material, regions, key_stores, last_use):
+    for step in (keys_and_aliases, fast_changes, tags_and_policies, encryption, signatures, agreement, grants, rotation,
+                 imported_material, regions, key_stores, last_use, long_pages, texts):
         step(tour, kms)
     check(kms.waiter_names == [], "this client has waiters that the tour does not use:", kms.waiter_names)
     tour.finish(kms, NOT_SERVED)

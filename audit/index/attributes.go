@@ -1,0 +1,71 @@
+package index
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Summary holds the fields of a record that CloudTrail's look-up shows beside the record, and filters by.
+type Summary struct {
+	EventID, EventName, EventSource, AWSRegion string
+	EventTime                                  time.Time
+	ReadOnly                                   bool
+	UserIdentity                               struct{ Type, ARN, UserName, AccessKeyID string }
+	Resources                                  []Resource
+}
+
+// Resource is a resource that a record names.
+type Resource struct{ Type, ARN string }
+
+// Summarize reads the Summary of a record's line.
+func Summarize(line []byte) (Summary, error) {
+	var s Summary
+	err := json.Unmarshal(line, &s)
+	return s, err
+}
+
+// Username returns CloudTrail's name for the caller: "root", or the name of a user or of a role's session.
+func (s *Summary) Username() string {
+	switch who := s.UserIdentity; who.Type {
+	case "Root":
+		return "root"
+	case "AssumedRole":
+		return who.ARN[strings.LastIndexByte(who.ARN, '/')+1:]
+	default:
+		return who.UserName
+	}
+}
+
+// Attributes are the filters of CloudTrail's look-up for which the index has no column, so a search reads every record
+// that the other filters leave. An empty field is ignored.
+type Attributes struct {
+	Region, EventSource, Username, AccessKeyID, ResourceType string
+	// ResourceName is the end of a resource's ARN, after a slash or a colon.
+	ResourceName string
+}
+
+// match reports whether a line has the attributes. The line must be redacted already, because hidden fields must not
+// be searchable. Nil matches every line.
+func (a *Attributes) match(line []byte) bool {
+	if a == nil {
+		return true
+	}
+	// Most lines are ruled out without decoding them. An escape sequence could hide a value from this test.
+	for _, want := range []string{a.Region, a.EventSource, a.Username, a.ResourceType, a.ResourceName} {
+		if !bytes.Contains(line, []byte(want)) && bytes.IndexByte(line, '\\') < 0 {
+			return false
+		}
+	}
+	is := func(want, have string) bool { return want == "" || want == have }
+	wanted := func(r Resource) bool {
+		return is(a.ResourceType, r.Type) && (a.ResourceName == "" ||
+			strings.HasSuffix(r.ARN, "/"+a.ResourceName) || strings.HasSuffix(r.ARN, ":"+a.ResourceName))
+	}
+	s, err := Summarize(line)
+	return err == nil && is(a.Region, s.AWSRegion) && is(a.EventSource, s.EventSource) &&
+		is(a.Username, s.Username()) && is(a.AccessKeyID, s.UserIdentity.AccessKeyID) &&
+		(a.ResourceType == "" && a.ResourceName == "" || slices.ContainsFunc(s.Resources, wanted))
+}
