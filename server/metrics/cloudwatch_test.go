@@ -1,0 +1,49 @@
+package metrics
+
+import (
+	"encoding/json"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The page's section on CloudWatch names only metrics and labels that the page's generated tables have.
+func TestCloudWatchSection(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tables, section, _ := strings.Cut(string(page), "\n## CloudWatch\n")
+	labelsOf := func(metric string) string {
+		row := regexp.MustCompile("\n\\| `" + metric + "` \\| \\w+ \\|([^|]*)").FindStringSubmatch(tables)
+		if row == nil {
+			t.Fatalf("there is no metric %s", metric)
+		}
+		return row[1] + " `node`" // The scrape configuration adds this label.
+	}
+	for _, metric := range regexp.MustCompile(`lockstep_\w+`).FindAllString(section, -1) {
+		labelsOf(metric)
+	}
+	_, config, _ := strings.Cut(section, "```json")
+	config, _, _ = strings.Cut(config, "```")
+	_, list, _ := strings.Cut(config, `"metric_declaration":`)
+	var declarations []struct {
+		Dimensions [][]string
+		Selectors  []string `json:"metric_selectors"`
+	}
+	err = json.NewDecoder(strings.NewReader(list)).Decode(&declarations)
+	if err != nil || !json.Valid([]byte(config)) {
+		t.Fatalf("the agent's configuration is no JSON, or declares no metrics: %v", err)
+	}
+	for _, d := range declarations {
+		for _, selector := range d.Selectors {
+			for _, label := range slices.Concat(d.Dimensions...) {
+				if !strings.Contains(labelsOf(strings.Trim(selector, "^$")), "`"+label+"`") {
+					t.Errorf("%s has no label %s", selector, label)
+				}
+			}
+		}
+	}
+}
