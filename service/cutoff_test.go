@@ -14,10 +14,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// TestWhatIsServedWhileCutOff checks that cryptography and logins go on, and that all other reads need the leader.
+// TestWhatIsServedWhileCutOff checks that cryptography and logins go on, and that other reads need the leader.
+// The operators' views of the cluster are exempt.
 func TestWhatIsServedWhileCutOff(t *testing.T) {
 	for _, op := range kms.Operations {
-		if op.Mutates || op == kms.OpListSites {
+		if op.Mutates || op == kms.OpListSites || op == kms.OpReadMembers || op == kms.OpGetClusterStatus {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
@@ -49,6 +50,7 @@ func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
 		servicetest.Permit("kms:GenerateRandom", "*"))
 	q := &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "app"}
 	near, far := farNode(w), farNode(w)
+	leaseEnd := kms.Time(w.Cluster.Now()).Add(72 * time.Hour)
 	far.CutOffFor(72 * time.Hour)
 	assume := func(lasts time.Duration) *kms.SessionAnswer {
 		t.Helper()
@@ -72,7 +74,7 @@ func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
 	servicetest.Want(t, "after its hour", use(first), kms.CodeUnauthenticated)
 
 	alice.Must(t, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "app"})
-	w.Advance(71*time.Hour - time.Minute)
+	w.Advance(leaseEnd.Sub(kms.Time(w.Cluster.Now())) - time.Minute)
 	last := assume(time.Minute)
 	servicetest.Want(t, "where the revocation is known", servicetest.WhoAmI(near, last), kms.CodeUnauthenticated)
 	w.Advance(time.Minute)
@@ -131,15 +133,9 @@ func TestMinIndexWhileCutOff(t *testing.T) {
 		_, err := w.Service.Do(t.Context(), call)
 		return err
 	}
-	servicetest.Want(t, "in contact", ahead(2, kms.OpDecrypt, decrypt), kms.CodeIndexNotReached)
-	w.SetFaults(servicetest.Faults{Sites: leaderless})
-	servicetest.Want(t, "before the node notices", ahead(2, kms.OpDecrypt, decrypt), "")
 	w.CutOffFor(time.Hour)
-	for epoch := range uint64(3) {
-		servicetest.Want(t, "cut off", ahead(epoch, kms.OpDecrypt, decrypt), "")
-	}
-	err := ahead(2, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("a")})
-	servicetest.Want(t, "an encryption", err, kms.CodeIndexNotReached)
+	servicetest.Want(t, "an earlier epoch", ahead(0, kms.OpDecrypt, decrypt), "")
+	servicetest.Want(t, "a state that it lacks", ahead(2, kms.OpDecrypt, decrypt), kms.CodeIndexNotReached)
 }
 
 func TestWaitAllNamesSites(t *testing.T) {

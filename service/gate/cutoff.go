@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // This file holds what the gate does differently while the node's site is cut off. That may last for days, so nothing
@@ -57,7 +56,3 @@ func (r *Request) standsWithoutLeader(refusal error) bool {
 	f, failed := errors.AsType[*auth.Failure](refusal)
 	return (failed && f.Kind == auth.FailureExpired || errors.Is(refusal, ErrSessionEnds)) && r.isCutOff()
 }
-
-// waivesMinIndex reports whether a node that is cut off serves the call although it cannot reach Call.MinIndex. A newer
-// state would yield the same plaintext. Other results, such as a secret, could differ.
-func (r *Request) waivesMinIndex() bool { return r.Op == kms.OpDecrypt }

@@ -42,7 +42,7 @@ func checkRotatable(k *catalog.Key, onDemand bool) error {
 	switch {
 	case k.Spec != kms.SymmetricDefault:
 		return kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec).WithoutText()
-	case k.ImportsRotations() && !onDemand:
+	case k.ImportsRotations() && !onDemand, k.External != nil:
 		return kms.Errorf(kms.CodeUnsupported, "%s origin is %s which is not valid for this operation.", k.ARN, k.Origin)
 	case k.Replica():
 		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
@@ -82,8 +82,10 @@ func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change,
 // regions.
 func rotationAnswer(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
 	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), OnDemandRotations: int(k.OnDemand)}
-	answer.WaitingVersions = k.WaitingVersions()
 	for _, m := range k.Materials {
+		if m.Waits() {
+			answer.WaitingVersion = int(m.Version)
+		}
 		if m.Waits() && m.Rotation == kms.RotationOnDemand {
 			answer.OnDemandRotationStartDate = kms.When(m.Rotated)
 		}

@@ -47,6 +47,9 @@ func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias strin
 	if k.Spec != kms.SymmetricDefault {
 		return kms.Errorf(kms.CodeInvalidKeyUsage, "%s key spec is %s: secrets need a symmetric encryption key.", k.ARN, k.Spec)
 	}
+	if k.External != nil {
+		return kms.Errorf(kms.CodeUnsupported, "%s is in an external key store: secrets need another key.", k.ARN)
+	}
 	r.NoteOnlyKeyUsed(k)
 	return kms.CheckState(kms.StatesUse, r.KeyState(k), k.ARN)
 }
@@ -286,7 +289,7 @@ func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	value, _, err := r.View.Decrypt(k, header.KeyVersion, func(m *material.Key) ([]byte, error) {
+	value, _, err := r.View.DecryptAt(r.LogNow, k, header.KeyVersion, func(m *material.Key) ([]byte, error) {
 		return m.Decrypt(nil, ciphertext, context)
 	})
 	return value, err
