@@ -63,13 +63,13 @@ var exceptions = []smithy.APIError{
 
 // neverGiven lists, with the reason, the exceptions that Lockstep never returns or that would take too long to trigger.
 var neverGiven = map[string]string{
-	"CloudHsm":                   "there are no key stores outside of the cluster",
-	"CustomKeyStoreHasCMKs":      "there are no key stores outside of the cluster",
-	"CustomKeyStoreInvalidState": "there are no key stores outside of the cluster",
-	"CustomKeyStoreNameInUse":    "there are no key stores outside of the cluster",
-	"IncorrectTrustAnchor":       "there are no key stores outside of the cluster",
-	"Xks":                        "there are no key stores outside of the cluster",
-	"KeyUnavailable":             "there are no key stores outside of the cluster",
+	"CloudHsm":                   "there are no CloudHSM key stores",
+	"CustomKeyStoreHasCMKs":      "it needs a proxy, which the long tests of package tour have",
+	"CustomKeyStoreInvalidState": "it needs a proxy, which the long tests of package tour have",
+	"CustomKeyStoreNameInUse":    "it needs a proxy, which the long tests of package tour have",
+	"IncorrectTrustAnchor":       "there are no CloudHSM key stores",
+	"Xks":                        "it needs a proxy, which the long tests of package tour have",
+	"KeyUnavailable":             "a proxy's failure is a KMSInvalidStateException, as at AWS",
 	"InvalidAliasName":           "AWS KMS answers ValidationException or NotAuthorizedException, and so does this",
 	"KMSInternal":                "it is a fault; api/awskms and service have its tests",
 	"ExpiredImportToken":         "a token is good for 24 hours; service has a test with a clock",

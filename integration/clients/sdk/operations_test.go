@@ -31,10 +31,10 @@ var cases = []map[string]func(*testing.T, *kms.Client){keyCases, aliasCases, rot
 // applies to one operation, or to all operations that have the field.
 var neverAnswered = map[string]string{
 	"CiphertextForRecipient":             "delivery to enclaves is refused",
-	"KeyMetadata.CustomKeyStoreId":       "keys have their material in the cluster",
-	"KeyMetadata.CloudHsmClusterId":      "keys have their material in the cluster",
-	"KeyMetadata.XksKeyConfiguration":    "keys have their material in the cluster",
-	"KeyMetadata.XksKeyConfiguration.Id": "keys have their material in the cluster",
+	"KeyMetadata.CustomKeyStoreId":       "it needs a proxy, which the long tests of package tour have",
+	"KeyMetadata.CloudHsmClusterId":      "there are no CloudHSM key stores",
+	"KeyMetadata.XksKeyConfiguration":    "it needs a proxy, which the long tests of package tour have",
+	"KeyMetadata.XksKeyConfiguration.Id": "it needs a proxy, which the long tests of package tour have",
 	"OnDemandRotationStartDate":          "a rotation is done when it is answered",
 	"Grants[].GranteeServicePrincipal":   "there are no services of AWS",
 	"Grants[].RetiringServicePrincipal":  "there are no services of AWS",

@@ -8,8 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// storeCases covers the operations on custom key stores outside the cluster. None exist and none can be created.
-// Validation errors are reported first, in AWS KMS's wording.
+// storeCases covers the operations on custom key stores, in a cluster that may reach no proxy. Validation errors are
+// reported first, in AWS KMS's wording. The long tests of package tour have a proxy.
 var storeCases = map[string]func(*testing.T, *kms.Client){
 	"DescribeCustomKeyStores": func(t *testing.T, c *kms.Client) {
 		out := call(t, c.DescribeCustomKeyStores, &kms.DescribeCustomKeyStoresInput{Limit: aws.Int32(1000)})
@@ -20,9 +20,10 @@ var storeCases = map[string]func(*testing.T, *kms.Client){
 	},
 	"CreateCustomKeyStore": func(t *testing.T, c *kms.Client) {
 		q := kms.CreateCustomKeyStoreInput{CustomKeyStoreName: aws.String("store"), CustomKeyStoreType: types.CustomKeyStoreTypeExternalKeyStore,
-			XksProxyConnectivity: types.XksProxyConnectivityTypePublicEndpoint, XksProxyUriEndpoint: aws.String("https://proxy.example.com"), XksProxyUriPath: aws.String("/kms/xks/v1"),
+			XksProxyConnectivity: types.XksProxyConnectivityTypePublicEndpoint,
+			XksProxyUriEndpoint:  aws.String("https://localhost"), XksProxyUriPath: aws.String("/kms/xks/v1"),
 			XksProxyAuthenticationCredential: &types.XksProxyAuthenticationCredentialType{AccessKeyId: aws.String("ABCDEFGHIJKLMNOPQRST"), RawSecretAccessKey: repeat("s", 43)}}
-		refused[*types.UnsupportedOperationException](t, c.CreateCustomKeyStore, &q, anything)
+		refused[*types.XksProxyUriUnreachableException](t, c.CreateCustomKeyStore, &q, anything)
 		q.XksProxyUriEndpoint = aws.String("http://proxy.example.com")
 		refusedAs(t, "ValidationException", c.CreateCustomKeyStore, &q, one+"Value 'http://proxy.example.com' at 'xksProxyUriEndpoint' failed to satisfy constraint: Member must satisfy regular expression pattern: ^https://[a-zA-Z0-9.-]+$")
 	},
@@ -50,6 +51,6 @@ var storeCases = map[string]func(*testing.T, *kms.Client){
 
 func refusesStore[I, O any](t *testing.T, do operation[I, O], in func(id *string) *I) {
 	t.Helper()
-	refused[*types.UnsupportedOperationException](t, do, in(aws.String("cks-1234567890abcdef0")), anything)
+	refused[*types.CustomKeyStoreNotFoundException](t, do, in(aws.String("cks-1234567890abcdef0")), anything)
 	refusedAs(t, "ValidationException", do, in(repeat("x", 65)), one+"Value '"+*repeat("x", 65)+"' at 'customKeyStoreId'"+longer+"64")
 }

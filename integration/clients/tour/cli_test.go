@@ -244,7 +244,8 @@ func (s *shell) keys() {
 	s.refused(unsupported, "kms", "create-custom-key-store", "--custom-key-store-name", "a", "--cloud-hsm-cluster-id", "cluster-abcdefghijk",
 		"--key-store-password", "kmsPswd1", "--trust-anchor-certificate", "-----BEGIN CERTIFICATE-----")
 	for _, command := range []string{"connect", "disconnect", "delete", "update"} {
-		s.refused(unsupported, "kms", command+"-custom-key-store", "--custom-key-store-id", store)
+		s.refused("CustomKeyStoreNotFoundException", "kms", command+"-custom-key-store",
+			"--custom-key-store-id", store)
 	}
 
 	other := s.aws("kms", "create-key").text("KeyMetadata", "KeyId")

@@ -19,7 +19,9 @@ func TestCloudTrail(t *testing.T) {
 		if out := m.Run(p.path+" "+script, c.Env()...); !strings.Contains(out, arn) || strings.Contains(out, "\n") {
 			t.Errorf("boto3 %s printed %q", p.version, out)
 		}
-		p.run(t, append(environment(c), "AWS_ENDPOINT_URL_CLOUDTRAIL="+c.URL), "trail.py")
+		t.Run(p.version, func(t *testing.T) {
+			p.run(t, append(environment(c), "AWS_ENDPOINT_URL_CLOUDTRAIL="+c.URL), "trail.py")
+		})
 	}
 	var command string
 	env := append(c.Env(), "KEY_ARN="+arn)

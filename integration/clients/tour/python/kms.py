@@ -9,9 +9,11 @@ import uuid
 
 from recorder import Tour, check, openssl, takes
 
-# What this product does not have, and how it says so.
-NOT_SERVED = {
-    name + "CustomKeyStore": "UnsupportedOperationException" for name in ("Create", "Update", "Delete", "Connect", "Disconnect")
+# These operations need a proxy to succeed, which keystores.py has.
+REFUSED = {
+    "CreateCustomKeyStore": "UnsupportedOperationException",
+    **{name + "CustomKeyStore": "CustomKeyStoreNotFoundException"
+       for name in ("Update", "Delete", "Connect", "Disconnect")},
 }
 
 CONTEXT = {"tenant": "7", "purpose": "tour"}
@@ -305,8 +307,9 @@ def key_stores(tour, kms):
     tour.refused(unsupported, kms.create_custom_key_store, CustomKeyStoreName="outside", CloudHsmClusterId="cluster-abcdefghijk",
                  KeyStorePassword="kmsPswd1", TrustAnchorCertificate="-----BEGIN CERTIFICATE-----")
     for call in (kms.connect_custom_key_store, kms.disconnect_custom_key_store, kms.delete_custom_key_store):
-        tour.refused(unsupported, call, CustomKeyStoreId="cks-1234567890abcdef0")
-    tour.refused(unsupported, kms.update_custom_key_store, CustomKeyStoreId="cks-1234567890abcdef0", NewCustomKeyStoreName="other")
+        tour.refused("CustomKeyStoreNotFoundException", call, CustomKeyStoreId="cks-1234567890abcdef0")
+    tour.refused("CustomKeyStoreNotFoundException", kms.update_custom_key_store,
+                 CustomKeyStoreId="cks-1234567890abcdef0", NewCustomKeyStoreName="other")
 
 
 def last_use(tour, kms):
@@ -327,7 +330,7 @@ def run():
                  imported_material, regions, key_stores, last_use, long_pages, texts):
         step(tour, kms)
     check(kms.waiter_names == [], "this client has waiters that the tour does not use:", kms.waiter_names)
-    tour.finish(kms, NOT_SERVED)
+    tour.finish(kms, REFUSED)
 
 
 if __name__ == "__main__":
