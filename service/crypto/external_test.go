@@ -48,7 +48,7 @@ func TestExternalKeyHasBothLayers(t *testing.T) {
 	dataKey := once(kms.OpGenerateDataKey,
 		&kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(32)}).(*kms.GenerateDataKeyAnswer)
 	opens(dataKey.CiphertextBlob, dataKey.Plaintext)
-	move := &kms.ReEncryptRequest{CiphertextBlob: do.Encrypt(t, w.CreateKey(w.Alice)), DestinationKeyID: key}
+	move := &kms.ReEncryptRequest{CiphertextBlob: do.Encrypt(t, w.CreateKey(w.Alice)), KeyID: key}
 	opens(once(kms.OpReEncrypt, move).(*kms.ReEncryptAnswer).CiphertextBlob, text)
 	batch := &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{{Plaintext: text}}}
 	opens(once(kms.OpEncrypt, batch).(*kms.BatchAnswer).Results[0].CiphertextBlob, text)
@@ -142,4 +142,17 @@ func TestExternalKeyBehindAHangingProxy(t *testing.T) {
 		within(keystore.Timeout, "sealing", w.Catalog.Seal)
 		hanging.Wait()
 	})
+}
+
+func TestExternalKeyBehindAProxyThatMixesUpResponses(t *testing.T) {
+	w, do, key := newExternalKey(t)
+	other := &kms.DecryptRequest{CiphertextBlob: do.Encrypt(t, key)}
+	var earlier *keystoretest.Exchange
+	w.Proxy.SetFault(func(e *keystoretest.Exchange) { earlier = e })
+	do.Encrypt(t, key)
+	w.Proxy.SetFault(keystoretest.Set("plaintext", earlier.Plaintext))
+	w.WantRefused(t, "decrypt", do, kms.OpDecrypt, other, kms.CodeKeyStoreFailed)
+	w.Proxy.SetFault(func(e *keystoretest.Exchange) { e.Response = earlier.Response })
+	again := &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}
+	w.WantRefused(t, "encrypt", do, kms.OpEncrypt, again, kms.CodeKeyStoreFailed)
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -205,7 +206,7 @@ func (d *cluster) start(i int) error {
 // inheritedEnvPrefixes lists the LOCKSTEP_* variables, by prefix, that the nodes inherit from this process. These are
 // settings that can have the same value on every node.
 var inheritedEnvPrefixes = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_",
-	"LOCKSTEP_RAFT_"}
+	"LOCKSTEP_RAFT_", "LOCKSTEP_KEY_STORE_"}
 
 // nodeEnvironment returns the environment for a node. It copies this process's environment, but drops the LOCKSTEP_*
 // variables that do not match inheritedEnvPrefixes. They would override the node's configuration file.
@@ -322,7 +323,9 @@ func (d *cluster) killAll() {
 }
 
 func (d *cluster) client(i int) *client.Client {
-	cfg := client.Config{Addrs: []string{"http://" + d.apiAddr(i)}}
+	cfg := client.Config{Addrs: []string{"http://" + d.apiAddr(i)},
+		// A client is made for each poll, and must leave no connection behind.
+		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	if s := d.secrets.Load(); s != nil {
 		cfg.AccessKeyID, cfg.SecretAccessKey = s.AccessKeyID, s.SecretAccessKey
 	}
