@@ -99,6 +99,14 @@ class Case(unittest.TestCase):
         at = at or kms
         self.assertEqual(at.decrypt(CiphertextBlob=self.blob, EncryptionContext=CONTEXT)["Plaintext"], MESSAGE)
 
+    def recovers(self):
+        """Polls, because a store gets one call at a time after time-outs, and a health check may still be hanging."""
+        deadline = time.monotonic() + BOUND
+        while time.monotonic() < deadline:
+            with contextlib.suppress(kms.exceptions.KMSInvalidStateException):
+                return self.decrypt()
+        self.decrypt()
+
     def key_state(self):
         key = nodes[2].describe_key(KeyId=self.key)["KeyMetadata"]
         self.assertEqual(key["Enabled"], key["KeyState"] == "Enabled")
@@ -339,7 +347,7 @@ class SpecifiedProxy(Case):
                 kms.disconnect_custom_key_store(**idle)
                 self.assertEqual((state, code), ("FAILED", fault.connection or code or "some code"))
                 self.assertEqual(self.key_state(), "Enabled")
-            self.decrypt()
+            self.recovers()
 
     def test_others_are_served_while_a_proxy_holds_a_call(self):
         ordinary = kms.create_key()["KeyMetadata"]["Arn"]
@@ -361,7 +369,7 @@ class SpecifiedProxy(Case):
         with self.fault("hangs", faults.responding(faults.hang)), concurrent.futures.ThreadPoolExecutor(32) as pool:
             for call in concurrent.futures.as_completed([pool.submit(self.encrypt) for _ in range(32)], 2 * BOUND):
                 self.refused("KMSInvalidState", call.result)
-        self.decrypt()
+        self.recovers()
 
     def test_command_line(self):
         # Version 1 would otherwise replace the endpoint with what it downloads from there.

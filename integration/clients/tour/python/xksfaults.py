@@ -72,7 +72,8 @@ def fleet(*states):
 STATE, UNREACHABLE, INVALID = "CustomKeyStoreInvalidState", "XksProxyUriUnreachable", "XksProxyInvalidResponse"
 MALFORMED = (INVALID, "XKS_PROXY_INVALID_RESPONSE", STATE)
 TIMED_OUT = (UNREACHABLE, "XKS_PROXY_TIMED_OUT", STATE)
-BAD_TLS = (UNREACHABLE, "XKS_PROXY_INVALID_TLS_CONFIGURATION", STATE)
+# AWS's sources differ here. This is the developer guide's exception, and the specification has UNREACHABLE.
+BAD_TLS = ("XksProxyInvalidConfiguration", "XKS_PROXY_INVALID_TLS_CONFIGURATION", STATE)
 
 FAULTS = {
     "dead": Fault(lambda proxy: proxy.stop(), UNREACHABLE, "XKS_PROXY_NOT_REACHABLE", STATE),
