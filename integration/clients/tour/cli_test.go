@@ -191,7 +191,7 @@ func (s *shell) keys() {
 	alias := "alias/cli/" + rand.Text()
 	s.aws("kms", "create-alias", "--alias-name", alias, "--target-key-id", id)
 	s.expectField(s.aws("kms", "describe-key", "--key-id", alias), arn, "KeyMetadata", "Arn")
-	s.expectField(s.aws("kms", "list-aliases", "--key-id", id), alias, "Aliases", "AliasName")
+	s.expectField(s.aws("kms", "list-aliases", "--key-id", id, "--page-size", "1000"), alias, "Aliases", "AliasName")
 	pages := s.aws("kms", "list-keys", "--page-size", "1")
 	if keys, _ := pages.at("Keys").([]any); !slices.ContainsFunc(keys, func(k any) bool { return answer(k.(map[string]any)).text("KeyArn") == arn }) {
 		s.t.Errorf("list-keys lacks %s in %d keys", arn, len(keys))
@@ -244,7 +244,8 @@ func (s *shell) keys() {
 	s.refused(unsupported, "kms", "create-custom-key-store", "--custom-key-store-name", "a", "--cloud-hsm-cluster-id", "cluster-abcdefghijk",
 		"--key-store-password", "kmsPswd1", "--trust-anchor-certificate", "-----BEGIN CERTIFICATE-----")
 	for _, command := range []string{"connect", "disconnect", "delete", "update"} {
-		s.refused(unsupported, "kms", command+"-custom-key-store", "--custom-key-store-id", store)
+		s.refused("CustomKeyStoreNotFoundException", "kms", command+"-custom-key-store",
+			"--custom-key-store-id", store)
 	}
 
 	other := s.aws("kms", "create-key").text("KeyMetadata", "KeyId")
