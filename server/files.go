@@ -68,7 +68,8 @@ func readFiles(cfg Config) (*configFiles, error) {
 		}
 	}
 	f.sinks.Store(&sinks)
-	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, func(tpm.Key) provider.Provider { return nil })
+	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, cfg.DataDir,
+		func(tpm.Key) provider.Provider { return nil })
 	_, backups := backupStore(cfg.Backup.To)
 	// These two checks are not in Config.Validate, because they depend on environment variables.
 	errs = append(errs, unsealing, backups)

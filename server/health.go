@@ -21,7 +21,7 @@ func (n *node) health(st cluster.Status) sys.Health {
 	h := sys.Health{Name: n.cfg.Name, Version: n.version, Initialized: n.initialized(revision), Sealed: n.catalog.Sealed(),
 		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied,
 		LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()),
-		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(),
+		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(), AutoUnsealStopped: n.autoUnsealer.Stopped(),
 		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.cutOffWarning(), n.onHoldWarning(),
 			n.watch.text()},
 			func(s string) bool { return s == "" }), "; ")}

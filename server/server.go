@@ -118,7 +118,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	if err := s.openState(cfg, hooks); err != nil {
 		return nil, err
 	}
-	unsealing, err := autounseal.Provider(cfg.AutoUnseal, cfg.Name, n.peerUnsealProvider)
+	unsealing, err := autounseal.Provider(cfg.AutoUnseal, cfg.Name, cfg.DataDir, n.peerUnsealProvider)
 	if err != nil {
 		return nil, err
 	}

@@ -64,6 +64,9 @@ var Advice = map[string]string{
 	"unseal_left":  "'lockstep operator auto-unseal remove NAME'; docs/operations/auto-unseal.md says what the key still opens then",
 	"unseal_key":   "with a threshold of the key shares, at that node: 'lockstep operator auto-unseal add'",
 
+	"unseal_stopped": "key shares unseal it at any time. The file auto-unseal.stopped in its data_dir says what " +
+		"happened. Make sure of the PIN, then remove that file, which allows one more try (docs/operations/hsm.md)",
+
 	"not_initialized": "make the cluster's keys: 'lockstep operator init'",
 	"seal_config":     "keep every data directory; the node's log says what is wrong with the seal configuration",
 	"no_lease":        "bring nodes or the network back: the node does not hear of a leader with a majority",

@@ -15,6 +15,11 @@ import (
 func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
 	case ceremony.AutoUnsealFailing:
+		if h.AutoUnsealStopped {
+			r.Warn("unseal_stopped", "%s cannot unseal by itself: a login to its HSM failed, and is not repeated",
+				h.Name)
+			return
+		}
 		r.Warn("unseal_fails", "%s cannot unseal by itself: its provider fails", h.Name)
 	case ceremony.AutoUnsealCycle:
 		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)

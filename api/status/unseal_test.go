@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -12,6 +13,14 @@ func TestKeysLeftBehind(t *testing.T) {
 	var r Report
 	r.JudgeUnsealKeys([]ceremony.AutoUnsealKey{{Name: "file:00"}, {Name: "tpm:a"}, {Name: "tpm:b"}, {Name: "peer:b"}, {Name: "tpm:gone"}}, []kms.Member{{Name: "a"}, {Name: "b"}})
 	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "tpm:b opens its disk") || !strings.Contains(r.Warnings[1], "tpm:gone belongs") {
+		t.Errorf("%q", r.Warnings)
+	}
+}
+
+func TestStoppedProvider(t *testing.T) {
+	var r Report
+	r.judgeUnseal(&wire.HealthAnswer{Name: "a", AutoUnseal: ceremony.AutoUnsealFailing, AutoUnsealStopped: true})
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "is not repeated") {
 		t.Errorf("%q", r.Warnings)
 	}
 }

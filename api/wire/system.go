@@ -44,6 +44,9 @@ type HealthAnswer struct {
 	// provider.
 	AutoUnseal ceremony.AutoUnseal `json:"auto_unseal,omitempty"`
 
+	// AutoUnsealStopped is true if auto-unseal is failing and is not retried, because that could repeat a wrong PIN.
+	AutoUnsealStopped bool `json:"auto_unseal_stopped,omitempty"`
+
 	// UnsealClusters is a pointer so that HealthAnswer values can be compared with ==.
 
 	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its

@@ -25,6 +25,7 @@ var Table = []*Feature{
 	RestoreFence,
 	MergedMaterial,
 	CollectedShares,
+	UnsealPrograms,
 	SignInSettings,
 	ValueTombstones,
 	Mounts,
@@ -124,6 +125,9 @@ var RevokedSessions = &Feature{Name: "Revocations and children of single session
 
 // CollectedShares lets every node find the key shares that were submitted to another node.
 var CollectedShares = &Feature{Name: "Key shares collected at any node", Level: 3, Calls: []string{"seal.collect"}}
+
+// UnsealPrograms are the auto-unseal keys of the exec: provider, which release 2 cannot use.
+var UnsealPrograms = &Feature{Name: "Programs that unseal nodes", Level: 3, Schemas: []string{"seal.Wrapper of exec:"}}
 
 // SignInSettings are the client secret and the scopes with which the console signs people in at a provider.
 var SignInSettings = &Feature{Name: "Client secrets and scopes of identity providers", Level: 3, Fields: []string{

@@ -1,14 +1,15 @@
 // Package provider encrypts the keys with which a cluster unseals itself automatically. The provider's own key can be
-// in a file, a TPM, AWS KMS, or a service with the same API.
+// in a file, a TPM, AWS KMS or a service with the same API, or behind a program, such as one that asks an HSM.
 //
 // A provider sees only a key that wraps the root key, never the root key itself, so it can decrypt nothing without the
 // cluster's seal configuration. A ciphertext made for one cluster is rejected for any other cluster. Errors never
-// contain a key or a credential, and quote only the code and message of a response.
+// contain a key or a credential, and quote only the code and message of a response, or the end of a program's messages.
 package provider
 
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
@@ -39,6 +40,7 @@ const (
 	SchemeKMS  = "aws-kms:"
 	SchemeTPM  = "tpm:"
 	SchemePeer = "peer:"
+	SchemeExec = "exec:"
 )
 
 const keySize = 32
@@ -48,9 +50,12 @@ type Node struct {
 	Name  string
 	Env   awsenv.Env             // says how to reach a KMS
 	Peers func(tpm.Key) Provider // returns the peer: provider, which asks other nodes to unseal this node
+
+	DataDir    string   // where the exec: provider notes that its program must not run again
+	ProgramEnv []string // variables for that program, as NAME=VALUE
 }
 
-// New returns the provider for an address: file:PATH, aws-kms:KEY, tpm:DEVICE or peer:DEVICE.
+// New returns the provider for an address: file:PATH, aws-kms:KEY, tpm:DEVICE, peer:DEVICE or exec:PROGRAM.
 func New(at string, node Node) (Provider, error) {
 	scheme, rest, err := Parse(at)
 	switch scheme {
@@ -60,6 +65,8 @@ func New(at string, node Node) (Provider, error) {
 		return newKMS(rest, node.Env)
 	case SchemeTPM:
 		return tpmProvider{SchemeTPM + node.Name, tpm.At(rest)}, nil
+	case SchemeExec:
+		return newProgram(rest, node)
 	case SchemePeer:
 		return node.Peers(tpm.At(rest)), nil
 	}
@@ -68,12 +75,16 @@ func New(at string, node Node) (Provider, error) {
 
 // Parse splits a provider address into its scheme and the remainder.
 func Parse(at string) (scheme, rest string, err error) {
-	for _, scheme := range []string{SchemeFile, SchemeKMS, SchemeTPM, SchemePeer} {
+	if path, ok := strings.CutPrefix(at, SchemeExec); ok && !filepath.IsAbs(path) {
+		return "", "", errors.New("exec: needs an absolute path, such as exec:/usr/libexec/lockstep/unseal-pkcs11")
+	}
+	for _, scheme := range []string{SchemeFile, SchemeKMS, SchemeTPM, SchemePeer, SchemeExec} {
 		if rest, ok := strings.CutPrefix(at, scheme); ok && rest != "" {
 			return scheme, rest, nil
 		}
 	}
-	return "", "", errors.New("a provider is aws-kms:KEY, tpm:DEVICE, peer:DEVICE or file:PATH, such as aws-kms:alias/lockstep or tpm:/dev/tpmrm0")
+	return "", "", errors.New("a provider is aws-kms:KEY, tpm:DEVICE, peer:DEVICE, exec:PROGRAM or file:PATH, " +
+		"such as aws-kms:alias/lockstep or tpm:/dev/tpmrm0")
 }
 
 // SameScheme reports whether a provider address and a key name have the same scheme.

@@ -25,6 +25,7 @@ import (
 const (
 	checkEvery      = time.Second     // interval between checks of the in-memory state
 	sharesOnlyRetry = 5 * time.Second // delay before asking again whether only key shares may unseal
+	stoppedRetry    = 5 * time.Second // delay before looking again whether an operator has resumed the provider
 	minRetryDelay   = time.Second
 	maxRetryDelay   = time.Minute
 	testEvery       = 10 * time.Minute // interval between tests that the node could unseal itself
@@ -62,6 +63,7 @@ type Unsealer struct {
 	state            ceremony.AutoUnseal // guarded by mu
 	requiredClusters []string            // guarded by mu: see Clusters
 	lastError        string              // guarded by mu: the error that was logged last
+	stopped          bool                // guarded by mu: see Stopped
 }
 
 // attemptInputs is the state that an attempt depends on. When it changes, the next attempt is made immediately.
@@ -79,6 +81,16 @@ func (u *Unsealer) State() ceremony.AutoUnseal {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.state
+}
+
+// Stopped reports whether the provider is failing because it waits for an operator; see provider.ErrStopped.
+func (u *Unsealer) Stopped() bool {
+	if u == nil {
+		return false
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.stopped
 }
 
 // Clusters returns the ids of the clusters that must be up for this node to unseal itself, as far as the node knows.
@@ -115,6 +127,9 @@ func (u *Unsealer) check(ctx context.Context) {
 	if now := (attemptInputs{u.Node.Sealed(), c.MAC, epoch}); now != u.inputs {
 		u.inputs, u.nextAttempt, u.failedAttempts = now, time.Time{}, 0
 	}
+	if u.State() == ceremony.AutoUnsealReady && provider.Stopped(u.Provider) {
+		u.nextAttempt = time.Time{} // A PIN was refused while a key was added. Do not claim to be ready until the test.
+	}
 	if time.Now().Before(u.nextAttempt) {
 		return
 	}
@@ -150,7 +165,9 @@ func (u *Unsealer) check(ctx context.Context) {
 		u.inputs.sealed = false
 	}
 	wait := testEvery
-	if err != nil {
+	if errors.Is(err, provider.ErrStopped) {
+		wait = stoppedRetry
+	} else if err != nil {
 		wait = min(minRetryDelay<<min(u.failedAttempts, 10), maxRetryDelay)
 		u.failedAttempts++
 	}
@@ -158,7 +175,8 @@ func (u *Unsealer) check(ctx context.Context) {
 	u.nextAttempt = time.Now().Add(wait/2 + rand.N(wait/2))
 }
 
-var errNoWrapper = errors.New("the cluster has no key of this provider: none was added, or key shares, state or TPM were replaced since; 'lockstep operator auto-unseal add' makes one")
+var errNoWrapper = errors.New("the cluster has no key of this provider: none was added, or the key shares, the " +
+	"state or the provider's key were replaced since; 'lockstep operator auto-unseal add' makes one")
 
 var errCycle = errors.New("the cluster that has its key is itself unsealed by this one: when both are down, only key shares unseal them")
 
@@ -192,7 +210,7 @@ func (u *Unsealer) setState(state ceremony.AutoUnseal, err error) {
 	why := fmt.Sprint(err)
 	u.mu.Lock()
 	before, said := u.state, u.lastError
-	u.state, u.lastError = state, why
+	u.state, u.lastError, u.stopped = state, why, errors.Is(err, provider.ErrStopped)
 	u.mu.Unlock()
 	if before == state && said == why {
 		return
@@ -203,6 +221,9 @@ func (u *Unsealer) setState(state ceremony.AutoUnseal, err error) {
 	case state == ceremony.AutoUnsealCycle:
 		u.Logger.Warn("two clusters unseal each other; both stay sealed if both restart",
 			"provider", u.At, "error", err)
+	case errors.Is(err, provider.ErrStopped):
+		u.Logger.Error("auto-unseal waits for an operator; key shares can unseal the node at any time "+
+			"('lockstep operator unseal')", "provider", u.At, "error", err)
 	case err != nil && u.inputs.sealed:
 		u.Logger.Warn("auto-unseal failed and will be retried; key shares can unseal the node at any time "+
 			"('lockstep operator unseal')", "provider", u.At, "error", err)

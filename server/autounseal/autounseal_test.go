@@ -258,3 +258,20 @@ func TestWaitsForALeader(t *testing.T) {
 		t.Error("a node without a provider has a state")
 	}
 }
+
+func TestStoppedProviderResumesSoon(t *testing.T) {
+	run(t, func(w *world, u *Unsealer) {
+		w.set(func() { w.sealed, w.fails = true, provider.ErrStopped })
+		time.Sleep(time.Hour)
+		w.is(u, ceremony.AutoUnsealFailing, true)
+		if !u.Stopped() || strings.Count(w.log.String(), "waits for an operator") != 1 {
+			t.Error(u.Stopped(), w.log.String())
+		}
+		w.set(func() { w.fails = nil })
+		time.Sleep(stoppedRetry + checkEvery)
+		w.is(u, ceremony.AutoUnsealReady, false)
+		if u.Stopped() {
+			t.Error("it still says that it has stopped")
+		}
+	})
+}

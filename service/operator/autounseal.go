@@ -71,8 +71,14 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 			"that could unseal it: set auto_unseal, or ask a node that has it.")
 	}
 	at := r.ProviderSetting()
-	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
-		at += " of " + r.NodeName() // The same setting refers to a different TPM on every node.
+	program := strings.HasPrefix(at, provider.SchemeExec)
+	if program {
+		if err := r.View.Allow(level.UnsealPrograms); err != nil {
+			return ceremony.Terms{}, err
+		}
+	}
+	if program || strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
+		at += " of " + r.NodeName() // The same setting refers to a different TPM or program on every node.
 	}
 	return ceremony.AutoUnsealTerms(at), nil
 }

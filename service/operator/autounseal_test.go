@@ -185,3 +185,14 @@ func TestAutoUnsealDuringARekey(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestUnsealProgramsNeedLevel3(t *testing.T) {
+	w := newWorld(t, servicetest.Options{Provider: withKeyFile(t), ProviderSetting: "exec:/program"})
+	request := &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{w.KeyShare()}}
+	for range 2 {
+		w.TakeLevel()
+		if _, err := w.Do(w.Root, kms.OpAddAutoUnseal, request); (err == nil) != (w.State().Level() == 3) {
+			t.Errorf("at level %d: %v", w.State().Level(), err)
+		}
+	}
+}

@@ -267,6 +267,8 @@ type Options struct {
 	Trail    gate.Trail    // replaces the trail that searches the in-memory records
 
 	Provider provider.Provider // optional auto-unseal provider
+	// ProviderSetting is the value of auto_unseal that stands for Provider.
+	ProviderSetting string
 }
 
 // Node starts a node that has applied the whole log. The node is unsealed unless o.Sealed is set.
@@ -297,7 +299,8 @@ func (c *Cluster) Node(o Options) *Node {
 		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
-		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites,
+		ProviderSetting: o.ProviderSetting,
+		MaxSecretBytes:  o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites,
 	})
 	if !o.Sealed {
 		n.Unseal()
