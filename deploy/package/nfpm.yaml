@@ -16,6 +16,7 @@ description: |-
   key shares. This package has the node and the command line. It never starts
   or restarts a node, and removing it keeps the node's data.
 umask: 0o022
+suggests: [opensc, openssl] # for unseal-pkcs11
 
 scripts:
   postinstall: postinstall.sh
@@ -33,6 +34,8 @@ rpm:
 contents:
   - {src: archive/lockstep, dst: /usr/bin/lockstep}
   - {src: lockstep, dst: /usr/bin/age-plugin-lockstep, type: symlink, file_info: {mode: 0777}}
+  - {dst: /usr/libexec/lockstep, type: dir}
+  - {src: archive/deploy/unseal-pkcs11, dst: /usr/libexec/lockstep/unseal-pkcs11}
   - {src: "*.service", dst: /usr/lib/systemd/system/}
   - {src: needrestart.conf, dst: /etc/needrestart/conf.d/lockstep.conf, type: config|noreplace}
 
@@ -45,6 +48,7 @@ contents:
   - {dst: /usr/share/lockstep, type: dir}
   - {src: archive/deploy/config.yaml, dst: /usr/share/lockstep/config.yaml}
   - {src: archive/deploy/tpm.conf, dst: /usr/share/lockstep/tpm.conf}
+  - {src: archive/deploy/pkcs11.conf, dst: /usr/share/lockstep/pkcs11.conf}
   - {dst: /usr/share/lockstep/prometheus, type: dir}
   - {src: archive/deploy/prometheus/*, dst: /usr/share/lockstep/prometheus/}
   - {dst: /usr/share/lockstep/grafana, type: dir}
