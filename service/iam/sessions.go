@@ -45,7 +45,7 @@ func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(nil, l.finishSignIn, gate.Lasting,
 		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
 	loginHandlers(all, l)
-	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn, gate.Lasting)
+	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn, gate.WhileCutOff)
 	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(sessionTokenAudit))
 	commandLineHandlers(all, l)
 }
@@ -301,7 +301,7 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	}
 	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
 		if end = min(end, leaseEnd); end <= now {
-			return nil, kms.Errorf(kms.CodeNoLease, "This node is cut off, and its lease ends now.").RetryIn(time.Second)
+			return nil, kms.Errorf(kms.CodeNoLease, "This node is cut off, and its lease ends.").RetryIn(time.Second)
 		}
 	}
 	if s.Expires = end; len(s.Parents) > 0 {
