@@ -68,7 +68,7 @@ type Config struct {
 	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit id of the account that init makes"`
 	Regions           []string `yaml:"regions" help:"regions served; the first is the default"`
 
-	AutoUnseal string `yaml:"auto_unseal" help:"provider that unseals this node when it starts: aws-kms:KEY, tpm:DEVICE, peer:DEVICE, exec:PROGRAM or file:PATH; none when empty"`
+	AutoUnseal string `yaml:"auto_unseal" help:"provider that unseals the node: aws-kms:, exec:, file:, peer: or tpm:"`
 
 	Audit AuditConfig `yaml:"audit"`
 
