@@ -271,6 +271,8 @@ type Options struct {
 	Trail    gate.Trail    // replaces the trail that searches the in-memory records
 
 	Provider provider.Provider // optional auto-unseal provider
+	// ProviderSetting is the value of auto_unseal that stands for Provider.
+	ProviderSetting string
 }
 
 // Node starts a node that has applied the whole log. The node is unsealed unless o.Sealed is set.
@@ -302,7 +304,8 @@ func (c *Cluster) Node(o Options) *Node {
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
 		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites,
-		KeyStores: keystore.New(keystore.Config{Transport: &c.Proxy}),
+		KeyStores:       keystore.New(keystore.Config{Transport: &c.Proxy}),
+		ProviderSetting: o.ProviderSetting,
 	})
 	if !o.Sealed {
 		n.Unseal()
