@@ -386,7 +386,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} key versions of {{ $labels.job }} wait for a site"
+          summary: "Key versions of {{ $labels.job }} wait for a site"
           description: "Keys were rotated, but their previous versions go on encrypting until every site has the new ones."
           runbook: "'lockstep operator site status' names the site that is away or behind. Bring it back before site_away_after has passed (docs/reference/keys.md, Rotation with sites)."
       - alert: LockstepKeyVersionUsedWithoutSite
