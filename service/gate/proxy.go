@@ -22,8 +22,8 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 		return r.errContextEnded()
 	}
 	if r.proxyWait >= maxProxyWait {
-		return kms.Errorf(kms.CodeThrottled, "The request has waited %s for external key stores. Send what is left in "+
-			"another request.", maxProxyWait).WithCause(kms.ErrKeyStore)
+		return kms.Errorf(kms.CodeThrottled, "The request has waited %s for external key stores. Send fewer items "+
+			"at a time.", maxProxyWait).WithCause(kms.ErrKeyStore)
 	}
 	hadTurn, began := r.releaseTurn != nil, time.Now()
 	r.endTurn()

@@ -131,6 +131,7 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed && !r.standsWithoutLeader(err) {
 			if r.confirmErr = r.confirm(ctx); r.confirmErr == nil || r.handler.itemized && r.gate.Node.Lease() == nil {
 				r.refreshView() // A valid lease proves only that the latest view is recent enough.
+				r.proxyWait = 0 // The second attempt repeats the calls of the first.
 				answer, err = r.attempt(verdict)
 			}
 			if err != nil && r.confirmErr != nil {

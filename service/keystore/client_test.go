@@ -117,8 +117,10 @@ func TestHangingProxiesHoldFewCalls(t *testing.T) {
 		flood("a", 2, 4)
 		flood("a", 3, 0)
 		flood("b", 4, 4)
-		flood("c", 5, 4)
-		flood("d", 6, 0)
+		for store := 5; store < 9; store++ {
+			flood("c", store, 1)
+		}
+		flood("d", 9, 0)
 		calls.Wait()
 		flood("a", 1, 1)
 		calls.Wait()

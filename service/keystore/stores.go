@@ -45,10 +45,14 @@ func (c *Client) enter(record *kms.KeyStore, operation string) (leave func(Fault
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, account, most := c.storeOf(record.ID), record.Scope.Account, c.config.MaxCalls
+	share := most / 4
+	if c.calls >= most-most/4 { // The last quarter is kept for stores with few calls, which slow ones must not starve.
+		share = most / 64
+	}
 	switch {
 	case operation != opHealth && s.timeouts >= hangingAfter && s.calls > 0:
 		return nil, failed(Suspended, "did not respond to the last requests in time. Try again later")
-	case operation != opHealth && s.calls >= max(1, most/4), c.accounts[account] >= max(1, most/2), c.calls >= most:
+	case operation != opHealth && s.calls >= max(1, share), c.accounts[account] >= max(1, most/2), c.calls >= most:
 		return nil, failed(Busy, "was not asked, because this node waits for too many responses. Try again later")
 	}
 	s.calls++

@@ -36,7 +36,8 @@ func (l *lookupQueues) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailR
 	}
 	if silent > 0 { // CloudTrail's response has no field that could say that records are missing.
 		return nil, kms.Errorf(kms.CodeUnavailable, "The records of %d of the nodes cannot be read now. "+
-			"Try again, or see those of the others with 'lockstep audit search'.", silent).RetryIn(time.Second)
+			"Each must be up and unsealed, and have an audit file; 'lockstep doctor' says which is not. "+
+			"See those of the others with 'lockstep audit search'.", silent).RetryIn(time.Second)
 	}
 	hits, next := pageOfEvents(found, ask.Query.Limit)
 	for _, h := range hits {
