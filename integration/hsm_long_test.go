@@ -182,7 +182,7 @@ func (h hsmPage) wrongPIN() {
 
 	h.shell(h.block("Set up each node", 0), "123456\n")
 	for _, n := range h.c.Nodes {
-		h.shell(strings.ReplaceAll(h.block("After a wrong PIN", 0), "/var/lib/lockstep", n.DataDir()), "")
+		h.shell(strings.ReplaceAll(h.block("After a wrong PIN", 0), "/var/lib/lockstep/data", n.DataDir()), "")
 	}
 	h.allSay(ceremony.AutoUnsealReady)
 	h.decrypts()

@@ -80,6 +80,8 @@ var Advice = map[string]string{
 
 	"voting_replica": "it keeps its vote while the majority needs it: bring voters back or add some; or restart {} without the setting replica",
 
+	"key_store": "look at its proxy; the cause is in the node's log, or in 'lockstep custom-key-store list'",
+
 	"not_joined": "the node has not joined the cluster of the others yet; it says why, and so does its log",
 
 	"no_vote": "if the node is to count again: 'lockstep operator promote {}'",

@@ -77,6 +77,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeNodeBackup(h)
 		r.judgeUnseal(h)
 		r.judgeMetrics(n, now)
+		r.judgeKeyStores(n)
 	}
 	r.judgeClusterBackups()
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")

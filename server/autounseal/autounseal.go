@@ -127,7 +127,7 @@ func (u *Unsealer) check(ctx context.Context) {
 	if now := (attemptInputs{u.Node.Sealed(), c.MAC, epoch}); now != u.inputs {
 		u.inputs, u.nextAttempt, u.failedAttempts = now, time.Time{}, 0
 	}
-	if u.State() == ceremony.AutoUnsealReady && provider.Stopped(u.Provider) {
+	if !u.Stopped() && u.State() != ceremony.AutoUnsealShares && provider.Stopped(u.Provider) {
 		u.nextAttempt = time.Time{} // A PIN was refused while a key was added. Do not claim to be ready until the test.
 	}
 	if time.Now().Before(u.nextAttempt) {
@@ -184,6 +184,9 @@ var errCycle = errors.New("the cluster that has its key is itself unsealed by th
 // Otherwise the attempt is only a test, and the keyring is wiped again.
 func (u *Unsealer) attempt(ctx context.Context, c seal.Config, epoch uint64) error {
 	failed := errNoWrapper
+	if provider.Stopped(u.Provider) { // Without a key nothing calls the provider, but adding one would fail.
+		failed = provider.ErrStopped
+	}
 	for _, w := range c.Wrappers {
 		if w.Epoch != epoch || !provider.SameScheme(u.At, w.Name) {
 			continue

@@ -64,7 +64,7 @@ func (b *storeBackend) addFlags(cmd *cobra.Command) {
 	f.StringVar(&b.request.CloudHsmClusterID, "cloud-hsm-cluster-id", "", "for CloudHSM (not supported)")
 	f.StringVar(&b.passwordFile, "password-file", "", "for CloudHSM (not supported)")
 	f.StringVar(&b.request.XksProxyUriEndpoint, "xks-endpoint", "", "https://HOST[:PORT] of the proxy")
-	f.StringVar(&b.request.XksProxyUriPath, "xks-path", "", "path of the proxy's API, if it is not /kms/xks/v1")
+	f.StringVar(&b.request.XksProxyUriPath, "xks-path", "", "path of the proxy's API: [/PREFIX]/kms/xks/v1")
 	cli.EnumVar(cmd, &b.request.XksProxyConnectivity, "xks-connectivity", kms.XksProxyConnectivities,
 		"only PUBLIC_ENDPOINT, the default, is supported")
 	f.StringVar(&b.request.XksProxyVpcEndpointServiceName, "xks-vpc-service", "", "for a VPC (not supported)")
@@ -164,6 +164,9 @@ must lead to the same external keys. To change the endpoint, disconnect the key 
 				XksProxyVpcEndpointServiceName:   b.request.XksProxyVpcEndpointServiceName,
 				XksProxyVpcEndpointServiceOwner:  b.request.XksProxyVpcEndpointServiceOwner,
 				XksProxyAuthenticationCredential: b.request.XksProxyAuthenticationCredential,
+			}
+			if *r == (kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: args[0]}) {
+				return errors.New("nothing to change: give --name, --xks-endpoint, --xks-path or a credential")
 			}
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).UpdateCustomKeyStore), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintf(w, "%s is changed.\n", args[0]) })

@@ -1,0 +1,27 @@
+package status
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+)
+
+func TestFailingKeyStores(t *testing.T) {
+	sample, err := Parse([]byte(`# TYPE lockstep_key_store_healthy gauge
+lockstep_key_store_healthy{key_store="well"} 1
+lockstep_key_store_healthy{key_store="dead"} 0
+# TYPE lockstep_key_store_info gauge
+lockstep_key_store_info{key_store="off",state="DISCONNECTED"} 1
+lockstep_key_store_info{key_store="wrong",state="FAILED"} 1
+`), time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var r Report
+	r.judgeKeyStores(&Reported{Health: &wire.HealthAnswer{Name: "a", Leader: true}, Sample: sample})
+	if w := r.Warnings; len(w) != 2 || !strings.Contains(w[0], "dead") || !strings.Contains(w[1], "wrong") {
+		t.Errorf("%q", w)
+	}
+}
