@@ -20,7 +20,9 @@ lockstep_key_store_info{key_store="wrong",state="FAILED"} 1
 		t.Fatal(err)
 	}
 	var r Report
-	r.judgeKeyStores(&Reported{Health: &wire.HealthAnswer{Name: "a", Leader: true}, Sample: sample})
+	var n Reported
+	n.Health, n.Sample = &wire.HealthAnswer{Name: "a", Leader: true}, sample
+	r.judgeKeyStores(&n)
 	if w := r.Warnings; len(w) != 2 || !strings.Contains(w[0], "dead") || !strings.Contains(w[1], "wrong") {
 		t.Errorf("%q", w)
 	}
