@@ -45,7 +45,7 @@ type HealthAnswer struct {
 	AutoUnseal ceremony.AutoUnseal `json:"auto_unseal,omitempty"`
 
 	// AutoUnsealStopped is true if auto-unseal is failing and is not retried, because that could repeat a wrong PIN.
-	AutoUnsealStopped bool `json:"auto_unseal_stopped,omitempty"`
+	AutoUnsealStopped bool `json:"auto_unseal_stopped,omitzero"`
 
 	// UnsealClusters is a pointer so that HealthAnswer values can be compared with ==.
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 // TestConfine sends a follower a request from a new leader. The follower's last entries exist on no other node, and the
@@ -89,6 +91,7 @@ func TestEveryWayIsConfined(t *testing.T) {
 				}
 				n := &Node{Raft: new(raft.Raft), cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context(), running: make(chan struct{})}
 				n.signals.commitIndexIn = func(uint64) uint64 { return 0 }
+				n.cfg.Boot, n.incoming = platform.BootClock, make(chan raft.RPC)
 				close(n.running)
 				return newRaftTransport(n, plain)
 			}

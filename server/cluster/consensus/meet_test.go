@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 func TestMeetAtSnapshot(t *testing.T) {
@@ -57,7 +59,8 @@ func TestOnlyAMismatchSendsTheLeaderBack(t *testing.T) {
 				asked.Respond(&c.answer, nil)
 			}()
 			// The node is not running, so it handles no calls.
-			leader := newRaftTransport(&Node{cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context()}, loop)
+			cfg := Config{Raft: raft.DefaultConfig(), Boot: platform.BootClock}
+			leader := newRaftTransport(&Node{cfg: cfg, ctx: t.Context()}, loop)
 			q := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, Entries: []*raft.Log{{Index: 8, Term: 2}}}
 			if err := leader.AppendEntries("id", "follower", q, new(raft.AppendEntriesResponse)); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
