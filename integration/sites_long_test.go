@@ -112,7 +112,7 @@ func TestSitesByThePage(t *testing.T) {
 	}
 	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "only cut off")
 	var next struct{ Shares []string }
-	rekey := "lockstep operator rekey --shares 1 --threshold 1 --shares-only -o json"
+	rekey := "lockstep operator rekey --shares 2 --threshold 2 --shares-only -o json"
 	check(t, json.Unmarshal([]byte(r.mustRun(rekey, c.Shares)), &next))
 	waitSites(c, a[0], func(_, b kms.Site) bool { return b.Away })
 	r.mustRefuse("lockstep operator rekey finish", next.Shares, "Site b is away")

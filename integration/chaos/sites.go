@@ -47,6 +47,8 @@ type siteState struct {
 	voting []string
 	// bounds has the bound of each site whose nodes are known to have it.
 	bounds map[string]time.Duration
+	// briefLeases lists the sites that were given a bound which need not outlast a change of the leader.
+	briefLeases []string
 
 	awayAfter         time.Duration
 	acknowledgesAtTwo bool
@@ -135,6 +137,9 @@ func setDistance(r *run, _ *node, ms int) error {
 // setSiteBound gives a site a bound of its own, or the default if ms is 0.
 func setSiteBound(r *run, n *node, ms int) error {
 	bound, rng := time.Duration(ms)*time.Millisecond, forkRand(r.rng)
+	if bound > 0 && bound < 2*time.Second {
+		r.sites.briefLeases = append(r.sites.briefLeases, n.site)
+	}
 	op := check.Op{Object: check.SiteBound(n.site), Verb: check.Write, Value: bound.String(),
 		WaitAll: r.sites.calm || rng.IntN(2) == 0}
 	if ms == 0 {

@@ -23,7 +23,9 @@ func switchover(how mistake) action {
 		}
 		if how != interrupted {
 			for _, m := range r.members() {
-				r.impose(m, check.Switching, r.now(), check.Never)
+				if !slices.Contains(r.sites.briefLeases, m.site) {
+					r.impose(m, check.Switching, r.now(), check.Never)
+				}
 			}
 		}
 		calls, err := r.askToSwitch(pick(r.rng, r.members()...), n.site, how)

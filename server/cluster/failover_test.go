@@ -231,3 +231,28 @@ func TestRecoveryAwaitsASiteThatIsCutOff(t *testing.T) {
 		c.wantAwaited(c.leader(), names(6)[1:]...)
 	})
 }
+
+// The old leader's response arrives, but its entry does not. The new epoch then fills that index with another entry.
+func TestChangeThatAFailoverLostIsNotAcknowledged(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		n := c.nodes["node4"]
+		c.kill(n.name)
+		n.timing.Propose = time.Minute
+		if err := c.healAndCheck(); err != nil {
+			c.t.Fatal(err)
+		}
+		for _, name := range siteB {
+			c.nodes[name].transport.CutRaft(true)
+		}
+		result := make(chan error, 1)
+		go func() { result <- c.try(c.t.Context(), n, "lost") }()
+		c.until("site a has it", func() bool { return c.leader().missing([]string{"lost"}) == nil })
+		c.leader().put("by now the response has arrived")
+		c.kill(siteA...)
+		for _, name := range siteB {
+			c.nodes[name].transport.CutRaft(false)
+		}
+		c.mustFailOver("node5", "b")
+		wantKind(c.t, <-result, rpc.KindOutcomeUnknown)
+	})
+}

@@ -20,6 +20,7 @@ func (n *Node) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 }
 
 func (n *Node) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
+	began := n.fsm.View().Began()
 	outcome, err := n.proposer.Propose(ctx, t, inner)
 	if err != nil {
 		return fsm.Outcome{}, err
@@ -33,6 +34,14 @@ func (n *Node) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome
 	}
 	if err := n.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
+	}
+	// After a failover, another entry may have the index that the old leader named.
+	if v := n.fsm.View(); v.Began() != began && v.FailedOver() &&
+		(outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated) {
+		if _, kept := v.Txn(t.ID, t.Request); !kept {
+			return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change reached only nodes that a failover "+
+				"has left behind; make it again")
+		}
 	}
 	// The leader's response omits Refs, the records that the first attempt wrote. This node has applied that attempt by
 	// now, so look them up locally.

@@ -650,6 +650,7 @@ func equalKeys(private, public any) bool {
 
 // Every operation rejects an enum value that AWS KMS does not define, and lists the valid values.
 func TestUnknownWords(t *testing.T) {
+	macs := []string{"HMAC_SHA_384", "HMAC_SHA_256", "HMAC_SHA_224", "HMAC_SHA_512"} // in the order of AWS KMS
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
 	words := func(all any) string { return strings.ReplaceAll(fmt.Sprint(all), " ", ", ") }
@@ -677,8 +678,10 @@ func TestUnknownWords(t *testing.T) {
 		{"messageType", kms.OpSign, &kms.SignRequest{KeyID: key, Message: []byte("m"), SigningAlgorithm: kms.ECDSASHA256, MessageType: "X"}, kms.MessageTypes},
 		{"signingAlgorithm", kms.OpVerify, &kms.VerifyRequest{KeyID: key, Message: []byte("m"), Signature: []byte("s"), SigningAlgorithm: "X"}, kms.SigningAlgorithms},
 		{"messageType", kms.OpVerify, &kms.VerifyRequest{KeyID: key, Message: []byte("m"), Signature: []byte("s"), SigningAlgorithm: kms.ECDSASHA256, MessageType: "X"}, kms.MessageTypes},
-		{"macAlgorithm", kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key, Message: []byte("m"), MacAlgorithm: "X"}, kms.MacAlgorithms},
-		{"macAlgorithm", kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: key, Message: []byte("m"), Mac: []byte("s")}, kms.MacAlgorithms},
+		{"macAlgorithm", kms.OpGenerateMac,
+			&kms.GenerateMacRequest{KeyID: key, Message: []byte("m"), MacAlgorithm: "X"}, macs},
+		{"macAlgorithm", kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: key, Message: []byte("m"), Mac: []byte("s")},
+			macs},
 		{"keyAgreementAlgorithm", kms.OpDeriveSharedSecret, &kms.DeriveSharedSecretRequest{KeyID: key, PublicKey: []byte("m")}, kms.KeyAgreementAlgorithms},
 		{"encapsulationAlgorithm", kms.OpEncapsulate, &kms.EncapsulateRequest{KeyID: key, EncapsulationAlgorithm: "X"}, kms.EncapsulationAlgorithms},
 		{"encapsulationAlgorithm", kms.OpDecapsulate, &kms.DecapsulateRequest{KeyID: key, SharedSecretCiphertextBlob: []byte("m")}, kms.EncapsulationAlgorithms},
