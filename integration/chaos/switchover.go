@@ -30,7 +30,7 @@ func switchover(how mistake) action {
 		}
 		calls, err := r.askToSwitch(pick(r.rng, r.members()...), n.site, how)
 		if err == nil && how == interrupted && calls.any(check.Unknown) {
-			return r.runFor(time.Second) // The request may still be on its way when the robot looks where the votes are.
+			return r.runFor(time.Second) // The request may still be on its way when the robot looks at the votes.
 		}
 		if err != nil || how == interrupted {
 			return err
