@@ -57,8 +57,9 @@ func (h *History) unforked() []Op {
 			if o.Verb == Write && o.Outcome == Refused && o.End >= f.Begin {
 				continue // The caller named a grant of the other history.
 			}
-			// Each history may have applied one attempt. A survivor repeats a change itself if the leader is lost.
-			spans := o.Verb == Add && o.Outcome == Done && o.Begin <= f.Begin && f.inNew(o.Node, o.End)
+			// Each history may have applied one attempt. A node repeats a change itself if the leader is lost.
+			spans := slices.Contains([]Verb{Add, Write, Create, Change}, o.Verb) && o.Outcome == Done &&
+				o.Begin <= f.Begin && f.Begin <= o.End
 			if spans || o.Repeated && o.End >= f.Begin && o.Begin <= f.Retired {
 				earlier := o
 				earlier.Outcome, earlier.Repeated = Unknown, false
