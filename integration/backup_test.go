@@ -221,14 +221,14 @@ func TestGoingBack(t *testing.T) {
 		t.Fatalf("before the restore the key is disabled: %v", err)
 	}
 
-	// Keys are created meanwhile. Each creation either survives the restore, is refused, or has an outcome unknown to
-	// its caller.
+	// Keys are created meanwhile, and none may outlast the restore. The last calls are not canceled, because a node
+	// may read an abandoned request only after it is unsealed again, and then rightly creates the key.
 	var creating sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	for _, n := range c.Nodes {
 		creating.Go(func() {
 			for ctx.Err() == nil {
-				_, _ = n.Client().CreateKey(ctx, &kms.CreateKeyRequest{})
+				_, _ = n.Client().CreateKey(t.Context(), &kms.CreateKeyRequest{})
 			}
 		})
 	}
