@@ -48,11 +48,12 @@ func eventually(t *testing.T, what string, f func() error) {
 // makeRoot returns a directory with a minimal Debian system, which has never seen Lockstep.
 func makeRoot(t *testing.T) string {
 	root := cmp.Or(os.Getenv("LOCKSTEP_TEST_ROOT"), filepath.Join(t.TempDir(), "root"))
-	if _, err := os.Stat(filepath.Join(root, "usr/sbin/needrestart")); err == nil {
+	if _, err := os.Stat(filepath.Join(root, "usr/bin/pkcs11-tool")); err == nil {
 		return root
 	}
 	out, err := exec.CommandContext(t.Context(), "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=apt",
-		"--include=systemd,systemd-sysv,dbus,openssh-server,openssh-client,sudo,rpm,needrestart", "bookworm", root,
+		"--include=systemd,systemd-sysv,dbus,openssh-server,openssh-client,sudo,rpm,needrestart",
+		"--include=softhsm2,opensc,openssl", "bookworm", root,
 		cmp.Or(os.Getenv("LOCKSTEP_TEST_MIRROR"), "http://deb.debian.org/debian")).CombinedOutput()
 	if err != nil {
 		t.Fatalf("mmdebstrap: %v: %s", err, out)

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
 )
 
 const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
@@ -100,5 +103,32 @@ func TestPKCS11Program(t *testing.T) {
 				t.Errorf("%d logins, want %d", got, c.logins)
 			}
 		})
+	}
+}
+
+// SoftHSM lacks OAEP with SHA-256, which is the program's default. The token of a TPM has it.
+func TestPKCS11ProgramWithTheDefaultHash(t *testing.T) {
+	modules, _ := filepath.Glob("/usr/lib/*/pkcs11/libtpm2_pkcs11.so")
+	if len(modules) == 0 {
+		t.Skip("libtpm2-pkcs11-1 is not installed")
+	}
+	_, dir := script(t, "PKCS11_CONFIG=settings exec ./unseal-pkcs11 $1")
+	writeProgram(t, dir+"/unseal-pkcs11", contentOf("../../deploy/unseal-pkcs11"))
+	cmd := exec.Command("bash", "-ec", `umask 077; echo 123456 >pin
+		printf '%s\n' PKCS11_{MODULE=$0,TOKEN=lockstep,KEY_ID=01,PIN_FILE=pin} TPM2_PKCS11_{STORE=.,BACKEND=esysdb} \
+			TPM2_PKCS11_TCTI=swtpm:path=$1 >settings
+		set -a; . ./settings
+		pkcs11-tool --module $0 --init-token --label lockstep --so-pin 12345678
+		pkcs11-tool --module $0 --init-pin --login --so-pin 12345678 --new-pin 123456
+		pkcs11-tool --module $0 --login --pin 123456 --keypairgen --key-type rsa:2048 --usage-decrypt --id 01`,
+		modules[0], tpmtest.Start(t).Path)
+	cmd.Dir = dir
+	if said, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, said)
+	}
+	name, ciphertext, err := started(t, dir).Encrypt(t.Context(), someCluster, []byte(someKey))
+	noError(t, err)
+	if key, err := started(t, dir).Decrypt(t.Context(), someCluster, name, ciphertext); string(key) != someKey {
+		t.Fatal(err)
 	}
 }

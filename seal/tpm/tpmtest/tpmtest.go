@@ -53,7 +53,9 @@ func (e *Emulator) Replace() {
 func (e *Emulator) PowerCycle() {
 	e.tb.Helper()
 	e.stop()
-	cmd := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+e.state, "--server", "type=unixio,path="+e.Path, "--flags", "not-need-init,startup-clear")
+	cmd := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+e.state,
+		"--server", "type=unixio,path="+e.Path, "--ctrl", "type=unixio,path="+e.Path+".ctrl",
+		"--flags", "not-need-init,startup-clear")
 	if err := cmd.Start(); err != nil {
 		e.tb.Fatal(err)
 	}
