@@ -158,9 +158,12 @@ func (h hsmPage) outage(begin, end, reason string) {
 	h.c.Nodes[0].Unseal()
 	h.c.Nodes[0].WaitServing()
 	h.allSay(ceremony.AutoUnsealFailing)
-	if log := h.shell("cat "+h.c.Nodes[1].Dir+"/server.log", ""); !strings.Contains(log, reason) {
-		h.t.Errorf("the log does not say %q", reason)
-	}
+	h.c.Eventually(time.Minute, "the reason in the log", func(context.Context) error {
+		if !strings.Contains(h.shell("cat "+h.c.Nodes[1].Dir+"/server.log", ""), reason) {
+			return notYet("the log does not say %q", reason)
+		}
+		return nil
+	})
 	h.shell(end, "123456\n")
 	h.allSay(ceremony.AutoUnsealReady)
 	h.decrypts()

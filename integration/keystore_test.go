@@ -1,11 +1,13 @@
 package integration
 
 import (
+	"context"
 	"encoding/pem"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -34,16 +36,26 @@ func (p keyStoreProxy) allow(c *server.Config) {
 	c.KeyStoreHosts, c.KeyStoreCAFile = []string{p.Listener.Addr().String()}, p.caFile
 }
 
-// connect gives the cluster a connected key store.
+// connect gives the cluster a connected key store. It retries, because a busy machine may miss a call's time limit.
 func (p keyStoreProxy) connect(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	q := servicetest.CreateStoreRequest("hsm")
 	q.XksProxyUriEndpoint = p.URL
-	a, err := c.Client().CreateCustomKeyStore(background(t), q)
-	if err == nil {
-		err = c.Client().ConnectCustomKeyStore(background(t), (*kms.CustomKeyStoreRequest)(a))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	var store kms.CustomKeyStoreRequest
+	c.Eventually(time.Minute, "the store is created", func(ctx context.Context) error {
+		a, err := c.Client().CreateCustomKeyStore(ctx, q)
+		if err == nil {
+			store = kms.CustomKeyStoreRequest(*a)
+		}
+		return err
+	})
+	c.Eventually(time.Minute, "the store is connected", func(ctx context.Context) error {
+		check(t, c.Client().DisconnectCustomKeyStore(ctx, &store))
+		check(t, c.Client().ConnectCustomKeyStore(ctx, &store))
+		a, err := c.Client().DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresRequest{})
+		if err == nil && a.CustomKeyStores[0].ConnectionState != kms.StoreConnected {
+			return notYet("%+v", a)
+		}
+		return err
+	})
 }

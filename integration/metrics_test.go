@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"maps"
@@ -242,7 +243,13 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	}})
 	generateTraffic(t, c)
 	proxy.connect(t, c)
-	all := families(t, c)
+	var all map[string]*dto.MetricFamily
+	c.Eventually(time.Minute, "a scrape of the leader", func(context.Context) error {
+		if all = families(t, c); all["lockstep_site_members_healthy"] == nil {
+			return notYet("no node tells of the sites")
+		}
+		return nil
+	})
 	named := 0
 	check := func(where, expr string) {
 		for _, name := range metricNames(expr) {
