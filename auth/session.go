@@ -52,6 +52,9 @@ type Session struct {
 	// Born is the time at which a child was made, in Unix milliseconds. Its Issued is that of its parent, so that
 	// whatever revokes or denies sessions by their age treats both alike.
 	Born int64 `cbor:"20,keyasint,omitempty"`
+	// NotAfter is the time, in Unix milliseconds, by which every session must end that descends from this one. Only a
+	// node that is cut off sets it. See level.Sites.
+	NotAfter int64 `cbor:"21,keyasint,omitempty"`
 
 	document *policy.Document // Policy, parsed
 	cached   atomic.Pointer[cachedPrincipal]

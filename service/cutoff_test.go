@@ -82,6 +82,26 @@ func TestSessionsOfACutOffNodeEndWithItsLease(t *testing.T) {
 	servicetest.Want(t, "after the lease", err, kms.CodeCannotConfirm)
 }
 
+func TestChainedSessionsEndWithTheLeaseToo(t *testing.T) {
+	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	user := w.NewUser(t, "app", servicetest.Permit("sts:AssumeRole", "*"))
+	role := w.NewRole(t, "app", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.Permit("sts:AssumeRole", "*"))
+	q := &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "app"}
+	near, far := farNode(w), farNode(w)
+	leaseEnd := kms.Time(w.Cluster.Now()).Add(time.Minute)
+	far.CutOffFor(time.Minute)
+	answer, err := far.Do(user, kms.OpAssumeRole, q)
+	for link := range 3 {
+		servicetest.Want(t, "AssumeRole", err, "")
+		s := answer.(*kms.SessionAnswer)
+		if !s.Expiration.Equal(leaseEnd) {
+			t.Fatalf("session %d ends %v after the lease", link, s.Expiration.Sub(leaseEnd))
+		}
+		answer, err = servicetest.DoWithProof(near, servicetest.Bearer(s.SessionToken), kms.OpAssumeRole, q)
+	}
+}
+
 func TestMaterialExpiresWhileCutOff(t *testing.T) {
 	t.Run("imported", func(t *testing.T) { testExpiryWhileCutOff(t, func(any) {}) })
 	t.Run("merged", func(t *testing.T) {

@@ -105,7 +105,7 @@ var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level
 var Sites = &Feature{Name: "Sites", Level: fsm.FailoverLevel, Schemas: []string{"membership.Bound", "fsm.FailoverID"},
 	Fields: []string{"membership.Node.Site", "membership.Node.Vote", "membership.Node.LeftBehind",
 		"membership.Node.Fenced", "membership.retiredNode.Site", "membership.retiredNode.Fenced",
-		"membership.retiredNode.LeftBehind"},
+		"membership.retiredNode.LeftBehind", "auth.Session.NotAfter"},
 	Calls: []string{"site.list", "site.bound", "site.switchover", "site.await", "site.survey", "site.pledge",
 		"site.failover"}}
 

@@ -44,8 +44,14 @@ func (r *Request) useLeaseIfCutOff() bool {
 }
 
 // ValidUntil returns the time, in Unix ms, by which the credentials that the request issues must end. That is the end
-// of the lease if the node is cut off, because the caller's right to them may have been revoked. Otherwise it is 0.
-func (r *Request) ValidUntil() int64 { return r.validUntil }
+// of the lease if the node is cut off, because the caller's right to them may have been revoked. A session that
+// was issued so passes the limit on. Without a limit it returns 0.
+func (r *Request) ValidUntil() int64 {
+	if s := r.Principal.Session; s != nil && s.NotAfter != 0 && (r.validUntil == 0 || s.NotAfter < r.validUntil) {
+		return s.NotAfter
+	}
+	return r.validUntil
+}
 
 // ErrSessionEnds is the cause of a refusal that follows from the age of the caller's session alone.
 var ErrSessionEnds = errors.New("the session is at its end")

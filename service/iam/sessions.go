@@ -285,7 +285,7 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 
 // issueCredentials adds an access key and a lifetime to the session s, and encrypts s into a token. The session starts
 // now, or at the parameter earliest (Unix ms) if that is later. It lasts for the given number of seconds. If s.Expires
-// is already set, the session ends no later than that. At a node that is cut off, it ends no later than the lease.
+// is already set, the session ends no later than that. The same holds for Request.ValidUntil.
 func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (
 	*kms.SessionTokenAnswer, error) {
 	id, sec, err := auth.NewSessionKey(rand.Reader)
@@ -301,7 +301,11 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	}
 	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
 		if end = min(end, leaseEnd); end <= now {
-			return nil, kms.Errorf(kms.CodeNoLease, "This node is cut off, and its lease ends.").RetryIn(time.Second)
+			return nil, kms.Errorf(kms.CodeNoLease, "The session would outlast the lease of a node that was cut off.").
+				RetryIn(time.Second)
+		}
+		if level.Taken(r.View.State(), level.Sites) {
+			s.NotAfter = leaseEnd
 		}
 	}
 	if s.Expires = end; len(s.Parents) > 0 {
