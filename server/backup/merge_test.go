@@ -220,6 +220,22 @@ func TestDestroyedSecretStaysAway(t *testing.T) {
 	}
 }
 
+func TestSecretDestroyedAfterAFailoverStaysAway(t *testing.T) {
+	w := newWorld(t)
+	w.putSecret("kv/a", "leaked")
+	old := w.save()
+	failover := w.State().PutFailover(fsm.NextEpoch(w.Now(), 1, w.State().Epoch()))
+	o := w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{failover}})
+	if o[0].Status != fsm.Applied {
+		t.Fatalf("%+v", o)
+	}
+	w.Advance(day)
+	w.do(kms.OpDestroySecret, &kms.SecretRequest{Name: "kv/a"})
+	w.putSecret("kv/a", "new")
+	lists(t, w.merge(old).Left, "may have been destroyed")
+	w.secretIs("kv/a", "new")
+}
+
 // A secret that has the maximum number of versions, nearly all of them destroyed, still accepts the backup's newer
 // versions.
 func TestMergeOfAMuchWrittenSecret(t *testing.T) {
