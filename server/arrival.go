@@ -34,16 +34,9 @@ func (s gateSites) Arrivals(ctx context.Context, index uint64, enough int, wait 
 // startActivator starts the task with which the leader activates waiting key versions. It is no scheduled job, because
 // those first run a minute after an election, so that frequent elections would starve it.
 func (s *Server) startActivator() {
-	ctx, cancel := context.WithCancel(context.Background())
-	n, done := s.node, make(chan struct{})
-	go func() {
-		defer close(done)
-		for failing := false; ; {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.Next(activationInterval):
-			}
+	n := s.node
+	s.runInBackground("waiting key versions", func(ctx context.Context) {
+		for failing := false; tick.Wait(ctx, activationInterval); {
 			if view := n.catalog.View(); view == nil || !view.AnyWaiting() || !n.cluster.Status().Leader {
 				continue
 			}
@@ -53,8 +46,7 @@ func (s *Server) startActivator() {
 			}
 			failing = err != nil
 		}
-	}()
-	s.closeOnShutdown("waiting key versions", func() error { cancel(); <-done; return nil })
+	})
 }
 
 // countWaitingVersions counts the key versions that wait for other sites, those of a multi-Region key only once.

@@ -45,19 +45,11 @@ func (s *Server) openKeyStores(issuers oidc.Reach) (*keystore.Client, error) {
 		}
 		return all
 	})
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	s.closeOnShutdown("key stores", func() error { client.Close(); return nil })
+	s.runInBackground("checks of key stores", func(ctx context.Context) {
 		for tick.Wait(ctx, keyStoreCheckInterval) {
 			n.checkKeyStores(ctx, client)
 		}
-	}()
-	s.closeOnShutdown("key stores", func() error {
-		cancel()
-		<-done
-		client.Close()
-		return nil
 	})
 	return client, nil
 }
