@@ -36,7 +36,8 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.checkMetricsToken})
 	system.Mount(router)
 	if cfg.Console {
-		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
+		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition,
+			Regions: cfg.Regions, Operator: cfg.OperatorAccountID, Sites: s.node.Sites}).Mount(router)
 	}
 	operations := mountOperationDoors(router, d, cfg, hooks.Version, svc, s.node.isOwnHost)
 	s.node.limiters = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(),

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -84,6 +85,8 @@ type Config struct {
 	Partition string
 	Regions   []string // the regions served; the first is the default
 	Operator  string   // the operator account
+
+	Sites func(context.Context) *kms.SitesAnswer // describes the sites; may be nil
 }
 
 // Door serves the console. It is safe for concurrent use.

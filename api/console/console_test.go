@@ -60,6 +60,7 @@ type site struct {
 	handler http.Handler
 	cookies map[string]string
 	log     bytes.Buffer
+	sites   kms.SitesAnswer
 }
 
 func newSite(t testing.TB) *site {
@@ -71,7 +72,9 @@ func newSite(t testing.TB) *site {
 	s.account = s.must(kms.OpGetCallerIdentity, &kms.Empty{}).(*kms.CallerIdentityAnswer).Account
 	d := door.New(door.Config{Logger: log})
 	router := d.Router()
-	New(Config{Service: s.Service, Door: d, System: sys.New(sys.Config{Door: d}), Node: s.system, Partition: "aws", Regions: []string{"us-east-1"}, Operator: s.account}).Mount(router)
+	New(Config{Service: s.Service, Door: d, System: sys.New(sys.Config{Door: d}), Node: s.system, Partition: "aws",
+		Regions: []string{"us-east-1"}, Operator: s.account,
+		Sites: func(context.Context) *kms.SitesAnswer { return &s.sites }}).Mount(router)
 	s.door, s.handler = d, d.Handler(router)
 	return s
 }
@@ -234,6 +237,22 @@ func TestFormsChangeWhatTheySay(t *testing.T) {
 	}
 	if w := s.send(key+"/retire", "do=delete&days=7"); w.Code != 400 {
 		t.Errorf("a deletion that is not confirmed: %d", w.Code)
+	}
+}
+
+func TestRevocationNamesTheSitesThatLackIt(t *testing.T) {
+	s := newSite(t).signIn()
+	s.sites.Sites = []kms.Site{{Name: "a"}, {Name: "b", ServesUntil: new(kms.Time(86400_000))},
+		{Name: "c", Unfenced: []string{"c1"}}}
+	key := s.send("/ui/keys/new", "do=create").Header().Get("Location")
+	if has(s.send(key, ""), "old state") {
+		t.Error("creating a key counts as a revocation")
+	}
+	s.send(key+"/retire", "do=disable")
+	w := s.send(key, "")
+	if !has(w, "site b are away, and may honour the old state until 1970-01-02") || !has(w, "Site c was left") ||
+		has(w, "site a ") {
+		t.Error(w.Body)
 	}
 }
 

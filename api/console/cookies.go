@@ -70,6 +70,9 @@ type flashMessage struct {
 }
 
 func (v *visit) redirect(next string, n flashMessage) {
+	if late := v.describeLateSites(); late != "" {
+		n.Text, n.Bad = n.Text+late, true
+	}
 	n.Text = fmt.Sprintf("%.450s", n.Text)
 	// The commands for a long policy do not fit. The policy editor shows them anyway.
 	if len(pack(n)) > maxCookieBytes {

@@ -37,6 +37,7 @@ type visit struct {
 	template      string
 	redirectURL   string    // URL to redirect to instead of rendering the page
 	download      *download // file to send instead of the page
+	revoked       bool      // whether the visit has made a revocation
 }
 
 // download is a file for the browser to save.
@@ -104,6 +105,7 @@ func (v *visit) do(op *kms.Operation, request any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.revoked = v.revoked || op.Revokes
 	return result.Answer, nil
 }
 
@@ -151,6 +153,22 @@ func (v *visit) change(op *kms.Operation, request any, next, done string) error 
 	v.showEquivalent(op, request)
 	v.redirect(next, flashMessage{Text: done, Same: v.Same})
 	return nil
+}
+
+// describeLateSites returns a sentence for each site that the visit's revocation has not reached.
+func (v *visit) describeLateSites() (said string) {
+	if !v.revoked || v.door.Sites == nil {
+		return ""
+	}
+	for _, s := range v.door.Sites(v.q.Context()).Sites {
+		if len(s.Unfenced) > 0 {
+			said += " Site " + s.Name + " was left behind, and may honour the old state while it runs."
+		} else if s.ServesUntil != nil {
+			said += " Nodes at site " + s.Name + " are away, and may honour the old state until " +
+				s.ServesUntil.Format("2006-01-02 15:04 MST") + "."
+		}
+	}
+	return said
 }
 
 func errUnknownForm() error {
