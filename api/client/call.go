@@ -41,6 +41,7 @@ type target struct {
 	firstAddrOnly bool // use only the first address
 	retry         retryPolicy
 	bySite        bool // prefer the nodes of Config.Site
+	isChange      bool
 }
 
 func targetOf(rt wire.Route, request any) target {
@@ -67,7 +68,8 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	o := applyOptions(opts)
 	t := targetOf(rt, request)
 	t.bySite = rt.Operation != nil && !t.firstAddrOnly // The shares of an unseal must all reach the same node.
-	if rt.Operation != nil && rt.Operation.Mutates && o.idempotencyKey == "" {
+	t.isChange = rt.Operation != nil && rt.Operation.Mutates
+	if t.isChange && o.idempotencyKey == "" {
 		o.idempotencyKey = newIdempotencyKey()
 	}
 	send, err := c.prepare(rt, request, o)
@@ -215,7 +217,7 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
 			return c.combineErrors(failed)
 		}
-		if ranked && !c.ranking.sort(ctx, order[i%len(order):]) {
+		if ranked && !c.ranking.sort(ctx, order[i%len(order):], t.isChange) {
 			continue
 		}
 		n := order[i%len(order)]

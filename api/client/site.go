@@ -52,7 +52,7 @@ func newRanking(c *Client) *ranking {
 func (c *Client) PreferredAddrs(ctx context.Context) (addrs []string) {
 	order := c.nodesInTryOrder()
 	if c.ranking != nil {
-		c.ranking.sort(ctx, order)
+		c.ranking.sort(ctx, order, false)
 	}
 	for _, n := range order {
 		addrs = append(addrs, n.baseURL)
@@ -61,10 +61,16 @@ func (c *Client) PreferredAddrs(ctx context.Context) (addrs []string) {
 }
 
 // sort puts the best of the nodes first, and reports whether that node is worth an attempt. A silent node is not, while
-// any node serves: every refusal at a site that is cut off would wait for the time-outs of the lost site.
-func (r *ranking) sort(ctx context.Context, nodes []*node) (worthwhile bool) {
+// any node serves: every refusal at a site that is cut off would wait for the time-outs of the lost site. For a
+// change, being near does not help a node that is cut off.
+func (r *ranking) sort(ctx context.Context, nodes []*node, isChange bool) (worthwhile bool) {
 	for {
 		ranks, wait, changed := r.current()
+		for i := range ranks {
+			if isChange && ranks[i] == rankNearCutOff {
+				ranks[i] = rankFarCutOff
+			}
+		}
 		slices.SortStableFunc(nodes, func(a, b *node) int { return cmp.Compare(ranks[a.index], ranks[b.index]) })
 		best := ranks[nodes[0].index]
 		if best <= rankNearCutOff || wait <= 0 || !slices.Contains(ranks, rankUnknown) || ctx.Err() != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // twoSites is a transport to the nodes a1, a2, b1 and b2, in simulated time. Site a responds sooner, so that only its
@@ -99,6 +100,9 @@ func TestLeavesItsSiteAndComesBack(t *testing.T) {
 		s.decryptsAt("b1")
 		if _, err := s.ListKeys(t.Context(), &kms.ListRequest{}); err != nil {
 			t.Errorf("what needs the leader does not go to its site: %v", err)
+		}
+		if _, err := s.MergeSnapshot(t.Context(), &ceremony.MergeSnapshotRequest{}); err != nil {
+			t.Errorf("a change that is sent only once goes to a node that is cut off: %v", err)
 		}
 		s.decryptsAt("b1")
 		s.set("well", "b2")
