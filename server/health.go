@@ -23,7 +23,7 @@ func (n *node) health(st cluster.Status) sys.Health {
 		LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()),
 		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(), AutoUnsealStopped: n.autoUnsealer.Stopped(),
 		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.cutOffWarning(), n.onHoldWarning(),
-			n.watch.text()},
+			n.peersWarning(), n.watch.text()},
 			func(s string) bool { return s == "" }), "; ")}
 	// The cluster has not formed yet, so report why it is waiting.
 	if !h.Initialized && h.Warning == "" && st.LeaderName == "" {

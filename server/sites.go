@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -68,6 +69,16 @@ func (n *node) cutOffWarning() string {
 		rest = roughDuration(left)
 	}
 	return fmt.Sprintf("this node is cut off from the leader: it serves for %s more, unless it is restarted", rest)
+}
+
+// peersWarning returns a warning if this node could not join again after a failover, and otherwise "".
+func (n *node) peersWarning() string {
+	far := n.cluster.UnlistedPeers()
+	if len(far) == 0 {
+		return ""
+	}
+	return "the setting peers names no node of another site, which this node needs to join again after a failover: " +
+		"add " + strings.Join(far, ", ") + " before its next start"
 }
 
 // awayMembers returns the nodes of other sites that the leader does not reach. A query counts them as silent without

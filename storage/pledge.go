@@ -16,6 +16,13 @@ func (d *Dir) Pledge(epoch uint64) error {
 	return d.saveEpochs(next)
 }
 
+// LatestPledge returns the highest epoch that is pledged, or 0.
+func (d *Dir) LatestPledge() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Max(d.epochs.Pledged[:])
+}
+
 // DropPledges withdraws all pledges.
 func (d *Dir) DropPledges() error {
 	d.mu.Lock()

@@ -40,6 +40,9 @@ type (
 		Epoch      uint64    `json:"epoch,omitzero"` // the epoch that the failover began
 		// Warnings names the nodes that respond but cannot take part, and says if votes are still missing.
 		Warnings []string `json:"warnings,omitempty"`
+		// LeftBehindAddrs lists the API addresses of the members that do not take part. A caller that reaches one of
+		// them can find out whether it is only cut off.
+		LeftBehindAddrs []string `json:"left_behind_addrs,omitempty"`
 	}
 )
 

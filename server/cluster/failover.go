@@ -39,6 +39,7 @@ type FailoverAnswer struct {
 	CompleteAt                            time.Time
 	Epoch                                 uint64
 	Warnings                              []string
+	LeftBehindAddrs                       []string
 }
 
 // pledgeRequest asks a survivor to take part in a failover, provided that it is still as the survey found it.
@@ -158,6 +159,9 @@ func describeFailover(site string, survivors []surveyReport, records map[string]
 		}
 	}
 	for _, name := range sortedUnique(a.LeftBehind) {
+		if addr := records[name].APIAddr; addr != "" {
+			a.LeftBehindAddrs = append(a.LeftBehindAddrs, addr)
+		}
 		if records[name].Site == site {
 			a.Warnings = append(a.Warnings, name+" is at site "+site+" too; without it the site has one copy less")
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -254,5 +255,75 @@ func TestChangeThatAFailoverLostIsNotAcknowledged(t *testing.T) {
 		}
 		c.mustFailOver("node5", "b")
 		wantKind(c.t, <-result, rpc.KindOutcomeUnknown)
+	})
+}
+
+// A node that the others reject hears no leader, although there is one.
+func TestRejectedNodeDoesNotTakeOver(t *testing.T) {
+	for name, estrange := range map[string]func(*simCluster){
+		"it has a new key": func(c *simCluster) { c.kill("node4"); c.nodes["node4"].recertify() },
+		"it was replaced": func(c *simCluster) {
+			id := c.nodes["node4"].r.nodeID
+			c.swap(".old", "", "node4")
+			c.run()
+			c.until("it is replaced", func() bool {
+				record, _, _ := membership.Find(c.leader().opened.f.View(), "node4")
+				return record.IsRetired(id)
+			})
+			c.swap(".new", ".old", "node4")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoSites(t, func(c *simCluster) {
+				estrange(c)
+				c.run()
+				_, err := c.failover("node4", FailoverRequest{Site: "b"})
+				wantKind(c.t, err, rpc.KindRefused)
+			})
+		})
+	}
+}
+
+// A node whose clock is ahead enters its epoch and dies. If that epoch were the later one, the node would shut the
+// others out when it returns.
+func TestRepeatedFailoverOutranksTheAbandonedOne(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.kill("node1", "node2", "node3", "node4")
+		c.pass(time.Minute)
+		abandoned := fsm.NextEpoch(time.Now().Add(time.Hour).UnixMilli(), 1, fsm.FirstEpoch)
+		if err := c.nodes["node6"].data.Pledge(abandoned); err != nil {
+			c.t.Fatal(err)
+		}
+		if a := c.mustFailOver("node5", "b"); a.Epoch <= abandoned {
+			c.t.Errorf("epoch %d follows %d", a.Epoch, abandoned)
+		}
+	})
+}
+
+func TestWaitAllOfASiteThatIsLeftBehindDoesNotSucceed(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.part(siteA, siteB)
+		old, result := c.leader(), make(chan []string, 1)
+		index := old.put("revoked").Index
+		go func() {
+			awaiting, _ := old.r.AwaitAll(c.t.Context(), index)
+			result <- awaiting
+		}()
+		c.mustFailOver("node4", "b")
+		c.heal()
+		c.until("it knows", func() bool { return old.r.CheckQuarantine() != nil })
+		c.pass(25 * time.Hour)
+		if got := <-result; !slices.Equal(got, siteB) {
+			c.t.Errorf("wait=all awaits %q", got)
+		}
+	})
+}
+
+func TestEmptiedVotersAreAnsweredWithAFailover(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.swap(".old", "", siteA...)
+		c.run()
+		c.until("the advice", func() bool { return strings.Contains(c.nodes["node4"].r.Status().Advice, "failover") })
+		c.mustFailOver("node4", "b")
 	})
 }

@@ -239,7 +239,7 @@ func TestLack(t *testing.T) {
 		{"two empty", sound("1"), map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := explainAwaitedVoters(voters, "1", tt.own, tt.peers)
+			got := explainAwaitedVoters(voters, "1", tt.own, tt.peers, false)
 			if (got == "") != (tt.says == "") || !strings.Contains(got, tt.says) {
 				t.Fatalf("it says %q", got)
 			}

@@ -193,6 +193,9 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if next.Replica == old.Replica && (!old.Removed || old.Vote == membership.VoteTaken) {
 		next.Vote = old.Vote
 	}
+	if (old.NodeID == "" || old.Removed) && !next.Replica && membership.VotesAreElsewhere(v, next.Site) {
+		next.Vote = membership.VoteTaken
+	}
 	return next, nil
 }
 

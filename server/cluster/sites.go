@@ -70,6 +70,16 @@ func (n *Node) HasSites() bool {
 	return false
 }
 
+// UnlistedPeers returns the nodes of other sites if the configured peers name none of them. This site's nodes would
+// then form a new cluster when they are started empty after a failover.
+func (n *Node) UnlistedPeers() []string {
+	far := membership.AtOtherSites(n.memberCache.All(n.fsm.View()), n.name)
+	if n.id.cfg.Site == "" || slices.ContainsFunc(far, n.id.isExpectedPeer) {
+		return nil
+	}
+	return far
+}
+
 // Sites asks the leader to describe the sites. If no leader responds, it returns SitesSeen.
 func (n *Node) Sites(ctx context.Context) *Sites {
 	if n.HasSites() && (n.stateIsRecent() || n.raft.LeaderName() != "") {

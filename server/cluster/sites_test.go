@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -177,5 +178,26 @@ func TestNodeJoinsWhileASiteIsAway(t *testing.T) {
 		c.swap(".old", "", "node3")
 		c.run()
 		c.until("it has joined", func() bool { return c.nodes["node3"].r.Lease() == nil })
+	})
+}
+
+func TestNewNodeDoesNotSplitTheVotes(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		wantVote := func(site string, want bool) {
+			c.t.Helper()
+			n := c.leader().r
+			got, err := n.admit(n.leadership.Load(), membership.Node{Name: "new", Allowed: true}, true,
+				membership.Node{Name: "new", NodeID: "new", Site: site}, n.LogNow())
+			if err != nil || got.Voteless() == want {
+				c.t.Errorf("a new node at site %s: %+v, %v", site, got, err)
+			}
+		}
+		wantVote("c", true)
+		if _, err := c.leader().r.Switchover(c.t.Context(), "b"); err != nil {
+			c.t.Fatal(err)
+		}
+		c.waitVotes(siteB...)
+		wantVote("a", false)
+		wantVote("b", true)
 	})
 }

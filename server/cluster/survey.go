@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,7 @@ type surveyReport struct {
 	Silence time.Duration      `cbor:"5,keyasint"` // time since it heard a leader
 	Log     consensus.Position `cbor:"6,keyasint"`
 	Began   uint64             `cbor:"7,keyasint"` // the epoch of its log
-	Epoch   uint64             `cbor:"8,keyasint"` // the epoch of its state
+	Epoch   uint64             `cbor:"8,keyasint"` // the latest epoch of its state and its pledges
 	Servers []raft.Server      `cbor:"9,keyasint"`
 	Unfit   string             `cbor:"10,keyasint"` // why it cannot take part, or ""
 	Doubt   consensus.Doubt    `cbor:"11,keyasint"`
@@ -34,6 +35,8 @@ type surveyReport struct {
 	CompleteAt int64  `cbor:"13,keyasint"`
 	SealConfig []byte `cbor:"14,keyasint"` // the body of the seal configuration; only members are sent it
 	Replaying  bool   `cbor:"15,keyasint"` // it is still reading its log, and has to be asked again
+
+	rejection string // why the node does not talk to this one, or ""; set by the caller
 }
 
 func (r surveyReport) is(s raft.Server) bool {
@@ -60,7 +63,8 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 		return r
 	}
 	r.Began, _ = n.id.cfg.Dir.Epochs()
-	r.Epoch, r.CompleteAt, r.SealConfig = v.Epoch(), v.LogTime(), sealConfigOf(v)
+	r.Epoch = max(v.Epoch(), n.id.cfg.Dir.LatestPledge()) // A node that is down may have entered a pledged epoch.
+	r.CompleteAt, r.SealConfig = v.LogTime(), sealConfigOf(v)
 	if n.lease.confirmedAt.Load() != 0 {
 		r.CompleteAt = n.Clock() - n.lag().Milliseconds()
 	}
@@ -121,6 +125,9 @@ func (n *Node) survey(ctx context.Context, v *fsm.View) []surveyReport {
 	all := forEach(sortedUnique(names), func(name string) surveyReport {
 		r, err := callOrRun(ctx, n, name, methodSurvey, empty{},
 			func(ctx context.Context, _ empty) (surveyReport, error) { return n.surveyReport(ctx), nil })
+		if e, ok := errors.AsType[*transport.RefusedError](err); ok && e.Remote && rpc.KindOf(e) == rpc.KindRefused {
+			return surveyReport{Name: name, rejection: e.Message}
+		}
 		if err == nil {
 			r.Name = name
 		}
@@ -134,13 +141,18 @@ func (n *Node) survey(ctx context.Context, v *fsm.View) []surveyReport {
 }
 
 // surveyUntilQuiet repeats the survey until no node has heard a leader for Timing.Contact, which outlasts an election.
-// If a node hears a leader meanwhile, it returns the last reports and a KindRefused error.
+// If a node hears a leader meanwhile, it returns the last reports and a KindRefused error. So it does if a node rejects
+// this one, because nodes judge a peer's membership only while they have a leader.
 func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyReport, error) {
 	for began := time.Now(); ; {
 		waited := time.Since(began)
 		all := n.survey(ctx, v)
 		quiet := !slices.ContainsFunc(all, func(r surveyReport) bool { return r.Replaying })
 		for _, r := range all {
+			if r.rejection != "" {
+				return all, rpc.Errorf(rpc.KindRefused, "node %s is running, and rejects node %s (%s); "+
+					"no site takes over beside it: see 'lockstep status' at %[1]s", r.Name, n.name, r.rejection)
+			}
 			if n.isQuiet(r.Silence) {
 				continue
 			}

@@ -155,7 +155,7 @@ func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error)
 }
 
 // awaitHolder returns true once h has loaded index, is sealed, or is past its lease. It returns false if ctx ends
-// first.
+// first, or if this node learns that it was left behind: h then renews its lease in a history that may lack the change.
 func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder, index uint64) bool {
 	excused := func() bool { return n.method == methodAwaitPresent && n.isAbsent(g, h) }
 	if excused() {
@@ -170,6 +170,9 @@ func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder
 		}
 	}()
 	for {
+		if began, latest := n.id.cfg.Dir.Epochs(); latest > began {
+			return false
+		}
 		left := h.leaseEnd - n.clock.Boot()
 		if left <= 0 || excused() {
 			return true

@@ -29,6 +29,14 @@ type State struct {
 // Keys returns the number of keys.
 func (k State) Keys() int { return k.view.Count(fsm.KindKey) }
 
+// AtOtherSites returns the names of the nodes that have another site than the named node.
+func (k State) AtOtherSites(name string) []string {
+	return membership.AtOtherSites(membership.All(k.view), name)
+}
+
+// FailedOver reports whether a failover began the epoch of the log.
+func (k State) FailedOver() bool { return k.view.FailedOver() }
+
 // ReadState reads the state of a stopped node. It changes nothing, and refuses a damaged directory.
 func ReadState(dir string) (State, error) {
 	var failed error

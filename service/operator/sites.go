@@ -56,7 +56,8 @@ func checkSitesPresent(r *gate.Request) error {
 		return nil
 	}
 	for _, s := range r.Cluster.Sites(r.Ctx).Sites {
-		if len(s.Nodes) > 0 && s.Voters == 0 && s.Away {
+		unheard := s.BehindEntries < 0 // A new leader counts no site as away at first.
+		if len(s.Nodes) > 0 && s.Voters == 0 && (s.Away || unheard) {
 			return kms.Errorf(kms.CodeConflict, "Site %s is away, and could not take over with the new shares. "+
 				"Nothing was changed: finish when it is back, or remove its nodes if they are gone for good.", s.Name)
 		}

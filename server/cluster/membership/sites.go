@@ -116,6 +116,32 @@ func moveVotes(v *fsm.View, voters []string, also func(*Node)) (writes []fsm.Wri
 	return writes
 }
 
+// VotesAreElsewhere reports whether a switchover or failover has moved the votes, and the site has none. New nodes
+// there join as standbys. As voters they would split the votes, and then any cut would stop all changes.
+func VotesAreElsewhere(v *fsm.View, site string) (moved bool) {
+	for _, n := range All(v) {
+		if n.NodeID == "" || n.Removed || n.LeftBehind || n.Voteless() {
+			continue
+		}
+		if n.Site == site {
+			return false
+		}
+		moved = moved || n.Vote == VoteGiven
+	}
+	return moved && site != ""
+}
+
+// AtOtherSites returns the sorted names of the nodes that have another site than the named node.
+func AtOtherSites(records map[string]Node, name string) (names []string) {
+	for _, n := range records {
+		if n.Site != "" && n.Site != records[name].Site && !n.Removed {
+			names = append(names, n.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Fence records that the former member with the given id, which had this name, has stopped serving. It returns false if
 // there is no such node.
 func (n *Node) Fence(id string) bool {
