@@ -28,6 +28,7 @@ func startTwoSites(t *testing.T, processes bool) (r *rekeying, a, b []*testclust
 	file := filepath.Join(t.TempDir(), "unseal.key")
 	r = &rekeying{t: t, c: testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: processes,
 		Config: func(i int, c *server.Config) {
+			c.Raft.ElectionTimeout = time.Second // This default of sites is chosen before the site is set here.
 			if c.Site, c.AutoUnseal = "a", "file:"+file; i >= 3 {
 				c.Site, c.Replica = "b", true
 			}
@@ -42,7 +43,7 @@ func waitSites(c *testcluster.Cluster, at *testcluster.Node, ok func(a, b kms.Si
 	c.TB.Helper()
 	c.Eventually(time.Minute, "the sites", func(ctx context.Context) error {
 		seen, err := at.Client().ListSites(ctx)
-		if err == nil && (len(seen.Sites) != 2 || !ok(seen.Sites[0], seen.Sites[1])) {
+		if err == nil && (seen.Leader == "" || len(seen.Sites) != 2 || !ok(seen.Sites[0], seen.Sites[1])) {
 			err = fmt.Errorf("%+v", seen)
 		}
 		return err
@@ -110,7 +111,7 @@ func TestSitesByThePage(t *testing.T) {
 			c.Net.Cut(near, far)
 		}
 	}
-	r.mustRefuse(takeOver[0]+" --yes", c.Shares, "only cut off")
+	r.mustRefuse(takeOver[0]+" --yes --addr "+b[0].APIAddr, c.Shares, "only cut off")
 	var next struct{ Shares []string }
 	rekey := "lockstep operator rekey --shares 2 --threshold 2 --shares-only -o json"
 	check(t, json.Unmarshal([]byte(r.mustRun(rekey, c.Shares)), &next))
@@ -120,16 +121,18 @@ func TestSitesByThePage(t *testing.T) {
 	check(t, a[2].Stop())
 	a[2].Start()
 	a[2].WaitServing() // It unseals itself, although half of the members are away.
-	late := createKey(t, a[0].Client(), "only site a has it")
+	late := createKey(t, c.ClientOf(a[0]), "only site a has it")
 	lost, err := a[0].Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: late, Plaintext: []byte("late")})
 	check(t, err)
 	for _, n := range a {
 		check(t, n.Stop())
 	}
+	r.mustRefuse("lockstep operator recover --data-dir "+a[0].DataDir(), nil, "site failover")
 	r.mustRefuse(takeOver[0]+" --yes", c.Shares[:2], "2 of the 3")
 	r.mustRefuse(takeOver[0], c.Shares, "add --yes")
 	run(takeOver[0] + " --yes")
-	createKey(t, b[0].Client(), "changes are possible")
+	waitSites(c, b[0], func(_, b kms.Site) bool { return b.Voters == 3 && b.Up == 3 })
+	createKey(t, c.ClientOf(b[0]), "changes are possible")
 	if h, err := b[0].Client().Health(ctx); err != nil || !strings.Contains(h.Warning, "held (1)") {
 		t.Errorf("the deletion is not held: %+v, %v", h, err)
 	}
@@ -189,5 +192,20 @@ func TestFailoverOfSealedProcesses(t *testing.T) {
 	for _, n := range b {
 		n.WaitServing()
 		check(t, roundTrip(background(t), key, n.Client(), n.Client()))
+	}
+}
+
+func TestPeersWithoutTheOtherSiteAreReported(t *testing.T) {
+	t.Parallel()
+	_, a, _ := startTwoSites(t, false)
+	check(t, a[0].Stop())
+	a[0].Config.Peers = a[0].Config.Peers[:3]
+	a[0].Start()
+	a[0].WaitServing()
+	for i, n := range a {
+		h, err := n.Client().Health(background(t))
+		if err != nil || strings.Contains(h.Warning, "setting peers") != (i == 0) {
+			t.Errorf("%s says %+v, %v", n.Name, h, err)
+		}
 	}
 }

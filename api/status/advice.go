@@ -31,6 +31,9 @@ var Advice = map[string]string{
 		"a restarted node does not serve until it hears a leader",
 	"site_no_leader": "if only the link is down, wait for it. If the site with the votes is lost, make sure that it " +
 		"stays off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
+	"site_leaders": "ask again in a moment. If it lasts, one site has taken over while the other still runs. " +
+		"Ask each leader alone: 'lockstep operator site status'. Stop the nodes that were left behind, and keep " +
+		"their data directories. Repeat the revocations that were made there",
 	"site_away":   "bring the link or its nodes back, and it catches up. Revocations do not reach it meanwhile",
 	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
 	"unfenced": "keep these nodes off and clients away, because revocations do not bind there. This ends when they " +

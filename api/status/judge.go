@@ -83,6 +83,9 @@ func (r *Report) Judge(now time.Time) {
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
 	if len(leaders) > 1 {
 		r.Warn("leaders", "more than one node says that it leads: %s", r.Leader)
+		if r.spansSites() {
+			r.replaceLastAdvice("site_leaders")
+		}
 	}
 	if len(versions) > 1 {
 		r.Warn("versions", "the nodes have different versions: %s", strings.Join(slices.Sorted(maps.Keys(versions)), ", "))

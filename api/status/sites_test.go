@@ -42,6 +42,8 @@ func TestFindingsAboutSites(t *testing.T) {
 			"no_lease no_leader", "operator recover"},
 		"unfenced": {nodes{leader, nil}, with(kms.Site{LeftBehind: y, Unfenced: y}),
 			"unreachable unfenced left_behind", "operator remove"},
+		"two clusters": {nodes{leader, {Name: "y", Site: "b", Initialized: true, Leader: true}}, nil,
+			"leaders", "has taken over"},
 		"returned":        {nodes{leader, old}, with(kms.Site{LeftBehind: y}), "left_behind", "snapshot merge"},
 		"at the old site": {nodes{old}, nil, "quarantined", "snapshot merge"},
 		"unfinished": {nodes{leader}, &kms.SitesAnswer{Unplaced: y, Switching: true},

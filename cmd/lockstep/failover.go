@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -75,7 +76,7 @@ func (f *failoverCommand) run(ctx context.Context, shares []string) error {
 		return err
 	}
 	if plan.Refusal == "" {
-		plan.Refusal = f.leaderInSight(ctx)
+		plan.Refusal = f.leaderInSight(ctx, plan)
 	}
 	if f.drill {
 		return f.Print(plan, func(w io.Writer) { f.printDrill(w, plan) })
@@ -83,7 +84,7 @@ func (f *failoverCommand) run(ctx context.Context, shares []string) error {
 	if plan.Refusal != "" {
 		return errors.New(plan.Refusal)
 	}
-	if err := f.confirm(plan); err != nil {
+	if err := f.confirm(ctx, plan); err != nil {
 		return err
 	}
 	q.Drill, q.Survivors = false, plan.Survivors
@@ -103,10 +104,9 @@ type probedNode struct {
 }
 
 // probe returns the nodes that respond, the furthest first. It asks all at once, because a lost site may hang.
-func (f *failoverCommand) probe(ctx context.Context) ([]probedNode, error) {
+func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNode, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	addrs := f.Addrs()
 	nodes, errs := make([]probedNode, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -128,7 +128,7 @@ func (f *failoverCommand) probe(ctx context.Context) ([]probedNode, error) {
 
 // connectToSurvivor prefers a sound node of the site. Any other node can still say why a failover is not possible.
 func (f *failoverCommand) connectToSurvivor(ctx context.Context) (*client.Client, error) {
-	nodes, err := f.probe(ctx)
+	nodes, err := f.probe(ctx, f.Addrs())
 	if err != nil {
 		return nil, err
 	}
@@ -140,16 +140,29 @@ func (f *failoverCommand) connectToSurvivor(ctx context.Context) (*client.Client
 }
 
 // leaderInSight returns a refusal if this machine reaches a node that has a leader, although the survivors reach none.
-func (f *failoverCommand) leaderInSight(ctx context.Context) string {
-	nodes, _ := f.probe(ctx) // If no node responds, the failover itself fails.
-	for _, n := range nodes {
-		if n.LeaderName != "" {
-			return fmt.Sprintf("this machine reaches %s, whose leader is %s, so site %s is only cut off; "+
-				"wait for the link, or stop the nodes of the other site first", n.Name, n.LeaderName, f.site)
+// If nodes that would be left behind respond without a leader, it gives them the time for an election.
+func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.FailoverAnswer) string {
+	const electionTime = 4 * time.Second
+	addrs := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Addrs(), plan.LeftBehindAddrs))))
+	for began := time.Now(); ; {
+		nodes, _ := f.probe(ctx, addrs) // If no node responds, the failover itself fails.
+		mayElect := false
+		for _, n := range nodes {
+			if n.LeaderName != "" {
+				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so site %s is only cut off; "+
+					"wait for the link, or stop the nodes of the other site first", n.Name, n.LeaderName, f.site)
+			}
+			mayElect = mayElect || slices.Contains(plan.LeftBehind, n.Name)
+		}
+		if !mayElect || time.Since(began) > electionTime || !tick.Wait(ctx, 200*time.Millisecond) {
+			return ""
 		}
 	}
-	return ""
 }
+
+// unfitShare lists the errors after which a holder may type another share.
+var unfitShare = []kms.Code{kms.CodeInvalidShare, kms.CodeShareOtherCluster, kms.CodeShareSuperseded,
+	kms.CodeShareWrong}
 
 // readThreshold returns the key shares, or the ticket that stands for them.
 func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, args []string) (
@@ -166,12 +179,14 @@ func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, a
 			fmt.Fprintf(f.Err, "%d of %d. ", len(all)+1, need)
 		}
 		given, err := f.readShares(nil)
-		if err != nil {
+		if errors.Is(err, errNoShare) && len(all) > 0 {
+			continue
+		} else if err != nil {
 			return nil, err
 		}
 		q.KeyShares, q.Preview = given, true
 		switch seen, err := c.CollectKeyShares(ctx, q); {
-		case kms.CodeOf(err) == kms.CodeInvalidShare:
+		case slices.Contains(unfitShare, kms.CodeOf(err)):
 			fmt.Fprintln(f.Err, cli.OneLine(err))
 		case err != nil:
 			return nil, err
@@ -184,7 +199,7 @@ func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, a
 	return all, nil
 }
 
-func (f *failoverCommand) confirm(plan *ceremony.FailoverAnswer) error {
+func (f *failoverCommand) confirm(ctx context.Context, plan *ceremony.FailoverAnswer) error {
 	if f.yes {
 		return nil
 	}
@@ -195,10 +210,13 @@ func (f *failoverCommand) confirm(plan *ceremony.FailoverAnswer) error {
 		return errors.New("nothing was changed: make sure that the nodes left behind are down, and add --yes")
 	}
 	typed, err := f.Ask("\nMake sure that the nodes left behind are down.\nType " + f.site + " to take over: ")
-	if err == nil && typed != f.site {
-		err = errors.New("nothing was changed")
+	if err != nil || typed != f.site {
+		return cmp.Or(err, errors.New("nothing was changed"))
 	}
-	return err
+	if refusal := f.leaderInSight(ctx, plan); refusal != "" { // The other site may have come back during the question.
+		return errors.New(refusal)
+	}
+	return nil
 }
 
 func printFailover(w io.Writer, a *ceremony.FailoverAnswer) {

@@ -197,6 +197,10 @@ func (a commands) replaceMember(ctx context.Context, old, next string) error {
 	// only has to be healthy and unsealed.
 	replica := hasMember(answer, old, func(m kms.Member) bool { return (m.Replica || m.Standby) && !m.Voter })
 	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
+		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Standby && !m.Replica }) {
+			return fmt.Errorf("%s is a standby, so %s stays. To give it a vote, run "+
+				"'lockstep operator promote %[1]s', then repeat this", next, old)
+		}
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica && m.Site != "" }) {
 			return fmt.Errorf("%s is a replica, so %s stays. If both are at one site, run "+
 				"'lockstep operator demote %[2]s' and 'lockstep operator site switchover SITE', then repeat this",
@@ -265,7 +269,13 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		if err != nil { // A caller that may remove members might not be allowed to list them.
 			return ""
 		}
-		return status.FaultTolerance(answer.Members, without).String() + "\n"
+		said := status.FaultTolerance(answer.Members, without).String() + "\n"
+		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy && m.Site != "" }
+		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
+			said += "Do not remove a node that is only cut off: it goes on serving, and if its\n" +
+				"site takes over, two clusters remain.\n"
+		}
+		return said
 	}
 	if !yes && a.CanAsk() {
 		without := tolerance(name)

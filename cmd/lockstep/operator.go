@@ -212,6 +212,8 @@ func (a commands) readShares(args []string) ([]kms.SensitiveString, error) {
 	return parseShares(string(shares))
 }
 
+var errNoShare = cli.UsageErrorf("no share was given")
+
 func parseShares(given string) (all []kms.SensitiveString, err error) {
 	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
 		return nil, errors.New("this share is still encrypted: 'age --decrypt --identity KEY FILE' prints it")
@@ -220,7 +222,7 @@ func parseShares(given string) (all []kms.SensitiveString, err error) {
 		all = append(all, kms.SensitiveString(share))
 	}
 	if len(all) == 0 {
-		return nil, cli.UsageErrorf("no share was given")
+		return nil, errNoShare
 	}
 	return all, nil
 }
@@ -271,6 +273,9 @@ func (a commands) operatorSeal() *cobra.Command {
 		Long:    "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nOnly key shares unseal it again, also after a restart.",
 		Example: "  lockstep operator seal --addr https://node2:8200\n  lockstep operator seal --cluster",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("site") {
+				return cli.UsageErrorf("--site does not choose what is sealed: name one node at a time with --addr")
+			}
 			c, err := a.Connect()
 			if err != nil {
 				return err

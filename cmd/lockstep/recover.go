@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +30,9 @@ type recoverAnswer struct {
 	// LeftBehind is the time of a later restore or recovery that this node missed. It is nil if the node knows of none.
 	LeftBehind *time.Time `json:"left_behind,omitempty"`
 	Recovered  bool       `json:"recovered"`
+	OtherSites []string   `json:"nodes_at_other_sites,omitempty"`
+
+	failedOver bool // whether a failover began the epoch
 }
 
 // comparedAnswer is the JSON output of the recover command for several data directories.
@@ -44,7 +48,8 @@ func (a commands) operatorRecover() *cobra.Command {
 		Use: "recover --data-dir DIR", Short: "Make a stopped node's data directory a cluster of one, when the majority is lost", Args: cobra.NoArgs,
 		Long: `Turns a stopped node's data directory into a cluster of one, with all the keys it contains. Use this only when
 a majority of the nodes have permanently lost their disks. If a majority of the data directories still exist,
-put them back instead, and nothing is lost.
+put them back instead, and nothing is lost. If another site has survived, keep it running and use
+'lockstep operator site failover'.
 
   1. Stop all nodes. Move every data directory away and keep it: none is to be deleted, whatever it holds.
   2. Look for the one with the latest state: --dry-run names it when it is given all of them. 'lockstep
@@ -53,8 +58,8 @@ put them back instead, and nothing is lost.
   4. Start the other nodes with empty directories: they join as new. With its old directory a node says
      that it was left behind, and serves nothing.
 
-What only the lost nodes had acknowledged is lost. A recovered node does not start while others of its
-cluster have a leader: then no majority was lost.
+What only the lost nodes had acknowledged is lost. A recovered node does not start while it reaches others of
+its cluster that have a leader: then no majority was lost.
 
 Deletions of keys that are pending in the directory are held, since they may
 have been cancelled later. Cancel them again or let them go on with 'lockstep
@@ -117,6 +122,7 @@ func inspectDataDir(dir string) (recoverAnswer, error) {
 	r := recoverAnswer{Dir: dir, Name: found.Name, Epoch: found.Epoch, Term: found.Term, Last: kept.Last,
 		Heard:   max(kept.Last, found.HighestApplied),
 		Changed: kept.Changed(), Keys: kept.Keys(), Without: append([]string{}, found.OtherVoters...)}
+	r.OtherSites, r.failedOver = kept.AtOtherSites(found.Name), kept.FailedOver()
 	if found.LatestEpoch > found.Epoch {
 		since := offline.EpochTime(found.LatestEpoch)
 		r.LeftBehind = &since
@@ -134,8 +140,11 @@ func (r recoverAnswer) describeLoss() string {
 
 // isLater reports whether r has a later state than s. Within one epoch, the logs are compared as in a Raft election.
 // A restore or recovery starts a new epoch, and logs of different epochs can be compared only by the time of their
-// last change.
+// last change. A failover, however, supersedes the site that it left behind, even if that site kept running.
 func (r recoverAnswer) isLater(s recoverAnswer) bool {
+	if r.failedOver && r.Epoch > s.Epoch || s.failedOver && s.Epoch > r.Epoch {
+		return r.Epoch > s.Epoch
+	}
 	if r.Epoch != s.Epoch {
 		return r.Changed.After(s.Changed)
 	}
@@ -164,11 +173,25 @@ func (a commands) printLatest(dirs []string) error {
 		}
 		cli.Row(w, "")
 		cli.Row(w, "LATEST", all.Latest)
+		if slices.ContainsFunc(all.Directories, func(r recoverAnswer) bool {
+			return r.Epoch != all.Directories[best].Epoch
+		}) {
+			cli.Row(w, "WARNING", "each epoch may have keys that the others lack: keep and merge them")
+		}
 	})
 }
 
 // confirmRecovery asks the user to confirm by typing the node's name. It does not ask with --yes or without a terminal.
+// A cluster with several sites is never recovered unconfirmed, because the others may be well behind a failed link.
 func (a commands) confirmRecovery(r recoverAnswer, yes bool) error {
+	if len(r.OtherSites) > 0 && !yes {
+		fmt.Fprintf(a.Err, "Nodes at other sites: %s\n"+
+			"If they are only cut off, a recovery shuts them down when the link is back.\n"+
+			"If any site still runs, see 'lockstep operator site failover --help'.\n", strings.Join(r.OtherSites, ", "))
+		if !a.CanAsk() {
+			return errors.New("nothing was changed: make sure that all nodes are down, and add --yes")
+		}
+	}
 	if yes || !a.CanAsk() {
 		return nil
 	}

@@ -109,7 +109,9 @@ func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString,
 			fmt.Fprintf(a.Err, "%d of %d. ", len(all)+1, need)
 		}
 		given, err := a.readShares(nil)
-		if err != nil {
+		if errors.Is(err, errNoShare) && len(all) > 0 { // A stray Enter must not discard the shares typed so far.
+			continue
+		} else if err != nil {
 			return nil, err
 		}
 		for _, share := range given {

@@ -134,9 +134,9 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		done := a.printIfSlow("The cluster is verifying every record of the backup.")
 		answer, err = c.RestoreSnapshot(ctx, r, wait...)
 		done()
-		if err == nil && answer.Restored && len(meta.Awaiting) > 0 {
+		if err == nil && answer.Restored && meta.Awaiting != nil {
 			fmt.Fprintf(a.Err, "These nodes may serve the former state until they are back, or their bound ends: %s\n",
-				cli.Cell(strings.Join(meta.Awaiting, ", ")))
+				cli.Cell(cmp.Or(strings.Join(meta.Awaiting, ", "), "any that is not sealed")))
 		}
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err

@@ -58,6 +58,29 @@ func TestSiteCommands(t *testing.T) {
 	}
 }
 
+func TestSlipsWithSitesAreRefused(t *testing.T) {
+	for args, want := range map[string]string{
+		"seal --site b":           "--addr",
+		"seal --site b --cluster": "--addr",
+		"replace x y --within 5s": "operator promote y",
+	} {
+		n := &node{members: &kms.MembersAnswer{Members: []kms.Member{
+			{Name: "x", Site: "b", Voter: true}, {Name: "y", Site: "a", Standby: true}}}}
+		code, _, stderr := lockstep(t, serve(t, n), "", strings.Fields("operator "+args)...)
+		if code == 0 || !strings.Contains(stderr, want) {
+			t.Errorf("%s: %d %q", args, code, stderr)
+		}
+	}
+}
+
+func TestFailoverIsLaterThanTheSiteThatKeptRunning(t *testing.T) {
+	old := recoverAnswer{Epoch: 1, Changed: kms.Time(2000)}
+	next := recoverAnswer{Epoch: 2, Changed: kms.Time(1000), failedOver: true}
+	if old.isLater(next) || !next.isLater(old) {
+		t.Error("a recovery would continue the history that was left behind")
+	}
+}
+
 // Failover implements sys.Node. Real nodes test the failover, in package integration.
 func (n *node) Failover(context.Context, sys.Caller, *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error) {
 	return nil, kms.Errorf(kms.CodeNotFound, "No node has a site.")

@@ -54,6 +54,14 @@ func (p *plan) printSites(w io.Writer, flag string) {
 	for _, site := range slices.Compact(sites) {
 		fmt.Fprintf(w, "  lockstep operator site bound %s 1d %s\n", site, flag)
 	}
+	if !slices.ContainsFunc(p.founders, p.isReplica) {
+		fmt.Fprintln(w, "Add these to peers on the first nodes, which need them after a failover:")
+		for _, n := range p.all {
+			if p.isReplica(n) {
+				fmt.Fprintf(w, "  - %s=%s\n", n.name, n.peerAddr())
+			}
+		}
+	}
 	if !p.founders[0].hasSite() {
 		fmt.Fprintln(w, "Add the setting site to the first nodes too, and restart one at a time.")
 	}
