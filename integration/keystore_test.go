@@ -50,10 +50,10 @@ func (p keyStoreProxy) connect(t *testing.T, c *testcluster.Cluster) {
 		return err
 	})
 	c.Eventually(time.Minute, "the store is connected", func(ctx context.Context) error {
-		check(t, c.Client().DisconnectCustomKeyStore(ctx, &store))
 		check(t, c.Client().ConnectCustomKeyStore(ctx, &store))
 		a, err := c.Client().DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresRequest{})
 		if err == nil && a.CustomKeyStores[0].ConnectionState != kms.StoreConnected {
+			check(t, c.Client().DisconnectCustomKeyStore(ctx, &store))
 			return notYet("%+v", a)
 		}
 		return err
