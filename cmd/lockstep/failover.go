@@ -148,7 +148,8 @@ func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.Fail
 		nodes, _ := f.probe(ctx, addrs) // If no node responds, the failover itself fails.
 		mayElect := false
 		for _, n := range nodes {
-			if n.LeaderName != "" {
+			// Nodes that were started empty may have formed a cluster without keys, which is no rival.
+			if n.LeaderName != "" && n.Initialized {
 				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so site %s is only cut off; "+
 					"wait for the link, or stop the nodes of the other site first", n.Name, n.LeaderName, f.site)
 			}

@@ -17,9 +17,10 @@ import (
 
 // The operator knows only a survivor's address, and makes every slip at the prompt.
 func TestFailoverAtATerminal(t *testing.T) {
-	const down, leaderless, leading = "", `{"name":"a1"}`, `{"name":"a1","leader_name":"a1"}`
+	const down, leaderless, leading = "", `{"name":"a1"}`, `{"name":"a1","leader_name":"a1","initialized":true}`
 	for name, healths := range map[string][]string{
 		"the other site is down":            {down, down},
+		"it was started empty":              {`{"name":"a1","leader_name":"a1"}`, down},
 		"it is in an election":              {leaderless, leaderless, leading},
 		"it comes back during the question": {down, leading},
 	} {

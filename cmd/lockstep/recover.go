@@ -140,32 +140,38 @@ func (r recoverAnswer) describeLoss() string {
 
 // isLater reports whether r has a later state than s. Within one epoch, the logs are compared as in a Raft election.
 // A restore or recovery starts a new epoch, and logs of different epochs can be compared only by the time of their
-// last change. A failover, however, supersedes the site that it left behind, even if that site kept running.
+// last change.
 func (r recoverAnswer) isLater(s recoverAnswer) bool {
-	if r.failedOver && r.Epoch > s.Epoch || s.failedOver && s.Epoch > r.Epoch {
-		return r.Epoch > s.Epoch
-	}
 	if r.Epoch != s.Epoch {
 		return r.Changed.After(s.Changed)
 	}
 	return r.Term > s.Term || r.Term == s.Term && r.Last > s.Last
 }
 
+// latestOf returns the directory with the latest state. A failover supersedes all earlier epochs, even if the site that
+// it left behind kept running.
+func latestOf(all []recoverAnswer) (best *recoverAnswer) {
+	for _, r := range all {
+		superseded := slices.ContainsFunc(all, func(s recoverAnswer) bool { return s.failedOver && s.Epoch > r.Epoch })
+		if !superseded && (best == nil || r.isLater(*best)) {
+			best = &r
+		}
+	}
+	return best
+}
+
 // printLatest prints which of several data directories has the latest state.
 func (a commands) printLatest(dirs []string) error {
 	var all comparedAnswer
-	best := 0
-	for i, dir := range dirs {
+	for _, dir := range dirs {
 		r, err := inspectDataDir(dir)
 		if err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
 		all.Directories = append(all.Directories, r)
-		if r.isLater(all.Directories[best]) {
-			best = i
-		}
 	}
-	all.Latest = dirs[best]
+	best := latestOf(all.Directories)
+	all.Latest = best.Dir
 	return a.Print(all, func(w io.Writer) {
 		cli.Row(w, "DATA DIRECTORY", "NODE", "EPOCH", "LAST TERM", "LAST INDEX", "HEARD OF", "LAST CHANGE", "KEYS")
 		for _, r := range all.Directories {
@@ -173,9 +179,7 @@ func (a commands) printLatest(dirs []string) error {
 		}
 		cli.Row(w, "")
 		cli.Row(w, "LATEST", all.Latest)
-		if slices.ContainsFunc(all.Directories, func(r recoverAnswer) bool {
-			return r.Epoch != all.Directories[best].Epoch
-		}) {
+		if slices.ContainsFunc(all.Directories, func(r recoverAnswer) bool { return r.Epoch != best.Epoch }) {
 			cli.Row(w, "WARNING", "each epoch may have keys that the others lack: keep and merge them")
 		}
 	})

@@ -76,7 +76,8 @@ func TestSlipsWithSitesAreRefused(t *testing.T) {
 func TestFailoverIsLaterThanTheSiteThatKeptRunning(t *testing.T) {
 	old := recoverAnswer{Epoch: 1, Changed: kms.Time(2000)}
 	next := recoverAnswer{Epoch: 2, Changed: kms.Time(1000), failedOver: true}
-	if old.isLater(next) || !next.isLater(old) {
+	recovered := recoverAnswer{Epoch: 3, Changed: kms.Time(1500)}
+	if latestOf([]recoverAnswer{old, next}).Epoch != 2 || latestOf([]recoverAnswer{next, recovered, old}).Epoch != 3 {
 		t.Error("a recovery would continue the history that was left behind")
 	}
 }

@@ -62,7 +62,7 @@ func (n *Node) joinStep() error {
 	}
 	// This node knows no leader, perhaps because the others removed it, so ask the peers for their status.
 	peers := n.askStatus()
-	why := explainAwaitedVoters(n.raft.Servers(), n.nodeID, n.status(), peers, n.CountSites() > 1)
+	why := explainAwaitedVoters(n.raft.Servers(), n.nodeID, n.status(), peers, n.id.cfg.Site != "")
 	n.awaitedVoters.Store(&why)
 	return n.joinAnywhere(peers)
 }
@@ -71,7 +71,7 @@ func (n *Node) joinStep() error {
 // the election is blocked by voters whose data directories were emptied, moved or copied. It takes this node's id
 // (self), this node's status (own), and the other nodes' statuses from askStatus (peers).
 func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, peers map[string]statusAnswer,
-	spansSites bool) string {
+	hasSite bool) string {
 	var lost, moved, away []string
 	voters := 0
 	for _, s := range servers {
@@ -113,7 +113,7 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.
 		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. Start all other nodes, and go by what they say"
-	case spansSites && own.Doubt == consensus.NoDoubt:
+	case hasSite && own.Doubt == consensus.NoDoubt:
 		// A recovery begins by stopping all nodes, and another site may be the only one that still serves.
 		return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no leader is elected. "+
 			"Put their own directories back if they still exist. If not, keep the other nodes running, and see "+

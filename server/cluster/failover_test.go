@@ -322,6 +322,7 @@ func TestWaitAllOfASiteThatIsLeftBehindDoesNotSucceed(t *testing.T) {
 func TestEmptiedVotersAreAnsweredWithAFailover(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
 		c.swap(".old", "", siteA...)
+		c.kill("node4")
 		c.run()
 		c.until("the advice", func() bool { return strings.Contains(c.nodes["node4"].r.Status().Advice, "failover") })
 		c.mustFailOver("node4", "b")

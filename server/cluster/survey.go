@@ -142,7 +142,7 @@ func (n *Node) survey(ctx context.Context, v *fsm.View) []surveyReport {
 
 // surveyUntilQuiet repeats the survey until no node has heard a leader for Timing.Contact, which outlasts an election.
 // If a node hears a leader meanwhile, it returns the last reports and a KindRefused error. So it does if a node rejects
-// this one, because nodes judge a peer's membership only while they have a leader.
+// this one, because it then cannot say whether it hears a leader.
 func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyReport, error) {
 	for began := time.Now(); ; {
 		waited := time.Since(began)
@@ -151,7 +151,8 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 		for _, r := range all {
 			if r.rejection != "" {
 				return all, rpc.Errorf(rpc.KindRefused, "node %s is running, and rejects node %s (%s); "+
-					"no site takes over beside it: see 'lockstep status' at %[1]s", r.Name, n.name, r.rejection)
+					"see 'lockstep status' there. To take over all the same, stop it and keep its data directory",
+					r.Name, n.name, r.rejection)
 			}
 			if n.isQuiet(r.Silence) {
 				continue

@@ -111,7 +111,7 @@ func (m *merger) whyKeyDestroyed(now *catalog.View, k *kms.Key) string {
 // isNameReused reports whether the backup's secret (theirs) may have been destroyed, and the cluster's secret (ours)
 // then created under the same name. That cannot have happened if the backup is the final state before a restore or
 // recovery. In that case the two secrets were created independently. A failover continues the log, so the cluster has
-// had exactly those of the backup's secrets that were created before the histories parted.
+// inherited those of the backup's secrets that were created before the histories parted.
 func (m *merger) isNameReused(now *fsm.View, ours, theirs *kms.Secret) bool {
 	parted, failedOver := now.Get(fsm.KindNode, fsm.FailoverID)
 	if failedOver && m.backup.Epoch() < now.Epoch() && m.backup.RestoreEpoch() == now.RestoreEpoch() {

@@ -120,13 +120,13 @@ func moveVotes(v *fsm.View, voters []string, also func(*Node)) (writes []fsm.Wri
 // there join as standbys. As voters they would split the votes, and then any cut would stop all changes.
 func VotesAreElsewhere(v *fsm.View, site string) (moved bool) {
 	for _, n := range All(v) {
-		if n.NodeID == "" || n.Removed || n.LeftBehind || n.Voteless() {
+		if n.NodeID == "" || n.Removed {
 			continue
 		}
-		if n.Site == site {
+		if n.Site == site && !n.LeftBehind && !n.Voteless() {
 			return false
 		}
-		moved = moved || n.Vote == VoteGiven
+		moved = moved || n.Vote != VoteAsConfigured
 	}
 	return moved && site != ""
 }
