@@ -28,6 +28,8 @@ type configFiles struct {
 	// node without TLS.
 	api, peer atomic.Pointer[credentials]
 	sinks     atomic.Pointer[[]*credentials] // credentials of audit.sinks, in the same order
+
+	keyStores *credentials // the CAs of key_store_ca_file
 }
 
 // credentials holds the parsed contents of the files in a TLSFiles. It is immutable.
@@ -68,6 +70,7 @@ func readFiles(cfg Config) (*configFiles, error) {
 		}
 	}
 	f.sinks.Store(&sinks)
+	f.keyStores = read("key_store_ca_file", TLSFiles{CAFile: cfg.KeyStoreCAFile})
 	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, cfg.DataDir,
 		func(tpm.Key) provider.Provider { return nil })
 	_, backups := backupStore(cfg.Backup.To)

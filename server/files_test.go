@@ -109,6 +109,9 @@ func TestCheckIsTheStart(t *testing.T) {
 		"no CA in a file":   {func(_ *transport.CA, cfg *Config) { cfg.APITLS.CAFile = cfg.APITLS.KeyFile }, "api_tls: "},
 		"a KMS without URL": {func(_ *transport.CA, cfg *Config) { cfg.AutoUnseal = "aws-kms:k" }, "auto_unseal: AWS_ENDPOINT_URL_KMS"},
 		"a bucket's CA":     {func(_ *transport.CA, cfg *Config) { cfg.Backup.To, cfg.Backup.Schedule = "s3://b", time.Hour }, "backup.to: "},
+		"a key store's CA": {func(_ *transport.CA, cfg *Config) {
+			cfg.KeyStoreCAFile = cfg.APITLS.KeyFile
+		}, "key_store_ca_file: "},
 		"a collector's CA": {func(_ *transport.CA, cfg *Config) {
 			cfg.Audit.Sinks = []string{"syslog+tls://collector.example:6514?ca_file=/nowhere/ca.pem"}
 		}, "audit.sinks: syslog+tls://collector.example:6514"},

@@ -3,15 +3,12 @@ package server
 import (
 	"context"
 	"crypto/rand"
-	"crypto/x509"
-	"fmt"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/internal/secret"
-	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/metrics"
@@ -31,11 +28,7 @@ func (s *Server) openKeyStores(issuers oidc.Reach) (*keystore.Client, error) {
 		return nil, err
 	}
 	reach.Node = issuers.Node
-	roots, err := keyStoreRoots(n.cfg.KeyStoreCAFile)
-	if err != nil {
-		return nil, fmt.Errorf("key_store_ca_file: %w", err)
-	}
-	client := keystore.New(keystore.Config{Reach: reach, Roots: roots, Observe: n.metrics.KeyStoreCall,
+	client := keystore.New(keystore.Config{Reach: reach, Roots: n.files.keyStores.pool, Observe: n.metrics.KeyStoreCall,
 		MaxCalls: max(1, n.cfg.Limits.MaxConcurrent/4)})
 	n.metrics.WatchKeyStores(func() (all []metrics.KeyStore) {
 		if v := n.catalog.View(); v != nil {
@@ -52,21 +45,6 @@ func (s *Server) openKeyStores(issuers oidc.Reach) (*keystore.Client, error) {
 		}
 	})
 	return client, nil
-}
-
-func keyStoreRoots(file string) (*x509.CertPool, error) {
-	if file == "" {
-		return nil, nil
-	}
-	pem, err := text.ReadPEM(file)
-	if err != nil {
-		return nil, err
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM format", file)
-	}
-	return roots, nil
 }
 
 // checkKeyStores feeds the metrics and the log. It never changes a store's state, because other nodes may reach a proxy
