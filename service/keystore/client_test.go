@@ -56,6 +56,10 @@ func TestConnections(t *testing.T) {
 			t.Fatalf("client %d: %v", i, err)
 		}
 	}
+	// The resolver rejects a name with an empty label without a query.
+	if _, err := node.dial(t.Context(), "tcp", "no..name:1"); err == nil || err.Error() != errNotAllowed().Error() {
+		t.Errorf("an unknown name: %v", err)
+	}
 	c := client(server.Listener.Addr().String())
 	defer c.Close()
 	for i := range 40 {

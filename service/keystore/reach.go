@@ -56,8 +56,8 @@ func (r Reach) allows(ctx context.Context, host string, at netip.AddrPort) bool 
 }
 
 func errNotAllowed() *Error {
-	return failed(Unreachable, "is at an address that this node may not connect to. An operator lists the allowed "+
-		"ones in the setting key_store_hosts of every node")
+	return failed(Unreachable, "has no address that this node may connect to. Check its name. An operator lists "+
+		"the allowed hosts in the setting key_store_hosts of every node")
 }
 
 // dial connects to a proxy. It may outlast the call that needed the connection, which then serves the next call.
@@ -75,6 +75,9 @@ func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil
 	}}
 	plain, err := d.DialContext(ctx, network, address)
+	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
+		return nil, errNotAllowed() // Another error would tell tenants which names exist in the nodes' network.
+	}
 	if err != nil {
 		return nil, err
 	}
