@@ -79,6 +79,22 @@ func (c *rekeying) decryptsOn(t *testing.T, n *servicetest.Node) {
 	}
 }
 
+func TestRekeyWaitsForAStandbySite(t *testing.T) {
+	w := newWorld(t, servicetest.Options{Sites: &servicetest.Sites{Others: []*servicetest.Site{{Name: "b"}}}})
+	w.TakeLevel()
+	made := (&rekeying{world: w}).begin(t, true)
+	finish := func(what string, b kms.Site, want kms.Code) {
+		t.Helper()
+		b.Name, b.Nodes = "b", []string{"b1"}
+		w.SetFaults(servicetest.Faults{Sites: &kms.SitesAnswer{Sites: []kms.Site{b}}})
+		_, err := w.Do(w.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
+		servicetest.Want(t, what, err, want)
+	}
+	finish("away", kms.Site{Away: true}, kms.CodeConflict)
+	finish("not heard since the election", kms.Site{BehindEntries: -1}, kms.CodeConflict)
+	finish("present", kms.Site{}, "")
+}
+
 func TestRekey(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, false)
