@@ -40,7 +40,7 @@ var Advice = map[string]string{
 		"reach the others. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
 	"left_behind": "stop each such node, move its data directory aside and keep it, and bring over what only it has: " +
 		"'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it",
-	"unplaced":  "give each node the setting site, and restart one at a time",
+	"unplaced":  "give each node the setting site; restart and unseal one at a time",
 	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
 
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +

@@ -175,6 +175,9 @@ func SiteTolerance(all *kms.SitesAnswer) string {
 	if len(critical) > 0 {
 		return fmt.Sprintf("Without site %s there is no majority.", strings.Join(critical, " or "))
 	}
+	if len(all.Unplaced) > 0 {
+		return "The majority may depend on the nodes that have no site."
+	}
 	return "No single site is needed for the majority."
 }
 

@@ -80,3 +80,10 @@ func TestVotesAfterASwitchoverAreNoProblem(t *testing.T) {
 		t.Error(r.Findings)
 	}
 }
+
+func TestNodesWithoutASiteGiveNoAssurance(t *testing.T) {
+	said := SiteTolerance(&kms.SitesAnswer{Sites: []kms.Site{{Name: "b"}}, Unplaced: []string{"x"}})
+	if !strings.Contains(said, "may depend") {
+		t.Error(said)
+	}
+}

@@ -150,8 +150,9 @@ func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.Fail
 		for _, n := range nodes {
 			// Nodes that were started empty may have formed a cluster without keys, which is no rival.
 			if n.LeaderName != "" && n.Initialized {
-				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so site %s is only cut off; "+
-					"wait for the link, or stop the nodes of the other site first", n.Name, n.LeaderName, f.site)
+				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other site is up. If site %s "+
+					"is only cut off, wait for the link, or stop the nodes of the other site first",
+					n.Name, n.LeaderName, f.site)
 			}
 			mayElect = mayElect || slices.Contains(plan.LeftBehind, n.Name)
 		}
@@ -180,9 +181,7 @@ func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, a
 			fmt.Fprintf(f.Err, "%d of %d. ", len(all)+1, need)
 		}
 		given, err := f.readShares(nil)
-		if errors.Is(err, errNoShare) && len(all) > 0 {
-			continue
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 		q.KeyShares, q.Preview = given, true
@@ -211,8 +210,11 @@ func (f *failoverCommand) confirm(ctx context.Context, plan *ceremony.FailoverAn
 		return errors.New("nothing was changed: make sure that the nodes left behind are down, and add --yes")
 	}
 	typed, err := f.Ask("\nMake sure that the nodes left behind are down.\nType " + f.site + " to take over: ")
+	for err == nil && typed != f.site && typed != "no" { // A slip must not send the holders for their shares again.
+		typed, err = f.Ask("Type " + f.site + " to take over, or no: ")
+	}
 	if err != nil || typed != f.site {
-		return cmp.Or(err, errors.New("nothing was changed"))
+		return errors.New("nothing was changed")
 	}
 	if refusal := f.leaderInSight(ctx, plan); refusal != "" { // The other site may have come back during the question.
 		return errors.New(refusal)

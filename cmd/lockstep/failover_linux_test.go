@@ -38,7 +38,7 @@ func TestFailoverAtATerminal(t *testing.T) {
 			defer survivor.Close()
 			var said bytes.Buffer
 			code := run(t.Context(), strings.Fields("operator site failover b --addr "+survivor.URL), cli.Streams{
-				In: terminal(t, "first\n\nold\nfirst\nsecond\nb\n"), Out: &said, Err: &said,
+				In: terminal(t, "\nfirst\n\nold\nfirst\nsecond\n\nyes\nb\n"), Out: &said, Err: &said,
 				Env: func(string) string { return "" }})
 			lives := healths[len(healths)-1] == leading
 			if (code != 0) != lives || (failovers.Load() == 0) != lives ||

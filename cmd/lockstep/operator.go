@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -194,9 +195,12 @@ func (a commands) readShares(args []string) ([]kms.SensitiveString, error) {
 	var raw []byte
 	var err error
 	if f, ok := a.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		fmt.Fprint(a.Err, "Share (not shown): ")
-		raw, err = term.ReadPassword(int(f.Fd()))
-		fmt.Fprintln(a.Err)
+		// If a stray Enter ended the command, the share that follows it would go to the shell and its history.
+		for err == nil && len(bytes.TrimSpace(raw)) == 0 {
+			fmt.Fprint(a.Err, "Share (not shown): ")
+			raw, err = term.ReadPassword(int(f.Fd()))
+			fmt.Fprintln(a.Err)
+		}
 	} else {
 		raw, err = a.ReadInput("")
 	}
@@ -212,8 +216,6 @@ func (a commands) readShares(args []string) ([]kms.SensitiveString, error) {
 	return parseShares(string(shares))
 }
 
-var errNoShare = cli.UsageErrorf("no share was given")
-
 func parseShares(given string) (all []kms.SensitiveString, err error) {
 	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
 		return nil, errors.New("this share is still encrypted: 'age --decrypt --identity KEY FILE' prints it")
@@ -222,7 +224,7 @@ func parseShares(given string) (all []kms.SensitiveString, err error) {
 		all = append(all, kms.SensitiveString(share))
 	}
 	if len(all) == 0 {
-		return nil, errNoShare
+		return nil, cli.UsageErrorf("no share was given")
 	}
 	return all, nil
 }

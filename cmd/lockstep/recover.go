@@ -84,6 +84,7 @@ to have. The cluster may have gone further without the node hearing of it.`,
 			if err != nil {
 				return err
 			}
+			a.warnOfOtherSites(answer)
 			if !dry {
 				if err := a.confirmRecovery(answer, yes); err != nil {
 					return err
@@ -171,6 +172,7 @@ func (a commands) printLatest(dirs []string) error {
 		all.Directories = append(all.Directories, r)
 	}
 	best := latestOf(all.Directories)
+	a.warnOfOtherSites(*best)
 	all.Latest = best.Dir
 	return a.Print(all, func(w io.Writer) {
 		cli.Row(w, "DATA DIRECTORY", "NODE", "EPOCH", "LAST TERM", "LAST INDEX", "HEARD OF", "LAST CHANGE", "KEYS")
@@ -185,16 +187,19 @@ func (a commands) printLatest(dirs []string) error {
 	})
 }
 
-// confirmRecovery asks the user to confirm by typing the node's name. It does not ask with --yes or without a terminal.
-// A cluster with several sites is never recovered unconfirmed, because the others may be well behind a failed link.
-func (a commands) confirmRecovery(r recoverAnswer, yes bool) error {
-	if len(r.OtherSites) > 0 && !yes {
+func (a commands) warnOfOtherSites(r recoverAnswer) {
+	if len(r.OtherSites) > 0 {
 		fmt.Fprintf(a.Err, "Nodes at other sites: %s\n"+
 			"If they are only cut off, a recovery shuts them down when the link is back.\n"+
 			"If any site still runs, see 'lockstep operator site failover --help'.\n", strings.Join(r.OtherSites, ", "))
-		if !a.CanAsk() {
-			return errors.New("nothing was changed: make sure that all nodes are down, and add --yes")
-		}
+	}
+}
+
+// confirmRecovery asks the user to confirm by typing the node's name. It does not ask with --yes or without a terminal.
+// A cluster with several sites is never recovered unconfirmed, because the others may only be cut off.
+func (a commands) confirmRecovery(r recoverAnswer, yes bool) error {
+	if len(r.OtherSites) > 0 && !yes && !a.CanAsk() {
+		return errors.New("nothing was changed: make sure that all nodes are down, and add --yes")
 	}
 	if yes || !a.CanAsk() {
 		return nil

@@ -109,9 +109,7 @@ func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString,
 			fmt.Fprintf(a.Err, "%d of %d. ", len(all)+1, need)
 		}
 		given, err := a.readShares(nil)
-		if errors.Is(err, errNoShare) && len(all) > 0 { // A stray Enter must not discard the shares typed so far.
-			continue
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 		for _, share := range given {

@@ -65,7 +65,8 @@ func printSiteStatus(w io.Writer, r *status.Report) {
 	switch {
 	case len(r.Sites.Sites) > 0:
 	case r.HasSites():
-		fmt.Fprintln(w, "The nodes' sites count from level 3 on: see 'lockstep operator level'.")
+		fmt.Fprintln(w, "A node's site counts once it has joined, and from level 3 on: see\n"+
+			"'lockstep operator status' and 'lockstep operator level'.")
 		return
 	default:
 		fmt.Fprintln(w, "No node has a site. Give each node the setting site, and restart one at a time.")
