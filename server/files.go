@@ -162,7 +162,7 @@ func (f *configFiles) warnings(cfg Config, now time.Time) (all []string) {
 	for _, one := range []struct {
 		name string
 		*credentials
-	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}} {
+	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}, {"key_store_ca_file", f.keyStores}} {
 		if one.credentials != nil && one.incompleteErr != nil {
 			all = append(all, fmt.Sprintf("%s: %v", one.name, one.incompleteErr))
 		}
