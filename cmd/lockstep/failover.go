@@ -210,8 +210,9 @@ func (f *failoverCommand) confirm(ctx context.Context, plan *ceremony.FailoverAn
 		return errors.New("nothing was changed: make sure that the nodes left behind are down, and add --yes")
 	}
 	typed, err := f.Ask("\nMake sure that the nodes left behind are down.\nType " + f.site + " to take over: ")
-	for err == nil && typed != f.site && typed != "no" { // A slip must not send the holders for their shares again.
-		typed, err = f.Ask("Type " + f.site + " to take over, or no: ")
+	// A slip must not send the holders for their shares again.
+	for err == nil && !slices.Contains([]string{f.site, "cancel", "no"}, typed) {
+		typed, err = f.Ask("Type " + f.site + " to take over, or cancel: ")
 	}
 	if err != nil || typed != f.site {
 		return errors.New("nothing was changed")
