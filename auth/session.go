@@ -150,7 +150,7 @@ func (s *Session) Child() *Session {
 	return &Session{Account: s.Account, Role: s.Role, RoleID: s.RoleID, Generation: s.Generation, Name: s.Name,
 		Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy, PolicyARNs: s.PolicyARNs,
 		Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject, OfKey: s.OfKey, Transitive: s.Transitive,
-		Parents: append(slices.Clone(s.Parents), s.AccessKeyID)}
+		Parents: append(slices.Clone(s.Parents), s.AccessKeyID), NotAfter: s.NotAfter}
 }
 
 // Inherited returns the transitive tags. A session created from this one gets them in addition to its own tags.

@@ -25,6 +25,7 @@ func fullSession() *Session {
 	s.PolicyARNs = []string{"arn:aws:iam::111122223333:policy/readers"}
 	s.Federated, s.Subject = "arn:aws:iam::111122223333:oidc-provider/ci.example", "repo:orders"
 	s.Parents, s.Born = []string{"ASIAPARENT"}, s.Issued+1
+	s.NotAfter = 1_800_000_000_000
 	return s
 }
 
@@ -41,7 +42,8 @@ func tokenFields(s *Session) *Session {
 	return &Session{Schema: s.Schema, AccessKeyID: s.AccessKeyID, Secret: s.Secret, Account: s.Account, Role: s.Role, RoleID: s.RoleID,
 		Generation: s.Generation, Name: s.Name, Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy,
 		PolicyARNs: s.PolicyARNs, Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject,
-		Certificate: s.Certificate, OfKey: s.OfKey, Transitive: s.Transitive, Parents: s.Parents, Born: s.Born}
+		Certificate: s.Certificate, OfKey: s.OfKey, Transitive: s.Transitive, Parents: s.Parents, Born: s.Born,
+		NotAfter: s.NotAfter}
 }
 
 func TestSessionRoundTrip(t *testing.T) {
@@ -72,10 +74,11 @@ func TestFullSessionIsFull(t *testing.T) {
 
 // A token without transitive tags has the format of release 1.
 func TestSessionGoldenVectors(t *testing.T) {
-	first, second := fullSession(), fullSession()
+	first, second, child := fullSession(), fullSession(), fullSession()
+	first.NotAfter, second.NotAfter, child.NotAfter = 0, 0, 0
 	first.Transitive, first.Parents, first.Born, second.Parents, second.Born = nil, nil, 0, nil, 0
 	for file, s := range map[string]*Session{"testdata/session.hex": first, "testdata/own.hex": ownSession(),
-		"testdata/transitive.hex": second, "testdata/child.hex": fullSession()} {
+		"testdata/transitive.hex": second, "testdata/child.hex": child, "testdata/cutoff.hex": fullSession()} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -152,7 +155,7 @@ func TestDecodeSessionRefuses(t *testing.T) {
 	change("schema 0", func(m map[int]any) { m[0] = 0 })
 	change("schema 2", func(m map[int]any) { m[0] = 2 })
 	change("schema 257", func(m map[int]any) { m[0] = 257 })
-	change("unknown field", func(m map[int]any) { m[21] = 1 })
+	change("unknown field", func(m map[int]any) { m[22] = 1 })
 	change("too many parents", func(m map[int]any) { m[19] = make([]string, MaxParents+1) })
 	change("a transitive tag that is not there", func(m map[int]any) { m[18] = []string{"a"} })
 	change("of a role and a key", func(m map[int]any) { m[17] = "AKIAOWNER" })
