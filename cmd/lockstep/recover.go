@@ -173,6 +173,9 @@ func (a commands) printLatest(dirs []string) error {
 	}
 	best := latestOf(all.Directories)
 	a.warnOfOtherSites(*best)
+	if slices.ContainsFunc(all.Directories, func(r recoverAnswer) bool { return r.Epoch != best.Epoch }) {
+		fmt.Fprintln(a.Err, "Each epoch may have keys that the others lack: keep and merge them.")
+	}
 	all.Latest = best.Dir
 	return a.Print(all, func(w io.Writer) {
 		cli.Row(w, "DATA DIRECTORY", "NODE", "EPOCH", "LAST TERM", "LAST INDEX", "HEARD OF", "LAST CHANGE", "KEYS")
@@ -181,9 +184,6 @@ func (a commands) printLatest(dirs []string) error {
 		}
 		cli.Row(w, "")
 		cli.Row(w, "LATEST", all.Latest)
-		if slices.ContainsFunc(all.Directories, func(r recoverAnswer) bool { return r.Epoch != best.Epoch }) {
-			cli.Row(w, "WARNING", "each epoch may have keys that the others lack: keep and merge them")
-		}
 	})
 }
 
