@@ -14,6 +14,8 @@ import (
 )
 
 func (c *simCluster) failover(at string, q FailoverRequest) (*FailoverAnswer, error) {
+	// Simulated time passes first, because a heartbeat that is still on its way would count as a living leader.
+	time.Sleep(100 * time.Millisecond)
 	ctx, cancel := context.WithTimeout(c.t.Context(), 14*time.Second)
 	defer cancel()
 	return c.nodes[at].r.Failover(ctx, &q, func([]byte) error { return nil })
@@ -289,7 +291,7 @@ func TestRejectedNodeDoesNotTakeOver(t *testing.T) {
 func TestRepeatedFailoverOutranksTheAbandonedOne(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
 		c.kill("node1", "node2", "node3", "node4")
-		c.pass(time.Minute)
+		c.until("no leader", func() bool { return c.nodes["node6"].r.Status().LeaderName == "" })
 		abandoned := fsm.NextEpoch(time.Now().Add(time.Hour).UnixMilli(), 1, fsm.FirstEpoch)
 		if err := c.nodes["node6"].data.Pledge(abandoned); err != nil {
 			c.t.Fatal(err)
