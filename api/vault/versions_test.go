@@ -243,3 +243,17 @@ func TestExportOfPublicKeys(t *testing.T) {
 	reader.get("transit/export/public-key/none").is(404)
 	c.as(c.user("signer", "", "Sign")).get("transit/export/public-key/k").is(403)
 }
+
+func TestALaggingNodeMakesRSAKeysOfTheClustersLevel(t *testing.T) {
+	for seen := uint32(fsm.FirstLevel); seen < fsm.NewestLevel; seen++ {
+		c := newCaller(t)
+		for c.cluster.State().Level() < seen {
+			c.cluster.TakeLevel()
+		}
+		c = c.at(servicetest.Options{})
+		c.node.Lag(true)
+		c.atNewestLevel()
+		c.transit("keys/k", `"type":"rsa-2048"`).is(200)
+		c.transit("encrypt/k", hello).is(200)
+	}
+}

@@ -288,8 +288,8 @@ func failingGuard() []fsm.Guard {
 }
 
 // guards returns all preconditions of the request's transaction, without duplicates. The parameter own holds the
-// operation's guards. The others require that the keyring is unchanged, and so are the records that authorized the
-// caller.
+// operation's guards. The others require that the keyring and the level are unchanged, and so are the records that
+// authorized the caller.
 func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	all := make([]fsm.Guard, 0, len(own)+8)
 	add := func(g fsm.Guard) {
@@ -298,6 +298,9 @@ func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 		}
 	}
 	for _, g := range r.View.SameKeys() {
+		add(g)
+	}
+	for _, g := range r.View.SameLevel() {
 		add(g)
 	}
 	for _, g := range own {

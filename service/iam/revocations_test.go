@@ -96,3 +96,16 @@ func TestRevocationsAreBoundedAndExpire(t *testing.T) {
 	sweep(0, 1)
 	sweep(75*time.Minute, 0)
 }
+
+func TestANodeThatLagsBehindTheLevelChangesNothingForARevokedSession(t *testing.T) {
+	w := servicetest.NewWorld(t, servicetest.Options{})
+	w.TakeLevel()
+	s := w.SessionToken(t, w.Alice, nil)
+	lagging := w.Cluster.Node(servicetest.Options{})
+	lagging.Lag(true)
+	w.TakeLevel()
+	servicetest.Want(t, "revoking", revoke(w.Node, s.SessionToken), "")
+	_, err := servicetest.DoWithProof(lagging, servicetest.Bearer(s.SessionToken), kms.OpCreateKey,
+		&kms.CreateKeyRequest{})
+	servicetest.Want(t, "a change", err, kms.CodeUnauthenticated)
+}

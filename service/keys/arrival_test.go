@@ -327,3 +327,16 @@ func TestSettingsOfSites(t *testing.T) {
 		put(kms.SettingAcknowledgeSites, value, kms.CodeValidation)
 	}
 }
+
+func TestAVersionWaitsThoughItsNodeLagsBehindTheLevel(t *testing.T) {
+	o := servicetest.Options{Sites: &servicetest.Sites{Others: []*servicetest.Site{{Name: "b", Away: time.Second}}}}
+	w := newWorld(t, o)
+	w.TakeLevel()
+	key := w.CreateKey(w.Alice)
+	w.Lag(true)
+	w.TakeLevel()
+	rotated := w.Must(t, w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}).(*kms.KeyAnswer).Key
+	if !slices.Equal(rotated.WaitingVersions, []int{2}) {
+		t.Errorf("the versions %v wait, want version 2", rotated.WaitingVersions)
+	}
+}

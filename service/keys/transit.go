@@ -93,6 +93,9 @@ func createTransit(r *gate.Request, q *TransitCreateRequest) (*gate.Change, erro
 		return createKey(r, &q.CreateKeyRequest)
 	}
 	tooEarly := r.View.Allow(level.TransitKeys)
+	if r.NeedsConfirming(tooEarly) { // A key keeps its usages for good, and no guard covers a view at the first level.
+		return nil, tooEarly
+	}
 	if tooEarly != nil && strings.HasPrefix(q.Transit.Type, "rsa-") { // As in release 2, such a key only signs.
 		return createKey(r, &q.CreateKeyRequest)
 	}
