@@ -272,3 +272,44 @@ func TestANestedMountTakesNoSecretsFromAnother(t *testing.T) {
 		PUT sys/mounts/secret/app {"type":"kv-v2"} => 400 already in use
 		PUT sys/mounts/secret/empty {"type":"kv-v2"} => 204`)
 }
+
+func TestALaggingNodeGoesByTheClustersMounts(t *testing.T) {
+	for name, row := range map[string]struct{ seen, missed, then string }{
+		"versions that a first tuning keeps": {
+			seen: `PUT kv/metadata/a {"max_versions":1} => 204
+				PUT kv/data/a {"data":{"n":1}} => 200`,
+			missed: `PUT kv/config {"max_versions":5} => 204`,
+			then: `PUT kv/data/a {"data":{"n":2}} => 200
+				GET kv/data/a?version=1 => 200 {"n":1}`,
+		},
+		"a new inner mount": {
+			seen: `PUT team/data/a {"data":{}} => 200`,
+			missed: `PUT sys/mounts/team/kv {"type":"kv-v2"} => 204
+				PUT team/kv/config {"cas_required":true} => 204`,
+			then: `PUT team/data/kv/deep/a {"data":{}} => 400 check-and-set`,
+		},
+		"enabling over secrets": {
+			missed: `PUT old/data/a {"data":{}} => 200`,
+			then:   `PUT sys/mounts/old {"type":"transit"} => 400 by secrets`,
+		},
+		"disabling a new mount": {
+			missed: `PUT sys/mounts/team/keys {"type":"transit"} => 204`,
+			then: `DELETE sys/mounts/team/keys => 204
+				GET sys/mounts/team/keys => 400 No secret engine mount`,
+		},
+		"disabling over keys": {
+			seen:   `PUT sys/mounts/pay {"type":"transit"} => 204`,
+			missed: `PUT pay/keys/a => 200`,
+			then:   `DELETE sys/mounts/pay => 400 holds keys`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newestCaller(t)
+			c.play(row.seen)
+			lagging := c.at(servicetest.Options{})
+			lagging.node.Lag(true)
+			c.play(row.missed)
+			lagging.play(row.then)
+		})
+	}
+}

@@ -23,9 +23,10 @@ import (
 // Bind registers the handlers for the operations on mounts.
 func Bind(t *gate.Table) {
 	t.Parsers["MountPath"] = gate.StringParser(parsePath)
-	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, answer), gate.Grows)
+	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, answer), gate.Grows,
+		gate.Fresh)
 	t.Handlers[kms.OpUpdateMount] = gate.Write(checkUpdate, update, gate.Replay(replayed, answer))
-	t.Handlers[kms.OpDeleteMount] = gate.Write(nil, remove, replayRemoval)
+	t.Handlers[kms.OpDeleteMount] = gate.Write(nil, remove, replayRemoval, gate.Fresh)
 	t.Handlers[kms.OpDescribeMount] = gate.Read(nil, describe)
 	t.Handlers[kms.OpDescribeMount].AddAlternate(gate.Read(nil, find))
 	t.Handlers[kms.OpListMounts] = gate.Read(nil, list)
