@@ -75,6 +75,14 @@ func (r *Request) NeedsTwoSites() bool {
 	return r.Sites().Count() > 0
 }
 
+// guardAcknowledgeSites makes an irreplaceable change fail if the setting acknowledge_sites has changed since r's view.
+// A lagging node would otherwise make a key that encrypts before a second site has it.
+func (r *Request) guardAcknowledgeSites(c *Change) {
+	if r.gate.Handlers[r.Op].irreplaceable && r.Sites().Count() > 0 {
+		c.Guard(r.View.Guard(r.View.IDs().Setting(kms.SettingAcknowledgeSites)))
+	}
+}
+
 // SecondSiteRemedy ends the errors that the setting acknowledge_sites causes.
 const SecondSiteRemedy = "Bring a second site back, or accept the risk of one site with " +
 	"'lockstep setting put acknowledge_sites 1'."

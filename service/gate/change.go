@@ -209,6 +209,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.guardAcknowledgeSites(c)
 	txn.Event, txn.Writes, txn.ScopeGuards = c.Event, c.Writes, append(c.ScopeGuards, r.authScopeGuards...)
 	txn.Guards = r.guards(c.Guards)
 	return c.Answer, nil

@@ -340,3 +340,22 @@ func TestAVersionWaitsThoughItsNodeLagsBehindTheLevel(t *testing.T) {
 		t.Errorf("the versions %v wait, want version 2", rotated.WaitingVersions)
 	}
 }
+
+func TestALaggingNodeAsksForTheSecondSite(t *testing.T) {
+	for op, q := range map[*kms.Operation]any{
+		kms.OpCreateKey: &kms.CreateKeyRequest{},
+		kms.OpPutSecret: servicetest.PutSecretRequest("kv/a", "", 2),
+		kms.OpEncrypt:   &kms.EncryptRequest{KeyID: "alias/aws/s3", Plaintext: []byte("x")},
+	} {
+		t.Run(op.Name, func(t *testing.T) {
+			w := newSited(t)
+			w.do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
+			lagging := w.Cluster.Node(servicetest.Options{Sites: w.sites})
+			lagging.Lag(true)
+			w.set(kms.SettingAcknowledgeSites, "2")
+			w.b.Away = time.Second
+			_, err := lagging.Do(w.Alice, op, q)
+			servicetest.Want(t, "with one site", err, kms.CodeUnavailable)
+		})
+	}
+}
