@@ -313,3 +313,16 @@ func TestALaggingNodeGoesByTheClustersMounts(t *testing.T) {
 		})
 	}
 }
+
+func TestALaggingNodeMakesKeysOnlyInEnabledMounts(t *testing.T) {
+	c := newestCaller(t)
+	c.play(`PUT sys/mounts/pay {"type":"transit"} => 204`)
+	lagging := c.cluster.Node(servicetest.Options{})
+	lagging.Lag(true)
+	c.play(`DELETE sys/mounts/pay => 204`)
+	_, err := lagging.Do(c.cluster.Root, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/transit:pay:a"})
+	servicetest.Want(t, "disabled", err, kms.CodeInvalidAliasName)
+	c.play(`PUT sys/mounts/pay {"type":"transit"} => 204`)
+	_, err = lagging.Do(c.cluster.Root, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/transit:pay:a"})
+	servicetest.Want(t, "enabled again", err, "")
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -73,11 +74,14 @@ func writeNewAlias(r *gate.Request, c *gate.Change, name string, k *catalog.Key)
 	if path, _ := kms.SplitMountedAlias(name); path != kms.TransitMount {
 		m, err := r.View.Mount(r.Scope, path)
 		if errors.Is(err, catalog.ErrNotFound) || err == nil && m.Type != kms.MountTransit {
-			err = kms.Errorf(kms.CodeInvalidAliasName, "The alias needs a transit mount at %s: "+
-				"see 'lockstep mount enable'.", path)
+			err = cmp.Or[error](r.RequireFresh(), kms.Errorf(kms.CodeInvalidAliasName,
+				"The alias needs a transit mount at %s: see 'lockstep mount enable'.", path))
 		}
 		if err != nil {
 			return nil, err
+		}
+		if level.Taken(r.View.State(), level.Mounts) { // Earlier releases do not know the guarded record.
+			c.Guard(r.View.Guard(r.View.IDs().Mount(m.Account, path)))
 		}
 	}
 	_, err := r.View.Alias(r.Scope, name)

@@ -33,6 +33,9 @@ func checkKeyStoreFields(q *kms.CreateKeyRequest) error {
 
 // claimExternalKey checks that a new key can use the external key, and lets c fail if that changes in the cluster.
 func claimExternalKey(r *gate.Request, c *gate.Change, key kms.ExternalKey) error {
+	if err := r.RequireFresh(); err != nil { // No guard takes back a call to the proxy.
+		return err
+	}
 	s, err := openStore(r, c, key.Store)
 	if err != nil {
 		return err

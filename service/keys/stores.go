@@ -26,7 +26,7 @@ func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateCustomKeyStore] = gate.Write(checkCreateStore, createStore, gate.Replay(replayedStore, storeAnswer),
 		gate.AuditResponse(func(_ *gate.Request, a *kms.CreateCustomKeyStoreAnswer) []audit.Pair {
 			return audit.Texts("customKeyStoreId", a.CustomKeyStoreID)
-		}))
+		}), gate.Fresh)
 	all[kms.OpUpdateCustomKeyStore] = gate.Write(checkStoreSettings, updateStore, replay, gate.Fresh)
 	all[kms.OpDeleteCustomKeyStore] = gate.Write(nil, deleteStore, replay)
 	all[kms.OpConnectCustomKeyStore] = gate.Write(nil, connectStore, replay, gate.Fresh)

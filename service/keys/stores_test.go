@@ -164,3 +164,18 @@ func TestKeyStoreRaces(t *testing.T) {
 	race(kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("c"), kms.CodeKeyStoreNameInUse,
 		func() { rival.NewStore(t, "c") })
 }
+
+func TestALaggingNodeCallsNoProxyForARefusedChange(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	forKey, forStore := w.Cluster.Node(servicetest.Options{}), w.Cluster.Node(servicetest.Options{})
+	forStore.Lag(true)
+	store := do.NewStore(t, "a")
+	servicetest.Want(t, "catching up", forKey.CatchUp(t.Context()), "")
+	forKey.Lag(true)
+	do.Must(t, kms.OpDisconnectCustomKeyStore, store)
+	w.Proxy.SetFault(func(e *keystoretest.Exchange) { t.Errorf("the proxy was called at %s", e.Request.URL.Path) })
+	_, err := forKey.Do(w.Alice, kms.OpCreateKey, servicetest.KeyIn(store, "k"))
+	servicetest.Want(t, "a key", err, kms.CodeKeyStoreState)
+	_, err = forStore.Do(w.Alice, kms.OpCreateCustomKeyStore, servicetest.CreateStoreRequest("a"))
+	servicetest.Want(t, "a store", err, kms.CodeKeyStoreNameInUse)
+}
