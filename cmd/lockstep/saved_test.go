@@ -114,3 +114,11 @@ func TestLatin1IsNotStoredChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsetVariablesMakeNoKeyOutsideTheStore(t *testing.T) {
+	n := &node{}
+	code, _, stderr := lockstep(t, serve(t, n), "", "key", "create", "--custom-key-store-id", "", "--xks-key-id", "")
+	if code != 2 || len(n.calls) != 0 {
+		t.Errorf("status %d after %d calls: %s", code, len(n.calls), stderr)
+	}
+}

@@ -59,6 +59,9 @@ func (a commands) create() *cobra.Command {
   lockstep key create -o json
   lockstep key create --idempotency-key order-4711   # repeating it creates nothing more`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cmd.Flags().Changed("custom-key-store-id") && r.CustomKeyStoreID == "" {
+				return cli.UsageErrorf("--custom-key-store-id is empty; 'lockstep custom-key-store list' has the ids")
+			}
 			if r.Origin == "" && r.CustomKeyStoreID != "" {
 				r.Origin = kms.OriginExternalKeyStore
 			}
