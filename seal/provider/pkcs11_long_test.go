@@ -83,6 +83,9 @@ func TestPKCS11Program(t *testing.T) {
 		{"part of a label", "setting TOKEN=lock", "present: 'lockstep'", 0},
 		{"two tokens alike", "token lockstep", "2 tokens", 0},
 		{"missing key", "setting KEY_ID=02", "no RSA public key", 0},
+		{"two keys alike", "key rsa:2048 01", "2 keys have the id 01", 0},
+		{"two keys with another id", "key rsa:2048 0101; key rsa:2048 0101", "", 2},
+		{"missing library", "setting MODULE=/none.so", "does not exist", 0},
 		{"weak key", "key rsa:1024 02; setting KEY_ID=02", "2048 bits", 0},
 		{"replaced key", "key rsa:2048 02; setting KEY_ID=02", ErrOtherKey.Error(), 0},
 	} {
