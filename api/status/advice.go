@@ -36,8 +36,9 @@ var Advice = map[string]string{
 		"their data directories. Repeat the revocations that were made there",
 	"site_away":   "bring the link or its nodes back, and it catches up. Revocations do not reach it meanwhile",
 	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
-	"unfenced": "keep these nodes off and clients away, because revocations do not bind there. This ends when they " +
-		"reach the others. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
+	"unfenced": "keep these nodes off and clients away, because revocations do not bind there. Once the link is " +
+		"back, start them, so that they learn of it. Only for a machine that is destroyed: " +
+		"'lockstep operator remove NAME'",
 	"left_behind": "stop each such node, move its data directory aside and keep it, and bring over what only it has: " +
 		"'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it",
 	"unplaced":  "give each node the setting site; restart and unseal one at a time",
@@ -83,7 +84,8 @@ var Advice = map[string]string{
 
 	"voting_replica": "it keeps its vote while the majority needs it: bring voters back or add some; or restart {} without the setting replica",
 
-	"key_store": "look at its proxy; the cause is in the node's log, or in 'lockstep custom-key-store list'",
+	"key_store": "look at its proxy; the cause is in the node's log. For a store that failed to connect, it is in " +
+		"'lockstep custom-key-store list'",
 
 	"not_joined": "the node has not joined the cluster of the others yet; it says why, and so does its log",
 

@@ -27,7 +27,7 @@ func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	initialized := false
 	for _, n := range r.Nodes {
-		if n.Health != nil && !isQuarantinedAtSite(n.Health) {
+		if n.Health != nil && !IsQuarantinedAtSite(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
 			initialized = initialized || n.Health.Initialized
 		}
@@ -38,7 +38,7 @@ func (r *Report) Judge(now time.Time) {
 			r.judgeUnreachable(n)
 			continue
 		}
-		if isQuarantinedAtSite(h) { // Whatever else it reports is about a state that the cluster has left.
+		if IsQuarantinedAtSite(h) { // Whatever else it reports is about a state that the cluster has left.
 			if !r.isLeftBehind(h.Name) {
 				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
 				r.replaceLastAdvice("left_behind")
@@ -75,7 +75,7 @@ func (r *Report) Judge(now time.Time) {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
 		}
 		r.judgeNodeBackup(h)
-		r.judgeUnseal(h)
+		r.judgeUnseal(n.Addr, h)
 		r.judgeMetrics(n, now)
 		r.judgeKeyStores(n)
 	}

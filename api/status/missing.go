@@ -52,7 +52,7 @@ func (r *Report) judgeUnreachable(n *Reported) {
 // judgeLeaderless warns if nodes of an initialized cluster respond but none of them knows of a leader.
 func (r *Report) judgeLeaderless() {
 	initialized := func(n *Reported) bool {
-		return n.Health != nil && n.Health.Initialized && !isQuarantinedAtSite(n.Health)
+		return n.Health != nil && n.Health.Initialized && !IsQuarantinedAtSite(n.Health)
 	}
 	if !r.hasLeader() && slices.ContainsFunc(r.Nodes, initialized) {
 		r.WarnLeaderless()

@@ -56,7 +56,7 @@ func (n *Node) State() string {
 		return "no answer"
 	case !h.Initialized:
 		return "not initialized"
-	case isQuarantinedAtSite(h):
+	case IsQuarantinedAtSite(h):
 		return h.Reason
 	case h.Sealed && n.SealStatus.Threshold == 0: // The node learns the threshold from a leader.
 		return "sealed"

@@ -79,8 +79,8 @@ func otherWarnings(h *wire.HealthAnswer) string {
 	}), "; ")
 }
 
-// isQuarantinedAtSite reports whether a node looks as it does after a failover has left it behind.
-func isQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.Reason == "quarantined" }
+// IsQuarantinedAtSite reports whether a node looks as it does after a failover has left it behind.
+func IsQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.Reason == "quarantined" }
 
 // JudgeSites adds only the warnings about sites. Judge includes them.
 func (r *Report) JudgeSites(now time.Time) {

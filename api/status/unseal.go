@@ -12,7 +12,7 @@ import (
 )
 
 // judgeUnseal warns about a node that has an auto-unseal provider but would stay sealed after a restart.
-func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
+func (r *Report) judgeUnseal(addr string, h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
 	case ceremony.AutoUnsealFailing:
 		if h.AutoUnsealStopped {
@@ -25,6 +25,10 @@ func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)
 	case ceremony.AutoUnsealMissing:
 		r.Warn("unseal_key", "%s cannot unseal by itself: the cluster has no key of its provider", h.Name)
+		if strings.Contains(addr, "://") { // The command acts on the first address only.
+			f := &r.Findings[len(r.Findings)-1]
+			f.Advice = strings.TrimSuffix(f.Advice, "'") + " --addr " + addr + "'"
+		}
 	}
 }
 

@@ -1,8 +1,10 @@
 package status
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -19,8 +21,17 @@ func TestKeysLeftBehind(t *testing.T) {
 
 func TestStoppedProvider(t *testing.T) {
 	var r Report
-	r.judgeUnseal(&wire.HealthAnswer{Name: "a", AutoUnseal: ceremony.AutoUnsealFailing, AutoUnsealStopped: true})
+	r.judgeUnseal("", &wire.HealthAnswer{Name: "a", AutoUnseal: ceremony.AutoUnsealFailing, AutoUnsealStopped: true})
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "is not repeated") {
 		t.Errorf("%q", r.Warnings)
+	}
+}
+
+func TestAMissingKeyIsAddedAtItsNode(t *testing.T) {
+	h := &wire.HealthAnswer{Name: "c", AutoUnseal: ceremony.AutoUnsealMissing}
+	r := Report{Nodes: []*Reported{{Node: Node{Addr: "https://c:8200", Health: h}}}}
+	r.Judge(time.Time{})
+	if got := fmt.Sprint(r.Findings); !strings.Contains(got, "auto-unseal add --addr https://c:8200'") {
+		t.Error(got)
 	}
 }

@@ -57,11 +57,18 @@ identity the command then names the nodes that are still sealed after a few seco
 			if err != nil {
 				return err
 			}
+			addrs := a.Addrs()
+			if r.Cluster {
+				addrs = a.skipLeftBehind(cmd.Context(), addrs)
+				if c, err = a.ConnectTo(addrs); err != nil {
+					return err
+				}
+			}
 			var result unsealResult
 			done := a.printIfSlow("Waiting for the node. After the last share it decrypts every record.")
 			result.UnsealAnswer, err = submitShares(cmd.Context(), c, r, shares)
 			// A node that has not joined yet takes no shares, but the others may be waiting for them.
-			for rest := a.Addrs(); r.Cluster && kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
+			for rest := addrs; r.Cluster && kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
 				rest = rest[1:]
 				if next, failed := a.ConnectTo(rest); failed == nil {
 					if answer, failed := submitShares(cmd.Context(), next, r, shares); !cli.IsTransient(failed) {
@@ -95,6 +102,29 @@ identity the command then names the nodes that are still sealed after a few seco
 	f.BoolVar(&r.Cluster, "cluster", false, "relay to every sealed node")
 	f.StringVar(&r.AttemptID, "attempt", "", "the attempt that the share is for; refused when another one runs")
 	return cli.Calls(cmd, "Unseal")
+}
+
+// leftBehindWait is how long a node has to say that a failover left it behind.
+const leftBehindWait = time.Second
+
+// skipLeftBehind drops the addresses of nodes that a failover left behind, up to the first other node that responds.
+// Such nodes cannot relay shares. The last address always stays.
+func (a commands) skipLeftBehind(ctx context.Context, addrs []string) (kept []string) {
+	for ; len(addrs) > 1; addrs = addrs[1:] {
+		c, err := a.ConnectTo(addrs[:1])
+		if err != nil {
+			break
+		}
+		limited, cancel := context.WithTimeout(ctx, leftBehindWait)
+		h, err := c.Health(limited)
+		cancel()
+		if err != nil {
+			kept = append(kept, addrs[0])
+		} else if !status.IsQuarantinedAtSite(h) {
+			break
+		}
+	}
+	return append(kept, addrs...)
 }
 
 // printIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling the returned
