@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -73,9 +74,12 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 		"plain/ 1 1 already here")
 	checkSameSecret(t, theirs, here, "shop")
 
+	written := must(here.Put(ctx, "shop", object{"side": "cluster"})).VersionMetadata.CreatedTime
+	for time.Since(written) < time.Millisecond { // The command tells versions apart by their millisecond.
+		runtime.Gosched()
+	}
 	must(theirs.Put(ctx, "shop", object{"side": "Vault"}))
 	must(theirs.Put(ctx, "shop", object{"side": "Vault again"}))
-	must(here.Put(ctx, "shop", object{"side": "cluster"}))
 	check(s.client.KVv1("plain").Put(ctx, "old/one", object{"x": "z"}))
 	s.run(t, false, "lockstep migrate vault", "both sides have written it", "another value here",
 		"2 of 6 secrets could not be moved")
