@@ -116,7 +116,7 @@ func (n *Node) checkNotTakenOver(site string) error {
 		return nil
 	}
 	return rpc.Errorf(rpc.KindRefused, "site %s has already taken over, at %s, and has a leader. Repeat the "+
-		"revocations that may be missing: those since the sites lost contact, which was earlier. "+
+		"revocations that may be missing: those since the site was last up to date, which was earlier. "+
 		"'lockstep doctor' names the other steps", site,
 		time.Unix(fsm.EpochTime(v.Began()), 0).UTC().Format(time.RFC3339))
 }
