@@ -56,7 +56,8 @@ func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
 // needed to elect another node.
 func TestFailedSuccessorVotesForAnother(t *testing.T) {
 	t.Parallel()
-	simulate(t, 1, 3, func(c *simCluster) {
+	stood := false
+	scenario := func(c *simCluster) {
 		c.run()
 		leader := c.settled()
 		slow, other := c.others(leader)[0], c.others(leader)[1]
@@ -70,7 +71,11 @@ func TestFailedSuccessorVotesForAnother(t *testing.T) {
 		c.kill(leader.name)
 		noted, _ := slow.r.raft.LeaderWithID()
 		named := slow.r.Status().LeaderName
+		stood = slow.r.raft.State() == raft.Candidate
 		store()
+		if !stood {
+			return
+		}
 		if failed == nil || string(noted) != leader.name {
 			c.t.Fatalf("Raft no longer makes this mistake: the transfer says %v, and the candidate follows %q", failed, noted)
 		}
@@ -83,5 +88,13 @@ func TestFailedSuccessorVotesForAnother(t *testing.T) {
 		if now := other.r.raft.CurrentTerm(); now > term+2 { // one term for the transfer and one for the election
 			c.t.Errorf("it took from term %d to %d", term, now)
 		}
-	})
+	}
+	// Raft makes the successor a candidate before it notes the transfer. A heartbeat between those steps makes it a
+	// follower again, and the scenario has to start over.
+	for range 3 {
+		if simulate(t, 1, 3, scenario); stood {
+			return
+		}
+	}
+	t.Error("the successor never stood for election")
 }
