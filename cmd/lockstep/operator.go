@@ -60,6 +60,8 @@ identity the command then names the nodes that are still sealed after a few seco
 			addrs := a.Addrs()
 			if r.Cluster {
 				addrs = a.skipLeftBehind(cmd.Context(), addrs)
+			}
+			if len(addrs) < len(a.Addrs()) { // Connecting reads the TLS files again, which a pipe does not allow.
 				if c, err = a.ConnectTo(addrs); err != nil {
 					return err
 				}
@@ -105,7 +107,7 @@ identity the command then names the nodes that are still sealed after a few seco
 }
 
 // leftBehindWait is how long a node has to say that a failover left it behind.
-const leftBehindWait = time.Second
+const leftBehindWait = 2 * time.Second
 
 // skipLeftBehind drops the addresses of nodes that a failover left behind, up to the first other node that responds.
 // Such nodes cannot relay shares. The last address always stays.

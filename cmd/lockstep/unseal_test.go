@@ -36,7 +36,6 @@ func TestUnsealWaitsForANodeThatHasJustStarted(t *testing.T) {
 }
 
 func TestUnsealPassesNodesThatWereLeftBehind(t *testing.T) {
-	t.Parallel()
 	start := func(body string) string {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
