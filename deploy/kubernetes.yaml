@@ -94,7 +94,7 @@ spec:
                 matchLabels: {app: lockstep}
       containers:
         - name: lockstep
-          image: ghcr.io/lockstep-kms/lockstep:1.3.0
+          image: ghcr.io/lockstep-kms/lockstep:1.4.0-dev
           args: [server]
           env:
             - name: LOCKSTEP_NAME

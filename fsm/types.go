@@ -76,8 +76,10 @@ func (k Kind) level() uint32 {
 		return FirstLevel
 	case k <= KindSecretValue:
 		return 2
+	case k <= KindKeyStore:
+		return 3
 	}
-	return 3
+	return 4
 }
 
 // Clear reports whether records of this kind are stored unencrypted.

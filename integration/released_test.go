@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
@@ -69,14 +70,25 @@ func TestDirectoriesOfReleases(t *testing.T) {
 	}
 }
 
-// TestBackupOfRelease2 restores a backup from release 2 into a new cluster, which must respond as that release did.
-func TestBackupOfRelease2(t *testing.T) {
+// TestBackupsOfReleases restores a backup from each release into a new cluster, which must respond as that release did.
+func TestBackupsOfReleases(t *testing.T) {
+	t.Parallel()
+	for release := 2; release <= released.Last; release++ {
+		t.Run(fmt.Sprint("release", release), func(t *testing.T) { restoreKept(t, release) })
+	}
+}
+
+func restoreKept(t *testing.T, release int) {
 	t.Parallel()
 	dir := t.TempDir()
-	k := unpackKept(t, filepath.Join("testdata", "release2", "log.tar.gz"), dir)
+	k := unpackKept(t, filepath.Join("testdata", fmt.Sprint("release", release), "log.tar.gz"), dir)
 	clock := &pastClock{then: k.Time, start: time.Now()}
 	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: configureForWorld, Uninitialized: true,
+	config := func(i int, cfg *server.Config) {
+		configureForWorld(i, cfg)
+		cfg.VaultListen = freeport.Addr(t)
+	}
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: config, Uninitialized: true,
 		Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
@@ -120,9 +132,13 @@ func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcl
 // keepDirectory creates every kind of object on a node of a release, and archives the node's files.
 func keepDirectory(t *testing.T, release int, archive string, raft func(*server.RaftConfig)) {
 	t.Helper()
+	proxy := startKeyStoreProxy(t)
 	c, n := oldNode(t, testcluster.Options{Processes: true,
 		Binary: testcluster.Release(t, testcluster.Commits[release]),
-		Config: func(_ int, cfg *server.Config) { raft(&cfg.Raft) }})
+		Config: func(_ int, cfg *server.Config) {
+			raft(&cfg.Raft)
+			configureForRelease(t, release, proxy, cfg)
+		}})
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -143,7 +159,7 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*server.
 	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem",
 		"data"}
 	if release >= 2 {
-		w.level2()
+		w.addLevels(release, proxy)
 		var saved bytes.Buffer
 		must(c.Client().SaveSnapshot(background(t), &saved))
 		must(os.WriteFile(filepath.Join(n.Dir, keptBackup), saved.Bytes(), 0o600))
@@ -246,7 +262,9 @@ func (c pastClock) Boot() time.Duration { return time.Since(c.start) }
 func openDirectory(t *testing.T, release int, archive string) {
 	t.Helper()
 	clock := &pastClock{start: time.Now()}
-	c, n := oldNode(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) { s.Clock = clock }})
+	proxy := startKeyStoreProxy(t)
+	c, n := oldNode(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) { s.Clock = clock },
+		Config: func(_ int, cfg *server.Config) { configureForRelease(t, release, proxy, cfg) }})
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
@@ -266,7 +284,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 	}
 	w := newWorld(t, c, oidctest.New(t)) // in addition to the existing data
 	if release >= 2 {
-		w.level2()
+		w.addLevels(release, proxy)
 		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
 	}
 	if *keep != release { // Otherwise the release itself has just written the file.

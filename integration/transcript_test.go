@@ -33,6 +33,7 @@ type caller struct {
 	Authorization string `json:"authorization,omitempty"`
 	Certificate   string `json:"certificate,omitempty"` // client certificate and its key, in PEM
 	Account       string `json:"account,omitempty"`     // account of the role that the certificate is for
+	Vault         bool   `json:"vault,omitempty"`       // whether the caller uses the Vault door
 }
 
 // question is a request and the values that its response must contain.
@@ -92,11 +93,14 @@ func (s *transcript) sendOnce(t *testing.T, c *testcluster.Cluster, n *testclust
 	status int, answer any) {
 	t.Helper()
 	method, path, _ := strings.Cut(q.Call, " ")
-	h, err := http.NewRequestWithContext(background(t), method, n.APIAddr+path, bytes.NewReader(q.Body))
+	as, door := s.Callers[q.As], n.APIAddr
+	if as.Vault {
+		door = "https://" + n.Config.VaultListen
+	}
+	h, err := http.NewRequestWithContext(background(t), method, door+path, bytes.NewReader(q.Body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	as := s.Callers[q.As]
 	for name, value := range map[string]string{"Authorization": as.Authorization, "Lockstep-Account": as.Account, "Lockstep-Region": q.Region} {
 		if value != "" {
 			h.Header.Set(name, value)

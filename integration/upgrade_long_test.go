@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
@@ -23,16 +25,21 @@ import (
 // TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
 // under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
 // Then the format level is raised, after which the old release can neither join nor return. The commands come from
-// docs/deploy/upgrades.md.
+// docs/deploy/upgrades.md. The last release is also upgraded with the leader first, which that page does not advise.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
-		t.Run(fmt.Sprint("release", release), func(t *testing.T) { rollingUpgrade(t, release) })
+		t.Run(fmt.Sprint("release", release), func(t *testing.T) {
+			t.Parallel()
+			t.Run("leader last", func(t *testing.T) { rollingUpgrade(t, release, false) })
+			if release == released.Last {
+				t.Run("leader first", func(t *testing.T) { rollingUpgrade(t, release, true) })
+			}
+		})
 	}
 }
 
-func rollingUpgrade(t *testing.T, release int) {
-	t.Parallel()
+func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	before, now := testcluster.Release(t, testcluster.Commits[release]), testcluster.Binary(t)
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before,
 		Config: func(_ int, cfg *server.Config) {
@@ -42,7 +49,10 @@ func rollingUpgrade(t *testing.T, release int) {
 			cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond
 		}})
 	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*testcluster.Node]*load{}}
-	order := append(c.Followers(), c.Leader()) // the leader last, as operators do it
+	order := append(c.Followers(), c.Leader())
+	if leaderFirst {
+		slices.Reverse(order)
+	}
 	for _, n := range order {
 		u.begin(n)
 	}
@@ -52,6 +62,9 @@ func rollingUpgrade(t *testing.T, release int) {
 		u.swapBinary(n, now)
 		if i == 0 && release < level.Newest {
 			u.checkMixed(n, release)
+		}
+		if i == 0 && leaderFirst {
+			u.lead(n) // The restart has cost it the leadership, and the old nodes are to follow a new one.
 		}
 	}
 	u.swapBinary(order[0], before)
@@ -92,6 +105,19 @@ func rollingUpgrade(t *testing.T, release int) {
 	u.leftBehind(order[0], before, now, false)
 	u.leftBehind(order[1], before, now, true)
 	u.end()
+}
+
+// lead makes a node the leader, and waits until it has committed changes.
+func (u *upgrade) lead(n *testcluster.Node) {
+	u.t.Helper()
+	u.c.Eventually(30*time.Second, n.Name+" leads", func(ctx context.Context) error {
+		if h, err := n.Client().Health(ctx); err == nil && h.Leader {
+			return nil
+		}
+		_, err := n.Client().TransferLeadership(ctx, &kms.TransferLeadershipRequest{Name: n.Name})
+		return notYet("%v", err)
+	})
+	u.progress("led by " + n.Name)
 }
 
 // role creates a role and a user who may assume it.

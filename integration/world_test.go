@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -36,6 +37,19 @@ const abroadRegion = "eu-west-1"
 // configureForWorld configures a node to host a world.
 func configureForWorld(_ int, cfg *server.Config) {
 	cfg.Regions, cfg.ClientCertificates = []string{"us-east-1", abroadRegion}, true
+}
+
+// worldSite is the site of a node that hosts the additions of level 3.
+const worldSite = "east"
+
+// configureForRelease adds the settings that addLevels needs. Earlier releases would reject them.
+func configureForRelease(t *testing.T, release int, proxy keyStoreProxy, cfg *server.Config) {
+	if release >= 3 {
+		cfg.Site = worldSite
+		cfg.Limits.MaxSecretValueBytes = 256 << 10
+		cfg.VaultListen = freeport.Addr(t)
+		proxy.allow(cfg)
+	}
 }
 
 // newWorld creates an account and everything in it. Every kind of record is written, most are changed, and some are
@@ -74,6 +88,14 @@ func (w *world) operator() {
 	w.ask("operator", "GET /v1/sys/settings/revocation_bound", "")
 }
 
+// addLevels adds the data of every level from 2 up to that of a release.
+func (w *world) addLevels(release int, proxy keyStoreProxy) {
+	w.level2()
+	if release >= 3 {
+		w.level3(proxy)
+	}
+}
+
 // level2 adds the data that only a cluster of level 2 stores: secrets, an account alias and a second set of key shares.
 func (w *world) level2() {
 	w.do("root", "POST /v1/account-aliases", `{"account_alias":"the-world"}`)
@@ -91,12 +113,16 @@ func (w *world) level2() {
 	w.do("operator", "POST /v1/sys/rekey/finish", `{"key_shares":%s}`, w.c.Shares)
 
 	// The secret has created a managed key, so the earlier lists of keys and aliases are recorded again.
-	w.Questions = slices.DeleteFunc(w.Questions, func(q question) bool {
-		return q.Region == "" && (q.Call == "GET /v1/keys" || q.Call == "GET /v1/aliases")
-	})
-	for _, call := range []string{"keys", "aliases", "account-aliases", "secrets", "secrets/kv%2Fshop",
-		"secrets/kv%2Fshop/value", "secrets/kv%2Fshop/value?version=1", "secrets/kv%2Fshop/value?version=2"} {
-		w.ask("root", "GET /v1/"+call, "")
+	w.askAnew("keys", "aliases", "account-aliases", "secrets", "secrets/kv%2Fshop",
+		"secrets/kv%2Fshop/value", "secrets/kv%2Fshop/value?version=1", "secrets/kv%2Fshop/value?version=2")
+}
+
+// askAnew records the root user's reads of some paths, in place of any earlier ones.
+func (w *world) askAnew(paths ...string) {
+	for _, path := range paths {
+		call := "GET /v1/" + path
+		w.Questions = slices.DeleteFunc(w.Questions, func(q question) bool { return q.Region == "" && q.Call == call })
+		w.ask("root", call, "")
 	}
 }
 

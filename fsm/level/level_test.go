@@ -2,6 +2,7 @@ package level
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -100,6 +102,27 @@ func TestTable(t *testing.T) {
 	for kind := fsm.Kind(1); !strings.HasPrefix(kind.String(), "kind "); kind++ {
 		if first := kind <= fsm.KindAuditAnchor; first != (byKind[kind] == nil) {
 			t.Errorf("records of kind %v are of the first release: %v. Later ones are named in the Records of a feature in table.go, and only those", kind, first)
+		}
+	}
+}
+
+// TestReleasedLevelsAreClosed checks that a released level has the features that its release knows. Nodes of that
+// release claim the level, so they would be sent any addition to it, and could not read it.
+func TestReleasedLevelsAreClosed(t *testing.T) {
+	closed := map[uint32]string{2: "3cb171e1fc561c92", 3: "dccf983de00159bc"}
+	for level := uint32(fsm.FirstLevel + 1); level <= released.Last; level++ {
+		var features []string
+		for _, f := range Table {
+			if f.Level == level { // The name is left out, because only people read it.
+				features = append(features, fmt.Sprintf("%d %d %q", f.Records, f.Commands,
+					[][]string{f.Fields, f.Values, f.Schemas, f.Calls, f.Digest}))
+			}
+		}
+		slices.Sort(features)
+		sum := sha256.Sum256([]byte(strings.Join(features, "\n")))
+		if got := fmt.Sprintf("%x", sum[:8]); got != closed[level] {
+			t.Errorf("level %d is released, and its features have changed (%s): give what is new level %d",
+				level, got, released.Last+1)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 )
@@ -35,7 +36,7 @@ func fieldsOf(t reflect.Type, all map[string]bool) {
 // A node rejects a record, token or seal configuration that has an unknown field, and cannot use an unknown key spec or
 // setting. testdata lists the fields that each release knows. Any other field needs a higher level.
 func TestWhatIsStoredHasALevel(t *testing.T) {
-	for release := uint32(1); release <= 2; release++ {
+	for release := uint32(1); release <= released.Last; release++ {
 		t.Run(fmt.Sprint("release", release), func(t *testing.T) { storedSince(t, release) })
 	}
 }

@@ -41,8 +41,8 @@ func Build(dir string) (p Programs, err error) {
 	if err := run("go", "build", "-C", root, "-o", p.Current, "./cmd/lockstep"); err != nil {
 		return p, fmt.Errorf("run this inside Lockstep's source: %w", err)
 	}
-	for _, commit := range []string{testcluster.Release1, testcluster.Release2} {
-		program, err := testcluster.BuildRelease(root, commit)
+	for release := 1; release < chaos.ThisRelease; release++ {
+		program, err := testcluster.BuildRelease(root, testcluster.Commits[release])
 		if err != nil {
 			return p, err
 		}
