@@ -60,6 +60,7 @@ type node struct {
 	early    []error      // Init returns these errors first.
 	canceled string
 	members  *kms.MembersAnswer // if set, the response to ReadMembers
+	level    *kms.LevelAnswer   // if set, part of the response to Health
 }
 
 func (n *node) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
@@ -229,6 +230,7 @@ func (n *node) Health() sys.Health {
 		return h
 	}
 	h := sys.Health{Initialized: true, Sealed: n.sealed, CanServeCrypto: !n.sealed, Name: "node-0", AppliedIndex: 77, FIPS: true}
+	h.Level = n.level
 	if n.sealed {
 		h.Reason = "sealed"
 	}

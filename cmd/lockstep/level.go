@@ -29,6 +29,7 @@ setting). Until then, any node can roll back to the previous release.
 			if err != nil {
 				return err
 			}
+			a.NoteLevels(s)
 			return a.Print(s, func(w io.Writer) { statuscmd.PrintLevelRows(w, s) })
 		},
 	}

@@ -78,7 +78,7 @@ secret that was destroyed on purpose comes back only if you name it.`,
 func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	*archive.File, *backupSummary, func() error, error) {
 	if !directory {
-		return a.openSnapshot(ctx, at, true)
+		return a.openToUpload(ctx, at)
 	}
 	c, err := bufferBackup(at, func(w io.Writer) error { return offline.Backup(at, w) })
 	if err != nil {

@@ -372,6 +372,7 @@ func (a commands) health() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.NoteLevels(h.Level)
 			if err := a.Print(h, func(w io.Writer) {
 				cli.Pairs(w, "NODE", h.Name, "LEADER", h.LeaderName, "CRYPTO", h.CanServeCrypto, "WRITES", h.CanWrite, "INDEX", h.AppliedIndex,
 					"LAG", fmt.Sprintf("%.1fs", h.LagSeconds), "REASON", h.Reason, "FIPS MODE", h.FIPS, "VERSION", h.Version)

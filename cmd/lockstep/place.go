@@ -32,6 +32,19 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	return f, s, c.Close, nil
 }
 
+// openToUpload opens and verifies a backup for a restore or a merge. These read its seal configuration, so they refuse
+// a later level before anybody types a key share.
+func (a commands) openToUpload(ctx context.Context, at string) (*archive.File, *backupSummary, func() error, error) {
+	f, s, closeFile, err := a.openSnapshot(ctx, at, true)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if err := f.Manifest.CheckLevel(); err != nil {
+		return nil, nil, nil, errors.Join(fmt.Errorf("%s: %w on this machine", s.File, err), closeFile())
+	}
+	return f, s, closeFile, nil
+}
+
 // findSnapshot opens the backup at a location that the user gave: a file, a directory, a pipe or a bucket URL. It
 // returns the backup's content and full name.
 func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content, file string, err error) {
@@ -115,7 +128,8 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 func (a commands) saveBackup(ctx context.Context, c *client.Client, to string) (s *backupSummary, err error) {
 	write := func(w io.Writer) error { return c.SaveSnapshot(ctx, w) }
 	check := func(r io.ReaderAt, size int64) (err error) {
-		if _, s, err = readSnapshot(r, size, to, true); err != nil {
+		_, s, err = readSnapshot(r, size, to, true)
+		if err != nil && !errors.Is(err, archive.ErrLater) {
 			err = fmt.Errorf("the saved backup is damaged; save again: %w", err)
 		}
 		return err

@@ -50,7 +50,7 @@ To restore a fresh cluster from another machine, pass its init_token
 			if err != nil {
 				return err
 			}
-			f, s, closeFile, err := a.openSnapshot(cmd.Context(), args[0], true)
+			f, s, closeFile, err := a.openToUpload(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}

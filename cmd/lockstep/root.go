@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/setupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/volumecmd"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/nonblock"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
@@ -75,7 +76,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 
-	c := commands{&cli.App{Streams: s, Version: version}}
+	c := commands{&cli.App{Streams: s, Version: version, Level: level.Newest}}
 	root.AddCommand(newServerCommand(), dev.Command(), newCertCommand(), newVersionCommand(),
 		c.operator(), c.doctor(), c.health(), c.account(), c.setting())
 	root.AddCommand(logincmd.Commands(c.App)...)
@@ -93,7 +94,8 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	return root
 }
 
-// wrapRunErrors wraps the errors of cmd and its subcommands in runError. It adds advice to each error.
+// wrapRunErrors wraps the errors of cmd and its subcommands in runError. It adds advice to each error, and says so
+// if the command is older than the cluster.
 func wrapRunErrors(cmd *cobra.Command, a *cli.App) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -102,7 +104,7 @@ func wrapRunErrors(cmd *cobra.Command, a *cli.App) {
 					return runError{err}
 				}
 			}
-			if err := inner(cmd, args); err != nil {
+			if err := a.SayIfOlder(cmd.Context(), inner(cmd, args)); err != nil {
 				return runError{a.WithAdvice(err)}
 			}
 			return nil

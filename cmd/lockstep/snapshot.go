@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
@@ -56,7 +57,10 @@ func (s *backupSummary) print(w io.Writer) {
 		"KEYS", fmt.Sprint(s.Keys), "BYTES", fmt.Sprint(s.Bytes), "MADE BY", s.MadeBy+", "+s.Version,
 		"OPENS WITH", fmt.Sprintf("%d of %s", s.Threshold, text.Count(s.Shares, "key share")),
 		"THEY BEGIN", s.SharePrefix)
-	if s.Verified {
+	switch {
+	case s.Verified && s.Level > level.Newest:
+		cli.Row(w, "VERIFIED", "whole, by its checksum; this release cannot read its records")
+	case s.Verified:
 		cli.Row(w, "VERIFIED", "whole, down to every record")
 	}
 }
@@ -101,6 +105,7 @@ and the summary to standard error.`,
 			if err != nil {
 				return err
 			}
+			a.NoteLevel(s.Level)
 			return summary.Print(s, s.print)
 		},
 	}
@@ -132,5 +137,6 @@ func (a commands) showSnapshot(ctx context.Context, at string, verify bool) erro
 	if err != nil {
 		return err
 	}
+	a.NoteLevel(s.Level)
 	return errors.Join(a.Print(s, s.print), closeFile())
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -49,6 +51,11 @@ func TestEmptyAndRunningClustersJudgeABackupAlike(t *testing.T) {
 		return data
 	}
 	proof, share, last := w.saved.Proof, w.KeyShare(), len(whole)-1
+	raw, err := os.ReadFile("archive/testdata/level-1000.backup")
+	w.must(err)
+	later, err := archive.Open(bytes.NewReader(raw), int64(len(raw)))
+	w.must(err)
+	laterState, _ := io.ReadAll(later.Snapshot())
 	for name, c := range map[string]struct {
 		state, proof []byte
 		share        kms.SensitiveString
@@ -65,6 +72,7 @@ func TestEmptyAndRunningClustersJudgeABackupAlike(t *testing.T) {
 		"another share":          {whole, proof, other.KeyShare(), "", "cluster"},
 		"another share, damaged": {flip(whole, last), proof, other.KeyShare(), "", "not the whole backup"},
 		"another cluster":        {whole, proof, share, "0123", "of another cluster"},
+		"a later level":          {laterState, later.Proof, share, "", "Nothing was changed: this backup needs a"},
 	} {
 		var errs []string
 		for _, k := range []*backup.Keeper{w.emptyCluster(), w.keeper} {

@@ -9,7 +9,8 @@
 // a threshold of the shares can check that a node of the cluster made it.
 //
 // Every later release can read the backups that Write produces, and Verify detects every flipped or missing bit. This
-// package does not decide whether a backup may be restored.
+// package does not decide whether a backup may be restored. DESIGN.md says what later levels must keep, so that older
+// commands can still save their backups.
 package archive
 
 import (
@@ -42,7 +43,12 @@ const (
 // ErrFile is wrapped by every error that means that a file is not a complete backup.
 var ErrFile = errors.New("this is not a whole backup")
 
+// ErrLater is wrapped by every error that means that only a later release can read a backup. Such a file may be whole.
+var ErrLater = errors.New("this backup needs a later release")
+
 var errNoKeys = errors.New("the state has no keys: its cluster was not initialized")
+
+var errOtherState = fmt.Errorf("%w: its state is not the one that its manifest names", ErrFile)
 
 // Manifest describes the contents of a backup.
 type Manifest struct {
@@ -74,6 +80,18 @@ func (m *Manifest) Time() time.Time {
 	return time.UnixMilli(m.LogTime).UTC()
 }
 
+// IsLater reports whether the backup has a level that this release does not know.
+func (m *Manifest) IsLater() bool { return m.Level > fsm.NewestLevel }
+
+// CheckLevel returns ErrLater unless this release can read the backup's records.
+func (m *Manifest) CheckLevel() error {
+	if !m.IsLater() {
+		return nil
+	}
+	return fmt.Errorf("%w: it has level %d, and this release knows levels up to %d; install release %d or later",
+		ErrLater, m.Level, fsm.NewestLevel, m.Level)
+}
+
 // SharePrefix returns the common prefix of the key shares that decrypt the backup.
 func (m *Manifest) SharePrefix() string { return seal.SharePrefix(m.ClusterID, m.SetID) }
 
@@ -88,6 +106,13 @@ var decoder = must(cbor.DecOptions{
 	DupMapKey: cbor.DupMapKeyEnforcedAPF, MaxNestedLevels: 4, MaxArrayElements: 16, MaxMapPairs: 32,
 	IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden, ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
 }.DecMode())
+
+// laterDecoder skips unknown fields, which the manifest of a later level may have.
+var laterDecoder = func() cbor.DecMode {
+	options := decoder.DecOptions()
+	options.ExtraReturnErrors = cbor.ExtraDecErrorNone
+	return must(options.DecMode())
+}()
 
 // must panics on an error. It is used only for the constant codec options above.
 func must[T any](v T, err error) T {
@@ -194,7 +219,7 @@ func Open(r io.ReaderAt, size int64) (*File, error) {
 	}
 	if string(head) != magic {
 		if bytes.HasPrefix(head, []byte(magic[:len(magic)-1])) {
-			return nil, fmt.Errorf("%w of a format that this release knows: install a later one", ErrFile)
+			return nil, fmt.Errorf("%w: this one does not know its format, %d", ErrLater, head[len(head)-1])
 		}
 		return nil, fmt.Errorf("%w: it does not begin as one", ErrFile)
 	}
@@ -229,8 +254,12 @@ func decodeManifest(proof []byte) (*Manifest, error) {
 	if len(proof) < sha256.Size || len(proof) > maxManifestSize+sha256.Size {
 		return nil, fmt.Errorf("%w: its manifest has %d bytes", ErrFile, len(proof))
 	}
+	encoded := proof[:len(proof)-sha256.Size]
 	m := new(Manifest)
-	if err := decoder.Unmarshal(proof[:len(proof)-sha256.Size], m); err != nil || m.Schema != schema {
+	if err := laterDecoder.Unmarshal(encoded, m); err == nil && m.IsLater() {
+		return m, nil
+	}
+	if err := decoder.Unmarshal(encoded, m); err != nil || m.Schema != schema {
 		return nil, fmt.Errorf("%w: its manifest cannot be read", ErrFile)
 	}
 	return m, nil
@@ -241,9 +270,24 @@ func (f *File) Snapshot() io.Reader {
 	return io.NewSectionReader(f.snapshot, 0, f.snapshot.Size())
 }
 
-// Verify reads the whole backup and checks every record and the digest. It keeps no record in memory.
+// Verify reads the whole backup and checks every record and the digest. It keeps no record in memory. This release
+// cannot read the records of a later level, so there Verify checks only the hash, which still covers every byte.
 func (f *File) Verify() error {
+	if f.Manifest.IsLater() {
+		return f.verifyHash()
+	}
 	return f.Manifest.Scan(f.Snapshot(), func(fsm.Ref, fsm.Record) error { return nil })
+}
+
+func (f *File) verifyHash() error {
+	hash := sha256.New()
+	if _, err := io.Copy(io.Discard, hashingReader(f.Snapshot(), hash)); err != nil {
+		return err
+	}
+	if [32]byte(hash.Sum(nil)) != f.Manifest.Hash {
+		return errOtherState
+	}
+	return nil
 }
 
 // Scan verifies the state of a backup, and rejects a state that does not match the manifest. It calls visit as
@@ -278,7 +322,7 @@ func (m *Manifest) checkState(s fsm.Summary, c seal.Config, h hash.Hash) error {
 	is := manifestOf(s, c)
 	is.Made, is.Node, is.Version, is.Size, is.Hash = m.Made, m.Node, m.Version, m.Size, [32]byte(h.Sum(nil))
 	if *is != *m {
-		return fmt.Errorf("%w: its state is not the one that its manifest names", ErrFile)
+		return errOtherState
 	}
 	return nil
 }
@@ -286,7 +330,7 @@ func (m *Manifest) checkState(s fsm.Summary, c seal.Config, h hash.Hash) error {
 // Load reads the state of a backup, and rejects a state that does not match the manifest. proof is the encoded manifest
 // followed by its MAC, as in File.Proof.
 func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
-	m, err := decodeManifest(proof)
+	m, err := ManifestOf(proof)
 	if err != nil {
 		return nil, nil, err
 	}

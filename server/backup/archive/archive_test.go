@@ -120,6 +120,45 @@ func TestDamage(t *testing.T) {
 	}
 }
 
+// TestLaterLevel reads a backup with level 1000, a record of kind 200 and a field 31 in its manifest. This package
+// wrote it, with its tables extended by those three.
+func TestLaterLevel(t *testing.T) {
+	file := must(os.ReadFile("testdata/level-1000.backup"))
+	verify := func() error {
+		f, err := Open(bytes.NewReader(file), int64(len(file)))
+		if err != nil {
+			return err
+		}
+		return f.Verify()
+	}
+	if err := verify(); err != nil {
+		t.Fatal(err)
+	}
+	f := must(Open(bytes.NewReader(file), int64(len(file))))
+	if _, _, err := Load(f.Snapshot(), f.Proof); !errors.Is(err, ErrLater) {
+		t.Errorf("loading it: %v", err)
+	}
+	for i := range file {
+		want := ErrFile
+		if i == len(magic)-1 { // This byte is the version of the format.
+			want = ErrLater
+		}
+		file[i] ^= 1 << (i % 8)
+		if err := verify(); !errors.Is(err, want) {
+			t.Fatalf("with a flipped bit in byte %d: %v", i, err)
+		}
+		file[i] ^= 1 << (i % 8)
+	}
+}
+
+// Only a later level may add to the manifest.
+func TestUnknownFieldAtAKnownLevel(t *testing.T) {
+	manifest := must(encoder.Marshal(map[int]int{0: schema, 5: fsm.NewestLevel, 31: 1}))
+	if _, err := ManifestOf(append(manifest, make([]byte, 32)...)); !errors.Is(err, ErrFile) {
+		t.Error(err)
+	}
+}
+
 func TestWhoMadeIt(t *testing.T) {
 	c, other := newCluster(t, 1), newCluster(t, 1)
 	file, _ := c.save(t)

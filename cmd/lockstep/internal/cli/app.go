@@ -26,6 +26,7 @@ const defaultAddr = "http://127.0.0.1:8200"
 type App struct {
 	Streams
 	Version string // version of the program
+	Level   uint32 // the highest format level that the program knows
 
 	profile        string
 	addr           string
@@ -204,6 +205,7 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 	if err != nil {
 		return client.Config{}, err
 	}
+	s.lastTLS.Store(tlsConfig)
 	return client.Config{
 		Addrs:           addrs,
 		AccessKeyID:     id.AccessKeyID,
@@ -213,11 +215,13 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 		Account:         a.Account(),
 		TLS:             tlsConfig,
 		Timeout:         a.timeout,
-		UserAgent:       "lockstep-cli/" + a.Version,
+		UserAgent:       a.userAgent(),
 		Site:            a.FlagOrEnv(a.site, "LOCKSTEP_SITE", ""),
 		OnLongWait:      a.printLongWait,
 	}, nil
 }
+
+func (a *App) userAgent() string { return "lockstep-cli/" + a.Version }
 
 func loadTLSConfig(caFile, certFile, keyFile string) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -27,6 +28,9 @@ type stored struct {
 
 	warn            sync.Once
 	credentialsFile atomic.Pointer[string] // the value of --credentials, or nil
+
+	laterLevel atomic.Uint32              // a level of the cluster that the program does not know, or 0
+	lastTLS    atomic.Pointer[tls.Config] // of the last connection, or nil
 }
 
 // Store returns the folder with the person's profiles and logins.

@@ -56,7 +56,7 @@ func fetchHealth(ctx context.Context, a *cli.App, r *status.Report) (err error) 
 	ctx, cancel := context.WithTimeout(ctx, siteHealthTimeout)
 	defer cancel()
 	r.Nodes, err = queryAll(a, func(to *client.Client, addr string) *status.Reported {
-		return &status.Reported{Node: queryNode(ctx, to, addr)}
+		return &status.Reported{Node: queryNode(ctx, a, to, addr)}
 	})
 	return err
 }

@@ -98,7 +98,7 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 // collectReport queries every address for its health, seal status and metrics.
 func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
-		n := &status.Reported{Node: queryNode(ctx, to, addr)}
+		n := &status.Reported{Node: queryNode(ctx, c.App, to, addr)}
 		if n.Health != nil { // Do not wait a second time for a node that does not respond.
 			// The error is ignored, because printReport prints a note if a node's metrics are missing.
 			n.Sample, _ = c.fetchMetrics(ctx, to)

@@ -40,10 +40,10 @@ func (c *commands) addFlags(cmd *cobra.Command) *cobra.Command {
 
 // QueryNodes concurrently queries every address from the command line for its health and seal status.
 func QueryNodes(ctx context.Context, a *cli.App) ([]status.Node, error) {
-	return queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, c, addr) })
+	return queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, a, c, addr) })
 }
 
-func queryNode(ctx context.Context, c *client.Client, addr string) status.Node {
+func queryNode(ctx context.Context, a *cli.App, c *client.Client, addr string) status.Node {
 	n := status.Node{Addr: addr}
 	health, err := c.Health(ctx)
 	if err == nil {
@@ -53,6 +53,7 @@ func queryNode(ctx context.Context, c *client.Client, addr string) status.Node {
 		n.Error = cli.OneLine(err)
 		return n
 	}
+	a.NoteLevels(health.Level)
 	n.Health = health
 	return n
 }

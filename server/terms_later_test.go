@@ -1,0 +1,27 @@
+package server
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+)
+
+// Share holders are not asked to agree to a restore that the nodes cannot make.
+func TestNoTermsForABackupOfALaterLevel(t *testing.T) {
+	raw, err := os.ReadFile("backup/archive/testdata/level-1000.backup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := archive.Open(bytes.NewReader(raw), int64(len(raw)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = backupTerms(&ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Proof: f.Proof})
+	if err == nil || !strings.Contains(err.Error(), "install release 1000 or later on the nodes") {
+		t.Error(err)
+	}
+}
