@@ -58,7 +58,7 @@ func (w *world) vaultClients() {
 func (w *world) keyStore(proxy keyStoreProxy) {
 	q := servicetest.CreateStoreRequest("hsm-" + w.account)
 	q.XksProxyUriEndpoint = proxy.URL
-	id := w.do("root", "POST /v1/custom-key-stores", "%s", q).at("custom_key_store_id")
+	id := w.do("root", "POST /v1/custom-key-stores", "%s", any(q)).at("custom_key_store_id")
 	store := "POST /v1/custom-key-stores/" + id
 	w.do("root", store+"/connect-custom-key-store", "")
 	key := w.key(`{"origin":"EXTERNAL_KEY_STORE","custom_key_store_id":%s,"xks_key_id":"outside"}`, id)
