@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 )
 
 // startAlone runs a cluster of one node until the test ends.
@@ -29,6 +30,7 @@ func startAlone(t *testing.T) *Server {
 	}
 	_, cfg := nodeFiles(t)
 	hooks := TestHooks{Logger: slog.New(slog.DiscardHandler), APIListener: listen(), PeerListener: listen()}
+	hooks.Probe = rafttest.Watch(t).Probe(cfg.Name)
 	cfg.PeerAddr, cfg.StopDelay, cfg.AllowUnlockedMemory = hooks.PeerListener.Addr().String(), 0, true
 	cfg.Peers = []Peer{{Name: cfg.Name, Addr: cfg.PeerAddr}}
 	s, err := New(cfg, hooks)

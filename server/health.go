@@ -22,8 +22,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied,
 		LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()),
 		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(), AutoUnsealStopped: n.autoUnsealer.Stopped(),
-		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.cutOffWarning(), n.onHoldWarning(),
-			n.peersWarning(), n.watch.text()},
+		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, st.Receiving, n.cutOffWarning(),
+			n.onHoldWarning(), n.peersWarning(), n.watch.text()},
 			func(s string) bool { return s == "" }), "; ")}
 	// The cluster has not formed yet, so report why it is waiting.
 	if !h.Initialized && h.Warning == "" && st.LeaderName == "" {

@@ -61,7 +61,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener,
 		Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
 		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready,
-		Resolve: identity.Resolve, Dial: hooks.Dial, Logger: s.logs.Of("transport")})
+		Resolve: identity.Resolve, Dial: hooks.Dial, Intercept: hooks.Intercept, Logger: s.logs.Of("transport")})
 	if err != nil {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
@@ -80,7 +80,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 		RevocationBound: n.revocationBound, LongestRevocationBound: n.longestRevocationBound,
 		UnfitReason: n.auditProblem,
 		Clock:       hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
-		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent})
+		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent, Probe: hooks.Probe})
 	if err != nil {
 		return err
 	}

@@ -25,9 +25,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/storage"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // TestHooks lets tests replace a node's environment. The zero value gives a real node.
@@ -42,6 +44,8 @@ type TestHooks struct {
 	Log          storage.LogOptions    // fault injection for the log store
 	Timing       func(*cluster.Timing) // shortens timeouts and intervals
 	UnsealExpiry time.Duration         // lifetime of an unseal attempt
+	Probe        consensus.Probe       // watches Raft
+	Intercept    transport.Intercept   // makes the calls to other nodes
 }
 
 // Server is one node. Create it with New, then call Run once.

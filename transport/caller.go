@@ -24,12 +24,28 @@ func (t *Transport) Call(ctx context.Context, name, method string, payload []byt
 // that a valid certificate for the name is not enough. CallPeer passes the connected peer to the function accept. An
 // error from that function is returned inside a CallError.
 func (t *Transport) CallPeer(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {
-	answer, err := t.call(ctx, name, method, payload, accept)
+	answer, err := t.intercept(ctx, name, method, payload, accept)
 	var failed *CallError
 	if errors.As(err, &failed) {
 		return nil, &CallError{Sent: failed.Sent, Err: fmt.Errorf("call %s of node %s: %w", method, name, failed.Err)}
 	}
 	return answer, err
+}
+
+// Intercept makes a call in place of the transport, usually through send.
+type Intercept func(ctx context.Context, name, method string, payload []byte, send Send) ([]byte, error)
+
+// Send makes the call that an Intercept was given.
+type Send func(ctx context.Context, payload []byte) ([]byte, error)
+
+func (t *Transport) intercept(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) (
+	[]byte, error) {
+	if t.cfg.Intercept == nil {
+		return t.call(ctx, name, method, payload, accept)
+	}
+	return t.cfg.Intercept(ctx, name, method, payload, func(ctx context.Context, payload []byte) ([]byte, error) {
+		return t.call(ctx, name, method, payload, accept)
+	})
 }
 
 func (t *Transport) call(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {

@@ -87,6 +87,9 @@ type Config struct {
 	// Dial opens a connection. The default uses net.Dialer.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
+	// Intercept is a test hook, and may be nil.
+	Intercept Intercept
+
 	MaxFrame int // largest payload of a call, in bytes; default 1 MiB, at most 16 MiB
 	MaxCalls int // limit on calls in flight per peer and direction; default 1024
 	// KeepAlive is the interval between pings on an idle RPC connection. Three unanswered pings close the connection.

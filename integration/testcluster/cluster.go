@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -55,8 +56,9 @@ type Cluster struct {
 	AccessKeyID     string
 	SecretAccessKey string
 
-	dir string
-	o   Options
+	dir  string
+	o    Options
+	raft *rafttest.Monitor // watches the nodes inside the test process
 }
 
 // Node is one node of a Cluster, running or not.
@@ -86,7 +88,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
-	c := &Cluster{TB: tb, o: o, dir: tempDir(tb), Net: NewNetwork()}
+	c := &Cluster{TB: tb, o: o, dir: tempDir(tb), Net: NewNetwork(), raft: rafttest.Watch(tb)}
 	ca, err := transport.NewCA("test", transport.Validity{})
 	must(tb, err)
 	c.CA = ca
@@ -261,7 +263,7 @@ func (n *Node) TryStart() error {
 // startInProcess starts the node inside the test process. The caller holds mu.
 func (n *Node) startInProcess(log *os.File) error {
 	hooks := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer),
-		Timing: FastTiming}
+		Timing: FastTiming, Probe: n.c.raft.Probe(n.Name)}
 	if n.c.o.Hooks != nil {
 		n.c.o.Hooks(n.i, &hooks)
 	}

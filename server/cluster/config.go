@@ -65,6 +65,8 @@ type Config struct {
 	// ApplyHook is a test hook that is called with every entry before this node applies it. The hook may modify the
 	// entry.
 	ApplyHook func(*raft.Log)
+	// Probe is a test hook that watches Raft on this node. It may be nil.
+	Probe consensus.Probe
 }
 
 // Timing holds the package's timeouts, intervals and log size limits. Zero fields get the defaults that are noted
@@ -75,6 +77,7 @@ type Timing struct {
 	TrailingLogs, SnapshotThreshold uint64        // 200,000 and 50,000
 	TrailingBytes, SnapshotBytes    int64         // no limit by default
 	SnapshotInterval                time.Duration // 30 s
+	EntriesPerAppend                int           // 64
 
 	// Propose is how long a proposal waits for a leader, and how long it keeps trying to learn its outcome after a
 	// failure. The default is 2 s, or 4 s on a node with a site.
@@ -121,6 +124,9 @@ func (t Timing) withDefaults() Timing {
 	set(&t.LeaderTick, 200*time.Millisecond)
 	set(&t.MaxLeaderPause, fsm.ClockSlack*time.Millisecond)
 	set(&t.LevelDelay, 24*time.Hour)
+	if t.EntriesPerAppend == 0 {
+		t.EntriesPerAppend = 64
+	}
 	if t.TrailingLogs == 0 {
 		t.TrailingLogs = 200_000
 	}

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"bytes"
 	"hash/crc32"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -20,7 +23,8 @@ type faults struct {
 	held int           // guarded by mu: number of blocked writes
 	note []byte        // guarded by mu: the last memory record that the node wrote
 
-	term atomic.Pointer[chan struct{}] // storing a new term blocks until this channel is closed
+	writeTime, deletionTime atomic.Int64 // added to every write, and to every deletion
+	voteWritesLeft          atomic.Int64 // the write of a part of a vote that makes this 0 fails
 }
 
 // noted returns the memory record on the node's disk.
@@ -62,15 +66,22 @@ type faultyStore struct {
 }
 
 func (s faultyStore) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(time.Duration(s.f.writeTime.Load()))
 	if err := s.f.wait(); err != nil {
 		return err
 	}
 	return s.Store.StoreLogs(logs)
 }
 
+func (s faultyStore) DeleteRange(from, to uint64) error {
+	time.Sleep(time.Duration(s.f.writeTime.Load() + s.f.deletionTime.Load()))
+	return s.Store.DeleteRange(from, to)
+}
+
 func (s faultyStore) Set(key, value []byte) error {
-	if stored := s.f.term.Load(); stored != nil && string(key) == "CurrentTerm" {
-		<-*stored
+	time.Sleep(time.Duration(s.f.writeTime.Load()))
+	if bytes.HasPrefix(key, []byte("LastVote")) && s.f.voteWritesLeft.Add(-1) == 0 {
+		return syscall.EIO
 	}
 	err := s.Store.Set(key, value)
 	if err == nil && string(key) == "lockstep.memory" {

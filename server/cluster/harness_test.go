@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -68,6 +69,7 @@ type testCluster struct {
 	ca    *transport.CA
 	peers []Peer
 	nodes map[string]*testNode
+	raft  *rafttest.Monitor
 
 	mu       sync.Mutex
 	cut      map[string]bool      // guarded by mu: nodes cut off from all others
@@ -104,6 +106,7 @@ type testNode struct {
 	data      *storage.Dir
 	transport *transport.Transport
 	r         *Node
+	probe     *rafttest.Probe
 }
 
 // testClock is the system clock plus offsets that a test controls.
@@ -197,7 +200,7 @@ func newClusterIn(t testing.TB, w world, names ...string) *testCluster {
 	}
 	c := &testCluster{
 		t: t, world: w, ca: ca, nodes: map[string]*testNode{}, cut: map[string]bool{}, silenced: map[string]bool{},
-		at: map[string]string{}, net: map[net.Conn]linkEnd{},
+		at: map[string]string{}, net: map[net.Conn]linkEnd{}, raft: rafttest.Watch(t),
 	}
 	for _, name := range names {
 		c.add(name)
@@ -279,10 +282,11 @@ func (n *testNode) open() error {
 		Site: n.site,
 		Dir:  n.data, FSM: state, Level: n.level, KeyHash: sha256.Sum256(leaf.RawSubjectPublicKeyInfo),
 	})
+	n.probe = n.c.raft.Probe(n.name)
 	n.transport, err = transport.New(transport.Config{
 		Listen: n.addr, Listener: n.c.world.listen(n.addr), Cert: cert, CA: n.c.ca.Pool(), Name: n.name,
 		Local: id.Hello, Check: id.Check, Ready: id.Ready, Resolve: id.Resolve, Dial: n.c.dialer(n.name), Logger: log,
-		KeepAlive: n.alive,
+		KeepAlive: n.alive, Intercept: n.probe.Intercept,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -290,6 +294,7 @@ func (n *testNode) open() error {
 	n.r, err = Open(Config{
 		Identity: id, Transport: n.transport, Opened: n.opened, Clock: n.clock, Timing: n.timing, Logger: log,
 		ApplyHook:       n.mangle,
+		Probe:           n.probe,
 		Events:          n.heard.add,
 		RevocationBound: func() time.Duration { return time.Duration(n.bound.Load()) },
 		UnfitReason: func() string {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,6 +90,9 @@ func (n *Node) renewLease(p pollResult) {
 		return
 	}
 	if old := k.current.Load(); old == nil || p.sentAt > old.requestedAt {
+		if opened := n.cfg.Opened.OpenedIndex(); p.confirmed != nil && opened != 0 { // A sealed catalog has none.
+			p.confirmed(opened)
+		}
 		k.current.Store(&lease{requestedAt: p.sentAt, bound: min(p.bound, k.reportedBound)})
 	}
 }
@@ -137,12 +141,19 @@ func (n *Node) dropLease() {
 // keepLease polls the leader continually, and more often while there is no lease.
 func (n *Node) keepLease() {
 	var seen reportedConditions
+	var unreached []pollResult
 	for {
 		interval := minPoll
 		p, err := n.polls.Ask(n.ctx)
 		if err == nil {
 			err = n.catchUpAndRenew(p)
+			if err == nil {
+				unreached = nil
+			} else if len(unreached) < maxUnreachedPolls {
+				unreached = append(unreached, p)
+			}
 		}
+		unreached = n.renewLate(unreached)
 		if err == nil && n.Lease() == nil || n.cfg.Opened.Sealed() {
 			interval = min(max(n.Bound()/10, minPoll), maxPoll, n.timing.Contact/4)
 		}
@@ -175,7 +186,7 @@ func (n *Node) catchUpAndRenew(p pollResult) error {
 	if err := n.forgetFailover(); err != nil {
 		return err
 	}
-	n.lease.confirmedAt.Store(int64(p.sentAt))
+	n.lease.confirmedAt.Store(max(n.lease.confirmedAt.Load(), int64(p.sentAt)))
 	if n.id.needsRecheck.Swap(false) {
 		n.transport.Recheck()
 	}
@@ -185,6 +196,24 @@ func (n *Node) catchUpAndRenew(p pollResult) error {
 	}
 	n.renewLease(p)
 	return nil
+}
+
+const maxUnreachedPolls = 64 // about a minute of them
+
+// renewLate is given the polls whose indexes this node did not reach in time, oldest first. It renews the lease from
+// the newest that the node has reached by now, and returns the later ones. A node that keeps up, but always seconds
+// behind the leader, gets its leases in this way. A poll is of no use in a later term, because a failover gives the
+// same indexes to other entries.
+func (n *Node) renewLate(polls []pollResult) []pollResult {
+	reached := n.cfg.Opened.OpenedIndex()
+	polls = slices.DeleteFunc(polls, func(p pollResult) bool { return p.term != n.raft.CurrentTerm() })
+	for i, p := range slices.Backward(polls) {
+		if p.Index <= reached {
+			_ = n.catchUpAndRenew(p) // The next poll tries again.
+			return polls[i+1:]
+		}
+	}
+	return polls
 }
 
 // stateIsRecent reports whether this node's state is recent enough to be used for refusing peers.

@@ -91,6 +91,9 @@ func Open(cfg Config) (*Node, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = systemClock{}
 	}
+	if cfg.Probe == nil {
+		cfg.Probe = consensus.NoProbe{}
+	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -143,12 +146,13 @@ func (n *Node) raftConfig() consensus.Config {
 	times.HeartbeatTimeout, times.ElectionTimeout = t.HeartbeatTimeout, t.ElectionTimeout
 	times.LeaderLeaseTimeout, times.CommitTimeout = t.LeaderLease, t.CommitTimeout
 	times.TrailingLogs, times.SnapshotThreshold, times.SnapshotInterval = t.TrailingLogs, t.SnapshotThreshold, t.SnapshotInterval
+	times.MaxAppendEntries = t.EntriesPerAppend
 	c := consensus.Config{
 		Name: n.name, Dir: own.Dir, FSM: n.fsm, Transport: n.transport, Boot: n.clock.Boot,
 		Raft: times, ReportTimeout: t.Confirm, ReportInterval: t.Join, Contact: t.Contact,
 		SnapshotBytes: t.SnapshotBytes, TrailingBytes: t.TrailingBytes,
 		Log: n.cfg.Log, Logger: n.log, RaftLogger: n.cfg.RaftLogger,
-		Quarantined: n.whyQuarantined, Quarantine: n.quarantine, ApplyHook: n.cfg.ApplyHook,
+		Quarantined: n.whyQuarantined, Quarantine: n.quarantine, ApplyHook: n.cfg.ApplyHook, Probe: n.cfg.Probe,
 		OnDataLoss: func(member, why string) { n.emit(Event{Name: EventForgot, Member: member, Reason: why}) },
 		OnLogTrouble: func(err error) {
 			if err == nil {

@@ -87,7 +87,9 @@ type pollResult struct {
 	bound     time.Duration // revocation bound reported in the poll
 	dropCount uint64        // leaseKeeper.dropCount when the poll was sent
 
-	boundDecreases uint64 // leaseKeeper.boundDecreases when the poll was sent
+	boundDecreases uint64             // leaseKeeper.boundDecreases when the poll was sent
+	term           uint64             // Raft's term when the poll was sent
+	confirmed      func(index uint64) // see consensus.Probe.Reading; may be nil
 }
 
 // pollShare is the part of the leader's time that is set aside for one poll.
@@ -107,7 +109,8 @@ func (n *Node) pollGap(callers int) time.Duration {
 func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	p := pollResult{sentAt: n.clock.Boot(), dropCount: n.lease.dropCount.Load()}
+	p := pollResult{sentAt: n.clock.Boot(), dropCount: n.lease.dropCount.Load(), term: n.raft.CurrentTerm(),
+		confirmed: n.cfg.Probe.Reading()}
 	q := n.statusReport()
 	q.Sent = int64(p.sentAt)
 	p.bound = leaseOf(q)
@@ -171,11 +174,13 @@ func (n *Node) Confirm(ctx context.Context) error {
 	defer n.pendingConfirms.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, n.confirmTimeout())
 	defer cancel()
-	last := error(n.noLeaderError())
+	last := error(rpc.Errorf(rpc.KindNoQuorum, "there was no response in time"))
+	confirmed := n.cfg.Probe.Reading()
 	for {
 		p, err := n.polls.Ask(ctx)
 		if err == nil {
 			if err = n.waitView(ctx, p.Index); err == nil {
+				confirmed(n.fsm.View().Index())
 				n.renewLease(p)
 				return nil
 			}

@@ -131,6 +131,7 @@ func (c *simCluster) kill(names ...string) {
 		}
 		c.ends[name] = n.r.raft.LastIndex()
 		c.network.Crash(name)
+		n.probe.Kill()
 		kept := n.dir + ".kept"
 		c.clone(n.dir, kept)
 		r, transport, data, gone := n.r, n.transport, n.data, make(chan struct{})

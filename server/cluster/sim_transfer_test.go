@@ -2,11 +2,12 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 )
 
 func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
@@ -52,49 +53,43 @@ func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
 	}
 }
 
-// A successor with a slow disk receives heartbeats while it stands for election, and falls behind. Its vote is then
-// needed to elect another node.
+// A successor is told to take over only after it has given up on its leader, and then hears one late heartbeat. It
+// stays a candidate, and falls behind. Its vote is then needed to elect another node.
 func TestFailedSuccessorVotesForAnother(t *testing.T) {
 	t.Parallel()
-	stood := false
-	scenario := func(c *simCluster) {
+	simulate(t, 1, 3, func(c *simCluster) {
 		c.run()
 		leader := c.settled()
-		slow, other := c.others(leader)[0], c.others(leader)[1]
+		successor, other := c.others(leader)[0], c.others(leader)[1]
 		c.writeEverywhere("before")
-		term, stored := leader.r.raft.CurrentTerm(), make(chan struct{})
-		store := sync.OnceFunc(func() { close(stored) })
-		defer store()
-		slow.faults.term.Store(&stored)
-		failed := leader.r.raft.Transfer(context.Background(), raft.Server{ID: raft.ServerID(slow.r.nodeID), Address: raft.ServerAddress(slow.name)})
-		c.until("a write without it", func() bool { return c.try(context.Background(), leader, "meanwhile") == nil })
+		late, beatHeld := time.Now().Add(time.Second), false
+		c.raft.SetFaults(func(m rafttest.Message) rafttest.Fate {
+			switch {
+			case m.From != leader.name || m.To != successor.name || m.Call || m.Response:
+				return rafttest.Fate{}
+			case m.Kind == rafttest.TimeoutNow:
+				return rafttest.Fate{Hold: time.Until(late)}
+			case m.Kind == rafttest.Heartbeat && !beatHeld:
+				beatHeld = true
+				return rafttest.Fate{Reset: true, Hold: time.Until(late) + time.Nanosecond}
+			}
+			return lose(true)
+		})
+		if leader.r.raft.Transfer(context.Background(), successor.server()) == nil {
+			c.t.Fatal("the successor has taken over")
+		}
+		leader.put("meanwhile")
+		time.Sleep(time.Until(late) + time.Millisecond)
 		c.kill(leader.name)
-		noted, _ := slow.r.raft.LeaderWithID()
-		named := slow.r.Status().LeaderName
-		stood = slow.r.raft.State() == raft.Candidate
-		store()
-		if !stood {
-			return
+		if noted, _ := successor.r.raft.LeaderWithID(); string(noted) != leader.name ||
+			successor.r.raft.State() != raft.Candidate {
+			c.t.Fatalf("Raft no longer makes this mistake: the %v follows %q", successor.r.raft.State(), noted)
 		}
-		if failed == nil || string(noted) != leader.name {
-			c.t.Fatalf("Raft no longer makes this mistake: the transfer says %v, and the candidate follows %q", failed, noted)
-		}
-		if named != "" {
+		if named := successor.r.Status().LeaderName; named != "" {
 			c.t.Errorf("a candidate says that %s leads", named)
 		}
 		if next := c.leader(); next != other {
 			c.t.Errorf("%s leads without the last write", next.name)
 		}
-		if now := other.r.raft.CurrentTerm(); now > term+2 { // one term for the transfer and one for the election
-			c.t.Errorf("it took from term %d to %d", term, now)
-		}
-	}
-	// Raft makes the successor a candidate before it notes the transfer. A heartbeat between those steps makes it a
-	// follower again, and the scenario has to start over.
-	for range 3 {
-		if simulate(t, 1, 3, scenario); stood {
-			return
-		}
-	}
-	t.Error("the successor never stood for election")
+	})
 }

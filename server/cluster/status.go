@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
@@ -19,6 +20,7 @@ type Status struct {
 	CanWrite   bool          // the node can send a proposal to a leader now
 	Reason     string        // why this node cannot write or is unhealthy, for operators; "" if all is well
 	Advice     string        // advice for the operator; "" if the problem will resolve itself
+	Receiving  string        // describes the snapshot that the node is being sent, or ""
 
 	Quarantined string // why the node is quarantined, or ""
 	DiskTrouble string // why the log cannot be written, or ""
@@ -54,6 +56,10 @@ func (n *Node) Status() Status {
 	}
 	if s.LeaderName == n.name && !s.Leader {
 		s.LeaderName = ""
+	}
+	if received, size := n.raft.ReceivingSnapshot(); size > 0 {
+		s.Receiving = fmt.Sprintf("this node is receiving the cluster's state from the leader, and has %d%% of "+
+			"%.1f MB; leave it running", 100*received/size, float64(size)/1e6)
 	}
 	s.Advice = n.advice(s)
 	s.Reason = n.statusReason(s)

@@ -62,7 +62,7 @@ func (c *conn) send(s segment) {
 	if c.peer.closeErr != nil {
 		return
 	}
-	s.arrivesAt = time.Now().Add(c.net.travelTime(c.out))
+	s.arrivesAt = time.Now().Add(c.out.queueTime(len(s.data)) + c.net.travelTime(c.out))
 	if c.peer.inbox = append(c.peer.inbox, s); len(c.peer.inbox) == 1 {
 		c.peer.resetAlarm()
 	}

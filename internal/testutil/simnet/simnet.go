@@ -32,11 +32,16 @@ type Link struct {
 	Loss  int           // percentage of packets that are lost
 
 	Latency time.Duration // added to every packet
+	// Rate is the bandwidth in kbit/s, or 0 for no limit. All links with a rate that leave one host share one queue,
+	// which is first in, first out, and never full.
+	Rate int
 }
 
 type host struct {
 	dead   bool // the process has crashed, so connections are refused
 	silent bool // the host neither sends nor receives
+
+	busyUntil time.Time // when the queue of its links with a rate is empty
 }
 
 // direction is the path from one host to another.
@@ -77,6 +82,16 @@ func (n *Network) travelTime(w *direction) time.Duration {
 		d += again
 	}
 	return d
+}
+
+// queueTime adds data of the given size to the queue of a link, and returns the time until it has been sent.
+func (w *direction) queueTime(bytes int) time.Duration {
+	if w.Rate == 0 {
+		return 0
+	}
+	wait := max(0, time.Until(w.from.busyUntil)) + time.Duration(bytes)*8*time.Millisecond/time.Duration(w.Rate)
+	w.from.busyUntil = time.Now().Add(wait)
+	return wait
 }
 
 // change runs f under the lock. It then recomputes when each waiting reader wakes up, because f may have cut or healed
@@ -137,6 +152,7 @@ func (n *Network) Dial(ctx context.Context, from, addr string) (net.Conn, error)
 		n.mu.Lock()
 		there, back := n.direction(from, to), n.direction(to, from)
 		trip, cut := n.travelTime(there)+n.travelTime(back), (there.blocked() || back.blocked()) && !there.from.dead
+		trip += there.queueTime(0) + back.queueTime(0)
 		n.mu.Unlock()
 		if cut {
 			trip = retransmitTimeout

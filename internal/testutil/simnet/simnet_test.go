@@ -3,6 +3,7 @@ package simnet
 import (
 	"errors"
 	"io"
+	"net"
 	"os"
 	"syscall"
 	"testing"
@@ -40,6 +41,27 @@ func TestConnectionThroughFaults(t *testing.T) {
 		}
 		if _, err := n.Dial(t.Context(), "a", "b:1"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Fatalf("from a dead host: %v", err)
+		}
+	})
+}
+
+func TestLinksWithARateShareOneQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New(1)
+		var near, far []net.Conn
+		for _, to := range []string{"b", "c"} {
+			n.Set("a", to, Link{Rate: 1000})
+			l := n.Listen(to)
+			dialed, _ := n.Dial(t.Context(), "a", to)
+			accepted, _ := l.Accept()
+			near, far = append(near, dialed), append(far, accepted)
+		}
+		begun := time.Now()
+		near[0].Write(make([]byte, 125_000))
+		near[1].Write([]byte{1})
+		far[1].Read(make([]byte, 1))
+		if took := time.Since(begun).Round(10 * time.Millisecond); took != time.Second {
+			t.Errorf("a byte behind one megabit took %v", took)
 		}
 	})
 }

@@ -163,5 +163,5 @@ func (n *Node) trim(kept []*raft.SnapshotMeta, applied entrySizes) error {
 		}
 		room -= entryWeight(&entry)
 	}
-	return n.entries.DeleteRange(0, min(last, kept[len(kept)-1].Index-1))
+	return n.entries.DeleteRange(0, min(last, kept[len(kept)-1].Index-1, n.lastDeletable()))
 }

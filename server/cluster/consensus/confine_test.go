@@ -89,11 +89,12 @@ func TestEveryWayIsConfined(t *testing.T) {
 				if !confines {
 					return plain
 				}
-				n := &Node{Raft: new(raft.Raft), cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context(), running: make(chan struct{})}
+				n := &Node{Raft: new(raft.Raft), cfg: Config{Raft: raft.DefaultConfig(), Probe: NoProbe{}},
+					ctx: t.Context(), running: make(chan struct{})}
 				n.signals.commitIndexIn = func(uint64) uint64 { return 0 }
 				n.cfg.Boot, n.incoming = platform.BootClock, make(chan raft.RPC)
 				close(n.running)
-				return newRaftTransport(n, plain)
+				return newRaftTransport(n, plain, nil)
 			}
 			follower, leader := end(!way.sender), end(way.sender)
 			committed := make(chan uint64, 1)

@@ -34,14 +34,6 @@ func (n *Node) Position() Position {
 	return p
 }
 
-// LeaderSilence returns the time since this node last heard from a leader, or else since it started.
-func (n *Node) LeaderSilence() time.Duration {
-	if n.State() == raft.Leader {
-		return 0
-	}
-	return min(time.Since(n.LastContact()), time.Since(n.started))
-}
-
 // FollowerHeard returns the time, by Config.Boot, at which a node last responded to a heartbeat of this node. It
 // returns 0 if it never did.
 func (n *Node) FollowerHeard(id string) time.Duration {

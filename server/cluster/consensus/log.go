@@ -58,7 +58,10 @@ func (s raftLog) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	if to < last || from <= first && !s.n.followsSnapshot(from) {
+	if to < last {
+		return s.LogCache.DeleteRange(from, min(to, s.n.lastDeletable()))
+	}
+	if from <= first && !s.n.followsSnapshot(from) {
 		return s.LogCache.DeleteRange(from, to)
 	}
 	var end raft.Log

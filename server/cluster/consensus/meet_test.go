@@ -60,7 +60,7 @@ func TestOnlyAMismatchSendsTheLeaderBack(t *testing.T) {
 			}()
 			// The node is not running, so it handles no calls.
 			cfg := Config{Raft: raft.DefaultConfig(), Boot: platform.BootClock}
-			leader := newRaftTransport(&Node{cfg: cfg, ctx: t.Context()}, loop)
+			leader := newRaftTransport(&Node{cfg: cfg, ctx: t.Context()}, loop, nil)
 			q := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, Entries: []*raft.Log{{Index: 8, Term: 2}}}
 			if err := leader.AppendEntries("id", "follower", q, new(raft.AppendEntriesResponse)); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
@@ -108,7 +108,7 @@ func TestNoSnapshotForAFollowerThatIsPastIt(t *testing.T) {
 					}
 				}
 			}()
-			w := raftTransport{NetworkTransport: loop, n: leader.Node,
+			w := raftTransport{network: loop, n: leader.Node,
 				followers: newFollowerWaiter(t.Context(), leader.leadsFollower)}
 			q, a := &raft.InstallSnapshotRequest{Term: term, LastLogIndex: snapshot, LastLogTerm: term}, new(raft.InstallSnapshotResponse)
 			if err := w.InstallSnapshot("id", "follower", q, a, strings.NewReader("")); err != nil || !a.Success || sent.Load() != c.sent {

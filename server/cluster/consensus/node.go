@@ -22,11 +22,10 @@ import (
 )
 
 const (
-	entriesPerAppend = 64               // each entry is at most 256 KiB, except for a secret's large value
-	cachedEntries    = 64               // log entries kept in memory for replication; each has up to 256 KiB
-	rpcTimeout       = 10 * time.Second // timeout of Raft's own RPCs, and of each snapshot chunk
-	connectionPool   = 3
-	keptSnapshots    = 2
+	cachedEntries  = 64               // log entries kept in memory for replication; each has up to 256 KiB
+	rpcTimeout     = 10 * time.Second // timeout of Raft's own RPCs, and of each snapshot chunk
+	connectionPool = 3
+	keptSnapshots  = 2
 )
 
 // Config configures a Node. Its callbacks must not block, and all except ApplyHook are required.
@@ -54,6 +53,7 @@ type Config struct {
 	OnDataLoss   func(member, why string) // called if a member's records show that this node has lost data
 	OnLogTrouble func(error)              // called when the log cannot be written, and with nil on recovery
 	ApplyHook    func(*raft.Log)          // for tests: sees every entry before it is applied, and may modify it
+	Probe        Probe                    // NoProbe outside of tests
 }
 
 // Node runs Raft on this node. It embeds raft.Raft, but callers must stop it with Close rather than Shutdown.
@@ -68,6 +68,8 @@ type Node struct {
 	started        time.Time
 	incoming       chan raft.RPC // the requests that Raft consumes
 	followersHeard sync.Map      // by raft.ServerID: Config.Boot of the last response to a heartbeat
+	leaderContact  leaderContact
+	elections      *electionTimer
 
 	signals          pipelineSignals
 	progress         *progressStore
@@ -80,6 +82,7 @@ type Node struct {
 	entries      raft.LogStore // cached access to store; a failed read returns an error instead of blocking
 	netTransport *raft.NetworkTransport
 	backlog      backlog
+	retention    retention
 	sizes        entrySizes // used only by the goroutine that applies entries
 
 	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
@@ -90,6 +93,7 @@ type Node struct {
 	transfers sync.Map
 	// offeredSnapshots is the set of snapshots that leaders have sent, keyed by logEnd. Several can be in transit.
 	offeredSnapshots sync.Map
+	incomingSnapshot atomic.Pointer[incomingSnapshot] // the latest snapshot that is arriving; nil if there is none
 }
 
 // Open opens the log and the snapshots, starts Raft, and begins serving methodReportProgress to other nodes. The caller
@@ -102,6 +106,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		backlog: backlog{threshold: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
 	}
 	n.signals.commitIndexIn = n.committedIn
+	n.elections = newElectionTimer(n)
 	if err := n.start(); err != nil {
 		return nil, err
 	}
@@ -128,10 +133,11 @@ func (n *Node) start() (err error) {
 		err = checkRecovery(n.cfg.Dir, n.store, snapshots)
 	}
 	n.snapshots = snapshots
-	var cache *raft.LogCache
-	if err == nil {
-		cache, err = raft.NewLogCache(cachedEntries, peekingLog{n.store})
+	if err != nil {
+		return errors.Join(err, n.store.Close())
 	}
+	store := n.cfg.Probe.Opened(n.ctx, n.id, peekingLog{n.store})
+	cache, err := raft.NewLogCache(cachedEntries, store)
 	if err != nil {
 		return errors.Join(err, n.store.Close())
 	}
@@ -140,16 +146,18 @@ func (n *Node) start() (err error) {
 		return errors.Join(err, n.store.Close())
 	}
 	logger := newRaftLogger(n.cfg.RaftLogger)
+	streams := newBulkLayer(n.ctx, n.cfg.Transport.RaftLayer())
 	n.netTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: n.cfg.Transport.RaftLayer(), MaxPool: connectionPool, Timeout: rpcTimeout, Logger: logger,
+		Stream: streams, MaxPool: connectionPool, Timeout: rpcTimeout, Logger: logger,
 	})
-	if err := n.startRaft(logger, cache); err != nil {
+	if err := n.startRaft(logger, cache, store, streams); err != nil {
 		return errors.Join(fmt.Errorf("starting raft: %w", err), n.netTransport.Close(), n.store.Close())
 	}
 	_, restored := n.logAndSnapshotEnds()
 	n.dropSuperseded(restored) // The node may have stopped right after it installed this snapshot.
-	close(n.running)
+	n.cfg.Probe.Started(n.Raft)
 	n.RegisterObserver(raft.NewObserver(nil, false, n.observe))
+	close(n.running)
 	go n.snapshotWhenDue()
 	return nil
 }
@@ -165,10 +173,12 @@ func panicAsError(err *error) {
 	*err = cmp.Or(failure, *err)
 }
 
-func (n *Node) startRaft(logger hclog.Logger, cache *raft.LogCache) (err error) {
+func (n *Node) startRaft(logger hclog.Logger, cache *raft.LogCache, stable raft.StableStore, streams *bulkLayer) (
+	err error) {
 	defer panicAsError(&err)
-	n.Raft, err = raft.NewRaft(n.config(logger), raftFSM{n.fsm, n, n.snapshots}, raftLog{cache, n}, n.store,
-		inspectingStore{n.snapshots, n}, newRaftTransport(n, n.netTransport))
+	n.Raft, err = raft.NewRaft(n.config(logger), raftFSM{n.fsm, n, n.snapshots}, raftLog{cache, n},
+		&voteStore{StableStore: stable, elections: n.elections}, inspectingStore{n.snapshots, n},
+		newRaftTransport(n, n.netTransport, streams))
 	n.store.Arm()
 	return err
 }
@@ -176,7 +186,6 @@ func (n *Node) startRaft(logger hclog.Logger, cache *raft.LogCache) (err error) 
 func (n *Node) config(logger hclog.Logger) *raft.Config {
 	c := *n.cfg.Raft
 	c.LocalID = raft.ServerID(n.id)
-	c.MaxAppendEntries = entriesPerAppend
 	c.ShutdownOnRemove = false // A removed node keeps running, so that it can report its removal.
 	c.NoLegacyTelemetry = true
 	c.Logger = logger
@@ -289,6 +298,7 @@ func (n *Node) LeaderChanges() uint64 { return n.leaderChanges.Load() }
 func (n *Node) observe(o *raft.Observation) bool {
 	if l, ok := o.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
 		n.leaderChanges.Add(1)
+		n.elections.reset()
 	}
 	n.signals.wakeups.fire()
 	return false // The observer has no channel to deliver to.

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -80,7 +81,7 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode
 		Log:     storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return unreadableStore{s, a} }},
 		Logger:  slog.New(slog.DiscardHandler), RaftLogger: slog.New(slog.DiscardHandler),
 		Quarantined: func() string { return "" }, Quarantine: func(why string) { a.separate.Store(&why) },
-		OnDataLoss: func(string, string) {}, OnLogTrouble: func(error) {},
+		OnDataLoss: func(string, string) {}, OnLogTrouble: func(error) {}, Probe: rafttest.Watch(t).Probe("node1"),
 	}
 	for _, change := range changes {
 		change(&cfg)

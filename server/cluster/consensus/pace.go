@@ -68,14 +68,15 @@ func (n *Node) committedIn(term uint64) uint64 {
 type pacedPipeline struct {
 	*pipeline
 	signals *pipelineSignals
+	onSend  func(*raft.AppendEntriesRequest)
 
 	sendLock    chan struct{}             // capacity 1; lock held while sending, which may block on the network
 	lastRequest raft.AppendEntriesRequest // guarded by sendLock: an empty request that follows all entries sent so far
 	sent        uint64                    // guarded by sendLock: number of requests sent
 }
 
-func newPacedPipeline(p *pipeline, pace *pipelineSignals) *pacedPipeline {
-	w := &pacedPipeline{pipeline: p, signals: pace, sendLock: make(chan struct{}, 1)}
+func newPacedPipeline(p *pipeline, pace *pipelineSignals, onSend func(*raft.AppendEntriesRequest)) *pacedPipeline {
+	w := &pacedPipeline{pipeline: p, signals: pace, onSend: onSend, sendLock: make(chan struct{}, 1)}
 	go w.announceCommits()
 	return w
 }
@@ -108,6 +109,7 @@ func (p *pacedPipeline) isIdle() bool {
 
 // send sends a request. The caller must hold sendLock.
 func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	capEntries(q)
 	q.LeaderCommitIndex = max(q.LeaderCommitIndex, p.signals.commitIndexIn(q.Term))
 	capCommitIndex(q)
 	p.lastRequest = *q
@@ -116,6 +118,7 @@ func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntries
 			q.Entries[n-1].Term, nil
 	}
 	p.sent++
+	p.onSend(q)
 	return p.pipeline.AppendEntries(q, a)
 }
 

@@ -30,7 +30,8 @@ func leading(t *testing.T, mute bool) (*pacedPipeline, *follower, func(uint64)) 
 	var committed atomic.Uint64
 	f := &follower{make(chan raft.AppendEntriesRequest, 9), make(chan raft.AppendFuture, 9), mute}
 	p := newPacedPipeline(newPipeline(f),
-		&pipelineSignals{commitIndexIn: func(uint64) uint64 { return committed.Load() }})
+		&pipelineSignals{commitIndexIn: func(uint64) uint64 { return committed.Load() }},
+		func(*raft.AppendEntriesRequest) {})
 	t.Cleanup(func() { p.Close() })
 	go func() {
 		for {

@@ -97,7 +97,7 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool, amend Amend) (
 	if r.Term = end.Term; err != nil || !do {
 		return r, err
 	}
-	term, err := log.GetUint64(currentTermKey)
+	term, err := log.GetUint64([]byte(currentTermKey))
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -110,7 +110,7 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool, amend Amend) (
 		func() error { return failed },
 		// Raise the term only after the steps above have succeeded. If the recovery failed and the old cluster were
 		// restarted, a raised term would spread to it, and its entries could be confused with a recovered cluster's.
-		func() error { return log.SetUint64(currentTermKey, term+recoveryTermGap) },
+		func() error { return log.SetUint64([]byte(currentTermKey), term+recoveryTermGap) },
 		func() error { return resetProgress(log) },
 		func() error { return dir.SetEpochs(all.View().Began(), 0) },
 		func() error { return dir.SetRecovered(true) },
@@ -189,9 +189,6 @@ func (b *recoveredFSM) Snapshot() (raft.FSMSnapshot, error) {
 	b.BeginEpoch(fsm.NextEpoch(time.Now().UnixMilli(), uint32(randomMark()), b.View().Epoch(), b.latest), writes...)
 	return b.FSM.Snapshot()
 }
-
-// currentTermKey is the stable store key under which Raft keeps the latest term that it has seen.
-var currentTermKey = []byte("CurrentTerm")
 
 const recoveryTermGap = 1 << 20
 

@@ -33,6 +33,8 @@ type progressAnswer struct {
 	NodeID string `cbor:"3,keyasint"` // the responder's ID
 	End    logEnd `cbor:"4,keyasint"` // the end of the responder's log
 	Term   uint64 `cbor:"5,keyasint"` // the latest term that the responder has seen
+
+	WriteTime time.Duration `cbor:"6,keyasint,omitempty"` // see electionTimer.writeTime; 0 up to release 3
 }
 
 // logEnd identifies the last entry of a log. In Raft, the log with the later logEnd is the more up-to-date.
@@ -83,6 +85,7 @@ func (n *Node) serveProgressReport(ctx context.Context, p transport.Peer, q prog
 		}
 	}
 	answer.NodeID, answer.End, answer.Term = n.id, n.end(), n.CurrentTerm()
+	answer.WriteTime = n.elections.writeTime()
 	return answer, nil
 }
 
@@ -114,8 +117,10 @@ func (n *Node) reportProgress(ctx context.Context, s raft.Server) (progressAnswe
 
 func (n *Node) reportProgressOnce(ctx context.Context, s raft.Server) (progressReport, progressAnswer, error) {
 	q := n.progress.ownProgress()
-	q.Last = n.LastIndex()
+	// The state shows a leader's snapshot, which is on disk, before Raft counts it as the end of the log.
+	q.Last = max(n.LastIndex(), n.fsm.View().Index())
 	answer, err := rpc.Call[progressAnswer](ctx, n.cfg.Transport, string(s.Address), methodReportProgress, q)
+	n.elections.noteWriteTime(answer.WriteTime)
 	return q, answer, err
 }
 
@@ -208,9 +213,14 @@ func (n *Node) otherNodes() []raft.Server {
 	return all
 }
 
-// checkVoteAllowed returns nil if a vote may be exchanged between this node and the member with the given ID, in either
-// direction. The argument log is the end of the candidate's log.
-func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
+// candidacy is what a request for a vote says of its candidate.
+type candidacy struct {
+	term uint64 // 0 for a pre-vote, which binds nobody
+	log  logEnd
+}
+
+// checkVoteAllowed returns nil if a vote may be exchanged between this node and another, in either direction.
+func (n *Node) checkVoteAllowed(other raft.Server, c candidacy) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
 	switch n.progress.doubt() {
@@ -221,17 +231,25 @@ func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
 		if err != nil {
 			return rpc.Errorf(rpc.KindRefused, "%s: %v", DoubtCopied, err)
 		}
-		if log.before(known.end) {
+		if c.log.before(known.end) {
 			return rpc.Errorf(rpc.KindRefused, "another voter has a later log than the candidate, and this node's may be an old copy")
 		}
+		if c.term != 0 && c.term <= known.term {
+			return rpc.Errorf(rpc.KindRefused, "this node may have voted in term %d after its data was copied", c.term)
+		}
 	}
-	for _, s := range n.Voters() {
-		if s.ID == id {
-			_, err := n.reportProgress(ctx, s)
+	if n.isVoter(other.ID) {
+		_, err := n.reportProgress(ctx, other)
+		return err
+	}
+	// A candidate with a later log may have been promoted without this node's knowledge. One that runs release 1 does
+	// not answer with its id, and may mean an earlier node of this name.
+	if n.end().before(c.log) {
+		if answer, err := n.reportProgress(ctx, other); err != nil || answer.NodeID == string(other.ID) {
 			return err
 		}
 	}
-	return rpc.Errorf(rpc.KindRefused, "node id %s is no voter", id)
+	return rpc.Errorf(rpc.KindRefused, "node id %s is no voter", other.ID)
 }
 
 // askVoters asks all other voters where their logs end, and caches a successful result until the node restarts. The
@@ -264,7 +282,9 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 		}
 	}
 	n.voterSurvey.Store(&known)
-	if !n.end().before(known.end) { // This node's own log is the most up-to-date.
+	// If this node's own log is the most up-to-date and reaches into the latest term, it has forgotten no entry, and no
+	// vote that could still matter.
+	if end := n.end(); !end.before(known.end) && end.Term >= known.term {
 		return known, n.progress.clearDoubt()
 	}
 	return known, nil
@@ -295,8 +315,8 @@ func (n *Node) SeenTerm() (uint64, error) {
 func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 	since, open := n.progress.doubtSince()
 	// A candidate may still count a vote that this node gave before it lost data. Use only an answer that was requested
-	// at least Config.Contact after the loss was noticed, when such votes have expired.
-	if !open || last == 0 || asked-since < n.cfg.Contact {
+	// so long after the loss was noticed that such votes have expired.
+	if !open || last == 0 || asked-since < n.cfg.voteLifetime() {
 		return
 	}
 	for n.CommitIndex() < last {

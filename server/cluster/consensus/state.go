@@ -52,6 +52,7 @@ func (s raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	var bytes int64
 	s.n.signals.commits.fire()
 	for _, l := range logs {
+		s.n.cfg.Probe.Applying(l)
 		bytes += entryWeight(l)
 		s.n.sizes.add(l)
 		if l.Type == raft.LogConfiguration {

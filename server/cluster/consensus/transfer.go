@@ -57,7 +57,7 @@ func (n *Node) triggerElection(to raft.Server, term uint64) error {
 	if !n.leadsFollower(to.ID, term) {
 		return raft.ErrNotLeader
 	}
-	q := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: n.cfg.Raft.ProtocolVersion, ID: []byte(n.id), Addr: []byte(n.cfg.Name)}}
+	q := raft.TimeoutNowRequest{RPCHeader: n.header()}
 	if err := n.timeoutNow(to, &q); err != nil {
 		return err
 	}
