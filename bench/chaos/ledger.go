@@ -67,24 +67,27 @@ type ledger struct {
 	runs               []runRecord
 }
 
-func openLedger(path string, real, careless, sites bool) (*ledger, error) {
-	if path == "" {
+func openLedger(o options) (*ledger, error) {
+	if o.ledger == "" {
 		return &ledger{}, nil
 	}
 	commit, code, err := currentCode()
 	if err != nil {
 		return nil, err
 	}
-	if real { // Runs with -real, -careless or -sites get their own totals and seeds, as if the code differed.
+	if o.real { // Runs with these flags get their own totals and seeds, as if the code differed.
 		code += " (real)"
 	}
-	if careless {
+	if o.careless {
 		code += " (careless)"
 	}
-	if sites {
+	if o.sites {
 		code += " (sites)"
 	}
-	return readLedger(path, commit, code)
+	if o.consensus {
+		code += " (consensus)"
+	}
+	return readLedger(o.ledger, commit, code)
 }
 
 func currentCode() (commit, code string, err error) {
@@ -168,7 +171,7 @@ func (l *ledger) print(w io.Writer) {
 		groups["FAILED"] = append(groups["FAILED"], fmt.Sprintf("seed %d (%s)", f.Seed, f.Rule))
 	}
 	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "slip", "deletion", "history", "advice",
-		"site", "call", "FAILED"} {
+		"site", "raft", "call", "FAILED"} {
 		printGroup(w, group, groups[group])
 	}
 	if begun > sum.Schedules {

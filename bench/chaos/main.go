@@ -23,6 +23,7 @@ type options struct {
 	ledger, out               string
 	repeat, plant             string
 	real, careless, sites     bool
+	consensus                 bool
 }
 
 // player runs schedules one at a time. An error means that a schedule could not be run, not that the cluster
@@ -56,6 +57,7 @@ func main() {
 	flag.BoolVar(&o.real, "real", false, "run real processes in network namespaces, in real time; needs root on Linux")
 	flag.BoolVar(&o.careless, "careless", false, "play only schedules in which the operator slips")
 	flag.BoolVar(&o.sites, "sites", false, "play only schedules of clusters that span sites")
+	flag.BoolVar(&o.consensus, "consensus", false, "play schedules of consensus alone, on nodes without an API")
 	flag.StringVar(&o.plant, "plant", "", "plant the bug of this `name`, or all in turn, and run until it is caught")
 	flag.Parse()
 	if flag.NArg() > 0 || o.workers < 1 || o.schedules < 0 {
@@ -71,11 +73,13 @@ func main() {
 }
 
 // scheduleGenerator returns the function that generates the schedule for a seed.
-func scheduleGenerator(careless, sites bool) func(seed uint64) chaos.Schedule {
-	if sites {
+func (o options) scheduleGenerator() func(seed uint64) chaos.Schedule {
+	switch {
+	case o.consensus:
+		return chaos.Consensus
+	case o.sites:
 		return chaos.Sites
-	}
-	if careless {
+	case o.careless:
 		return chaos.Careless
 	}
 	return chaos.Random
@@ -85,6 +89,10 @@ func run(ctx context.Context, o options) error {
 	if o.careless && o.sites {
 		return errors.New("-sites has a careless operator of its own: leave out -careless")
 	}
+	if o.consensus && (o.careless || o.sites || o.real) {
+		return errors.New("-consensus has sites of its own, and runs only in simulation: " +
+			"leave out -careless, -sites and -real")
+	}
 	if o.plant != "" {
 		return runPlanted(ctx, o)
 	}
@@ -92,7 +100,7 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	s := search{options: o, schedule: scheduleGenerator(o.careless, o.sites), newPlayer: func() player {
+	s := search{options: o, schedule: o.scheduleGenerator(), newPlayer: func() player {
 		return &worker{binary: self}
 	}}
 	if o.schedules == 0 && o.timeLimit == 0 {
@@ -109,7 +117,7 @@ func run(ctx context.Context, o options) error {
 		}
 		s.schedule, s.firstOnly, o.ledger = func(uint64) chaos.Schedule { return kept }, true, ""
 	}
-	ledger, err := openLedger(o.ledger, o.real, o.careless, o.sites)
+	ledger, err := openLedger(o)
 	if err != nil {
 		return err
 	}

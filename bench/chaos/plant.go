@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	plantLimit       = 1000 // schedules within which a bug must be caught
+	plantLimit       = 3000 // schedules within which a bug must be caught
 	controlSchedules = 3    // schedules that must pass with no bug enabled
 )
 
@@ -27,13 +27,15 @@ const (
 type plantedBugSearch struct {
 	options
 	newPlayer func(bug string) player // "" enables no bug
+	// runTest runs a directed test, and returns its output if it fails.
+	runTest func(ctx context.Context, test plant.Test, bug string) (string, error)
 }
 
-// detection records the violation and the seed that exposed a planted bug. Its Rule is empty if no schedule exposed the
-// bug.
+// detection records the violation that exposed a planted bug, and the number of schedules up to it. For a directed
+// test, the Rule is the test's name and the number is 0. The Rule is empty if nothing exposed the bug.
 type detection struct {
 	check.Violation
-	seed uint64
+	schedules uint64
 }
 
 func runPlanted(ctx context.Context, o options) error {
@@ -43,7 +45,9 @@ func runPlanted(ctx context.Context, o options) error {
 	var bugs []plant.Bug
 	var names []string
 	for _, bug := range plant.Bugs {
-		if names = append(names, bug.Name); o.plant == "all" && (bug.Sites || !o.sites) || o.plant == bug.Name {
+		names = append(names, bug.Name)
+		wanted := (bug.Sites || !o.sites) && (bug.Consensus || !o.consensus)
+		if o.plant == "all" && wanted || o.plant == bug.Name {
 			bugs = append(bugs, bug)
 		}
 	}
@@ -56,7 +60,11 @@ func runPlanted(ctx context.Context, o options) error {
 	}
 	defer os.RemoveAll(dir)
 	fmt.Fprintln(os.Stderr, "building the simulator with planted bugs")
-	binary, err := plant.Build(ctx, dir)
+	tree, err := plant.Plant(ctx, dir)
+	if err != nil {
+		return err
+	}
+	binary, err := tree.Simulator(ctx)
 	if err != nil {
 		return err
 	}
@@ -64,40 +72,52 @@ func runPlanted(ctx context.Context, o options) error {
 	h := plantedBugSearch{o, func(bug string) player {
 		return &worker{binary: binary,
 			env: []string{plant.EnvVar + "=" + bug}}
-	}}
+	}, tree.RunTest}
 	return h.run(ctx, os.Stdout, bugs)
 }
 
 func (h plantedBugSearch) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 	for seed := h.seed; seed < h.seed+controlSchedules; seed++ {
-		schedule := scheduleGenerator(h.careless, h.sites)(seed)
+		schedule := h.scheduleGenerator()(seed)
 		if broken, err := h.playWithoutBug(ctx, schedule); err != nil || len(broken) > 0 {
 			return cmp.Or(err, fmt.Errorf("seed %d fails with no bug on: %v", seed, broken))
 		}
 	}
 	fmt.Fprintf(out, "%d schedules pass with no bug on\n\n", controlSchedules)
 	catches := make([]detection, len(bugs))
-	workers, ctx := errgroup.WithContext(ctx)
+	workers, searching := errgroup.WithContext(ctx)
 	workers.SetLimit(h.workers)
 	for i, bug := range bugs {
-		workers.Go(func() (err error) { catches[i], err = h.find(ctx, bug); return err })
+		if bug.Test.Name == "" {
+			workers.Go(func() (err error) { catches[i], err = h.find(searching, bug); return err })
+		}
 	}
 	if err := workers.Wait(); err != nil {
 		return err
 	}
-	const row = "%-26s %-14s %5v\n"
-	fmt.Fprintf(out, row, "bug", "rule", "seed")
+	const row = "%-26s %9v  %s\n"
+	fmt.Fprintf(out, row, "bug", "schedules", "caught by")
 	var escaped []string
-	for i, c := range catches {
-		if c.Rule == "" {
-			escaped = append(escaped, bugs[i].Name)
-			fmt.Fprintf(out, row, bugs[i].Name, "ESCAPED", "-")
-		} else {
-			fmt.Fprintf(out, row, bugs[i].Name, c.Rule, c.seed)
+	for i, bug := range bugs {
+		if bug.Test.Name != "" {
+			var err error
+			if catches[i], err = h.test(ctx, bug); err != nil {
+				return err
+			}
+		}
+		switch c := catches[i]; {
+		case c.Rule == "":
+			escaped = append(escaped, bug.Name)
+			fmt.Fprintf(out, row, bug.Name, "-", "ESCAPED")
+		case c.schedules == 0:
+			fmt.Fprintf(out, row, bug.Name, "-", c.Rule)
+		default:
+			fmt.Fprintf(out, row, bug.Name, c.schedules, c.Rule)
 		}
 	}
 	if len(escaped) > 0 {
-		return fmt.Errorf("not caught within %d schedules: %s", h.schedules, strings.Join(escaped, ", "))
+		return fmt.Errorf("not caught within %d schedules, or by their tests: %s", h.schedules,
+			strings.Join(escaped, ", "))
 	}
 	if len(bugs) == 1 {
 		fmt.Fprintf(out, "\n%s\n", catches[0].Evidence)
@@ -105,13 +125,27 @@ func (h plantedBugSearch) run(ctx context.Context, out io.Writer, bugs []plant.B
 	return nil
 }
 
-// find returns the first seed whose schedule exposes the bug. With the bug enabled, the schedule must violate one of
-// bug.Rules. With the bug disabled, it must pass.
+// test runs the bug's directed test, which must pass without the bug and fail with it.
+func (h plantedBugSearch) test(ctx context.Context, bug plant.Bug) (detection, error) {
+	if failure, err := h.runTest(ctx, bug.Test, ""); err != nil || failure != "" {
+		return detection{}, cmp.Or(err, fmt.Errorf("%s fails with no bug on:\n%s", bug.Test.Name, failure))
+	}
+	failure, err := h.runTest(ctx, bug.Test, bug.Name)
+	if failure == "" {
+		return detection{}, err
+	}
+	return detection{Violation: check.Violation{Rule: check.Rule(bug.Test.Name), Evidence: failure}}, nil
+}
+
+// find plays schedules until one exposes the bug. With the bug enabled, the schedule must violate one of bug.Rules.
+// With the bug disabled, it must pass.
 func (h plantedBugSearch) find(ctx context.Context, bug plant.Bug) (detection, error) {
 	p := h.newPlayer(bug.Name)
 	defer p.close()
+	kind := options{consensus: bug.Consensus || h.consensus, careless: h.careless || bug.Careless,
+		sites: bug.Sites || h.sites && !bug.Careless}
 	for seed := h.seed; seed < h.seed+uint64(h.schedules); seed++ {
-		schedule := scheduleGenerator(h.careless || bug.Careless, bug.Sites || h.sites && !bug.Careless)(seed)
+		schedule := kind.scheduleGenerator()(seed)
 		o, err := p.play(ctx, schedule)
 		if err != nil {
 			return detection{}, err
@@ -122,7 +156,7 @@ func (h plantedBugSearch) find(ctx context.Context, bug plant.Bug) (detection, e
 		}
 		broken, err := h.playWithoutBug(ctx, schedule)
 		if err != nil || len(broken) == 0 {
-			return detection{o.Violations[i], seed}, err
+			return detection{o.Violations[i], seed - h.seed + 1}, err
 		}
 		fmt.Fprintf(os.Stderr, "seed %d does not count, since it fails with no bug on: %v\n", seed, broken[0])
 	}

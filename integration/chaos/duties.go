@@ -55,7 +55,8 @@ func (r *run) endDuties(at time.Duration, which func(check.Duty) bool) {
 }
 
 // harmless lists the actions that are no fault, or that end the duties which they make impossible.
-var harmless = []string{"find-leader", "mend", "distance", "site-bound", "away-after", "acknowledge-sites", "rotations",
+var harmless = []string{"find-leader", "mend", "distance", "bandwidth",
+	"site-bound", "away-after", "acknowledge-sites", "rotations",
 	"cut-site", "lose-site", "return-site", "drill", "switchover", "failover", "rebuild", "merge", "release",
 	"new-key", "rotate-key", "delete-key", "cancel-deletion"}
 

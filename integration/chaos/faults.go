@@ -20,6 +20,7 @@ var actions = map[string]action{
 
 	"stop": endNode(Stop), "kill": endNode(Kill), "power-cut": endNode(PowerCut), "torn-write": endNode(TornWrite),
 	"kill-at-answer": endNode(KillAtAnswer),
+	"kill-at-vote":   func(r *run, n *node, _ int) error { return r.beginShutdown(n, KillAtVote) }, // and restart
 	"start":          func(r *run, n *node, _ int) error { n.keptDown = false; return r.superviseNodes() },
 	"freeze":         func(_ *run, n *node, _ int) error { return n.Freeze(true) },
 	"thaw":           func(_ *run, n *node, _ int) error { return n.Freeze(false) },
@@ -42,7 +43,13 @@ var actions = map[string]action{
 	"cut-link": cutByPair(func(from, to bool) bool { return from && to }),
 	"split":    cutByPair(func(from, to bool) bool { return from != to }), // cuts two nodes off from the rest
 
-	"disk-slow": setDiskAction(DiskSlow), "disk-hang": setDiskAction(DiskHangs), "disk-low": setDiskAction(DiskLow),
+	"storm": inSimulation(beginStorm), "calm": inSimulation(calm), // faults of single messages
+
+	// These two are no faults, so they stay when all faults end. The amounts are kbit/s and milliseconds.
+	"bandwidth": inSimulation(withSites(setBandwidth)), "write-time": inSimulation(setWriteTime),
+
+	"disk-stalls": inSimulation(setDiskAction(DiskStalls)),
+	"disk-slow":   setDiskAction(DiskSlow), "disk-hang": setDiskAction(DiskHangs), "disk-low": setDiskAction(DiskLow),
 	"disk-full": setDiskAction(DiskFull),
 	"disk-fail": setDiskAction(DiskFailing), "disk-repair": setDiskAction(DiskHealthy),
 
@@ -71,6 +78,20 @@ var actions = map[string]action{
 	"cut-site": withSites(cutSite), "lose-site": withSites(loseSite), "return-site": withSites(returnSite),
 	"switchover": switchover(noMistake), "begin-switchover": withSites(beginSwitchover),
 	"failover": failover(noMistake), "drill": withSites(drill), "rebuild": withSites(rebuild),
+}
+
+func inSimulation(do action) action {
+	return func(r *run, n *node, amount int) error {
+		if _, simulated := r.world.(Simulation); !simulated {
+			return errSkip
+		}
+		return do(r, n, amount)
+	}
+}
+
+func setWriteTime(r *run, n *node, ms int) error {
+	r.world.(Simulation).WriteTime(n.index, time.Duration(ms)*time.Millisecond)
+	return nil
 }
 
 func findLeader(r *run, _ *node, _ int) error {
@@ -138,8 +159,9 @@ func (r *run) setLinks(l Link, which func(from, to *node) bool) error {
 	for _, from := range r.nodes {
 		for _, to := range r.nodes {
 			way := [2]int{from.index, to.index}
-			if l.Latency = 0; from.site != to.site {
-				l.Latency = r.sites.roundTrip / 2
+			l.Latency, l.Rate = 0, 0
+			if from.site != to.site {
+				l.Latency, l.Rate = r.sites.roundTrip/2, r.sites.bandwidth
 			}
 			if from == to || !which(from, to) || r.links[way] == l {
 				continue
@@ -157,10 +179,18 @@ func (r *run) setLinks(l Link, which func(from, to *node) bool) error {
 func (r *run) repair() error {
 	err := r.setLinks(Link{}, func(_, _ *node) bool { return true })
 	for _, n := range r.nodes {
-		n.keptDown = false
-		err = errors.Join(err, n.Freeze(false), n.Disk(DiskHealthy), n.setClock(0, 0))
+		err = errors.Join(err, n.repair())
+	}
+	if s, simulated := r.world.(Simulation); simulated {
+		s.Messages(nil)
 	}
 	return err
+}
+
+// repair clears the faults of a machine.
+func (n *node) repair() error {
+	n.keptDown = false
+	return errors.Join(n.Freeze(false), n.Disk(DiskHealthy), n.setClock(0, 0))
 }
 
 // tryMarkLost reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
@@ -184,7 +214,7 @@ func (r *run) damage(n *node, change func() error) error {
 	if !r.tryMarkLost(n) {
 		return errSkip
 	}
-	n.keptDown = true
+	n.keptDown, n.wasSetBack = true, true
 	if err := errors.Join(n.Disk(DiskHealthy), r.halt(Kill, n), r.copySavedStates(n)); err != nil {
 		return err
 	}

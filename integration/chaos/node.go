@@ -30,6 +30,7 @@ type node struct {
 	name            string
 	site            string // "" in a cluster without sites
 	api, peer       string
+	electionTimeout string         // "" for the default
 	anonymousClient *client.Client // client without credentials
 
 	member atomic.Bool                   // whether the node is supposed to be in the cluster
@@ -44,6 +45,7 @@ type node struct {
 	leaving         bool // The node will be removed once its successor is a voter.
 	keptDown        bool // The schedule keeps the node down.
 	runsOldRelease  bool // runs the schedule's earlier release
+	wasSetBack      bool // The node may have lost data at some time.
 	upgraded        bool // has run this release at least once
 	ending          Ending
 	startedAt       time.Duration
@@ -61,8 +63,8 @@ func (n *node) dataDir() string { return filepath.Join(n.Dir(), DataDir) }
 
 const initToken = "the token of this run"
 
-// install creates the certificates and the configuration, and brings the cluster up as an operator would.
-func (r *run) install() (err error) {
+// prepareNodes creates the certificates and the configuration.
+func (r *run) prepareNodes() (err error) {
 	if r.certDir, err = os.MkdirTemp("", "lockstep-chaos-"); err != nil {
 		return err
 	}
@@ -86,6 +88,11 @@ func (r *run) install() (err error) {
 		"raft-snapshot-threshold": pick(r.rng, "8", "30", "50000"), "raft-trailing-logs": pick(r.rng, "4", "20"),
 		"raft-snapshot-interval": "1s", "raft-checkpoint-interval": "4s",
 	}
+	if r.schedule.Consensus {
+		r.settings["raft-snapshot-threshold"] = pick(r.rng, "3", "8", "8", "50000", "50000")
+		r.settings["raft-trailing-logs"], r.settings["raft-snapshot-interval"] = pick(r.rng, "1", "4", "30"), "300ms"
+		r.settings["raft-commit-timeout"] = pick(r.rng, "5ms", "25ms", "25ms")
+	}
 	if r.schedule.Release < ThisRelease {
 		r.history.UpgradedAt = math.MaxInt64
 	}
@@ -95,6 +102,21 @@ func (r *run) install() (err error) {
 		}
 	}
 	r.nodesByNumber = slices.Clone(r.nodes)
+	// With unequal timeouts, a candidate can outwait the elections of other nodes.
+	rng := newRand(r.schedule.Seed, 7)
+	if !r.hasSites() && (rng.IntN(5) == 0 || r.schedule.Consensus && rng.IntN(3) > 0) {
+		for _, n := range r.nodes {
+			n.electionTimeout = pick(rng, "", "1500ms")
+		}
+	}
+	return nil
+}
+
+// install brings the cluster up as an operator would.
+func (r *run) install() error {
+	if err := r.prepareNodes(); err != nil {
+		return err
+	}
 	if err := errors.Join(r.superviseNodes(), r.retryUntilOK("init", r.init)); err != nil {
 		return err
 	}
@@ -178,6 +200,9 @@ func (r *run) flags(n *node) map[string]string {
 	}
 	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
+	}
+	if n.electionTimeout != "" {
+		f["raft-election-timeout"] = n.electionTimeout
 	}
 	if n.site != "" {
 		f["site"] = n.site

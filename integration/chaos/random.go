@@ -61,7 +61,7 @@ func (a *scheduleBuilder) stories() []func() {
 	all := []func(){pick(a.Rand, a.randomFault, a.crashAndLoseData, a.crashAndLoseData, a.loseAllButOneCopy,
 		a.loseAllButOneCopy, a.loseAllButOneCopy, a.blackout,
 		a.blackout,
-		a.staleLeader, a.isolation, a.isolation, a.maintenance, a.maintenance, a.disaster)}
+		a.storm, a.storm, a.staleLeader, a.isolation, a.isolation, a.maintenance, a.maintenance, a.disaster)}
 	// Add only a few faults. Without a working majority the cluster would do nothing, and no bug could show.
 	for range pick(a.Rand, 0, 1, 1, 2, 2, 3) {
 		all = append(all, pick(a.Rand, a.randomFault, a.randomFault, a.randomFault, a.maintenance))
@@ -212,6 +212,17 @@ func (a *scheduleBuilder) blackout() {
 	}
 	a.now += time.Second // No node restarts before the last one is down.
 	a.addForEach(a.shuffledNodes(), "start")
+}
+
+// storm adds faults of single messages for some seconds. Meanwhile disks may stall, and a node may die at a vote.
+func (a *scheduleBuilder) storm() {
+	a.sometimes(8, func() { a.addSoon("write-time", a.anyNode(), 50) })
+	a.add("storm", 0, 1+a.IntN(1_000_000))
+	a.sometimes(2, func() { a.addForEach(a.shuffledNodes()[:2], "disk-stalls") })
+	a.waitAtLeast(1500)
+	a.sometimes(2, func() { a.add("kill-at-vote", a.anyNode()) })
+	a.waitAtLeast(1500)
+	a.add("calm", 0)
 }
 
 // staleLeader adds steps that keep a leader from noticing that another node was elected. The leader's disk hangs, which

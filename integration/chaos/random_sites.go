@@ -20,6 +20,7 @@ func Sites(seed uint64) Schedule {
 	}
 	a.nodes = len(all)
 	a.addNow("distance", 0, pick(a.Rand, 2, 30, 30, 100, 100))
+	a.sometimes(5, func() { a.addNow("bandwidth", 0, 10_000) })
 	stories := []func(){a.cutOff, a.cutOff, a.cutOff, a.plannedSwitch, a.plannedSwitch, a.troubledSwitch,
 		a.needlessFailover, a.takeover, a.takeover, a.takeover, a.takeover, a.takeover}
 	if len(a.sites) == 3 {
@@ -58,6 +59,13 @@ func (a *siteBuilder) restart(node int) {
 
 // trouble adds a short fault. Clocks do not jump, because the checker relies on the time that a failover reports.
 func (a *siteBuilder) trouble() {
+	if a.IntN(4) == 0 {
+		a.add("storm", 0, 1+a.IntN(1_000_000))
+		a.wait(1500)
+		a.add("calm", 0)
+		a.now += longestHold
+		return
+	}
 	node := a.anyNode()
 	fault := pick(a.Rand, [2]string{pick(a.Rand, shutdownActions...), "start"}, [2]string{"kill", "start"},
 		[2]string{"freeze", "thaw"}, [2]string{pick(a.Rand, "cut", "deafen", "mute"), "heal"},

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -79,6 +80,9 @@ func (r *run) followAdvice(n *node, says string, after time.Duration) error {
 	if strings.Contains(says, "node "+n.name+" was removed;") && n.removals.Load() == 0 {
 		r.recordMisreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
 	}
+	if strings.Contains(says, consensus.DoubtDataLost.String()) && !n.wasSetBack {
+		r.recordMisreport("nobody has damaged the data directory of %s, and it says: %s", n.name, says)
+	}
 	if n.leftBehind { // The way back is taken for all such nodes together, in healAll.
 		return nil
 	}
@@ -114,6 +118,9 @@ func moveAway(r *run, n *node, _ []string) error {
 func allow(r *run, n *node, match []string) error {
 	if n.leaving {
 		return nil
+	}
+	if r.schedule.Consensus {
+		return allowBareNode(r, n, match[2])
 	}
 	return r.callInBackground("allow", func(ctx context.Context, c *client.Client) error {
 		return c.AllowMember(ctx, &kms.AllowMemberRequest{Name: match[1], Key: match[2]})
@@ -154,6 +161,7 @@ func recoverCluster(r *run, n *node, _ []string) error {
 func (r *run) wipe(nodes []*node) (err error) {
 	for _, n := range r.nodes {
 		r.lostNodes[n], n.image = true, nil
+		n.wasSetBack = true
 	}
 	for _, n := range nodes {
 		err = errors.Join(err, r.copySavedStates(n), os.RemoveAll(n.dataDir()))
@@ -168,7 +176,7 @@ func (r *run) watch(ctx context.Context, n *node) {
 		if !n.member.Load() {
 			continue
 		}
-		h, err := n.anonymousClient.Health(ctx)
+		h, err := r.askHealth(ctx, n)
 		if was := n.health.Swap(h); err != nil {
 			continue
 		} else if was == nil || was.Reason != h.Reason || was.Warning != h.Warning {
@@ -194,6 +202,13 @@ func (r *run) watch(ctx context.Context, n *node) {
 	}
 }
 
+func (r *run) askHealth(ctx context.Context, n *node) (*client.Health, error) {
+	if r.schedule.Consensus {
+		return r.bareHealth(n)
+	}
+	return n.anonymousClient.Health(ctx)
+}
+
 func (r *run) levelTaken(level int) (taken bool) {
 	r.withLock(func(*check.History) { taken = r.level >= level })
 	return taken
@@ -207,16 +222,15 @@ func (r *run) healAll() error {
 	if err := errors.Join(r.repair(), r.superviseNodes()); err != nil {
 		return err
 	}
-	if err := r.takeBackOldSite(); err != nil {
-		return err
+	recovery := r.recoverServers
+	if r.schedule.Consensus {
+		recovery = r.recoverBareNodes
 	}
-	begin := r.now()
-	if err := r.retryUntilOK("coming back", r.asRoot(r.checkRecovered)); err != nil {
+	if err := recovery(); err != nil {
 		return err
 	}
 	r.tracef("the cluster is whole")
 	clear(r.lostNodes)
-	r.sites.calm, r.sites.wholeAt = true, begin
 	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.image != nil && !n.imageKnownStale }) {
 		return nil
 	}
@@ -224,6 +238,18 @@ func (r *run) healAll() error {
 		n.imageKnownStale = true
 	}
 	return r.runFor(progressExchangeTime)
+}
+
+func (r *run) recoverServers() error {
+	if err := r.takeBackOldSite(); err != nil {
+		return err
+	}
+	begin := r.now()
+	if err := r.retryUntilOK("coming back", r.asRoot(r.checkRecovered)); err != nil {
+		return err
+	}
+	r.sites.calm, r.sites.wholeAt = true, begin
+	return nil
 }
 
 // progressExchangeTime is how long nodes need to exchange and store their progress.

@@ -30,6 +30,7 @@ type Result struct {
 type run struct {
 	world     World
 	schedule  Schedule
+	actions   map[string]action
 	startTime time.Time
 	trace     io.Writer
 	rng       *rand.Rand
@@ -66,22 +67,31 @@ type run struct {
 	backups []*savedBackup          // guarded by mu
 	level   int                     // guarded by mu: the highest level that any node has reported
 
+	records   records         // guarded by mu
 	openCalls []time.Duration // guarded by mu: when each call in progress at the REST door began
 }
 
 // Run executes a schedule and checks the resulting history. If trace is not nil, it receives a line for every event.
 func Run(w World, s Schedule, trace io.Writer) Result {
-	r := &run{world: w, schedule: s, startTime: time.Now(), trace: trace, rng: newRand(s.Seed, 2),
+	r := &run{world: w, schedule: s, actions: s.actions(), startTime: time.Now(), trace: trace, rng: newRand(s.Seed, 2),
 		ceremony:  make(chan struct{}, 1),
 		lostNodes: map[*node]bool{}, links: map[[2]int]Link{}, counts: map[string]int{}}
 	r.history.Trails, r.history.KeysCreated = map[string]check.Trail{}, map[string]time.Duration{}
 	r.users.run = r
-	err := r.play()
+	play := r.play
+	if s.Consensus {
+		play = r.playConsensus
+	}
+	err := play()
 	length := r.now() - r.timeAllDown
 	if err = errors.Join(err, r.end()); err != nil {
 		r.history.StuckReason = err.Error()
 	}
-	return Result{Violations: r.history.Check(), Counts: r.counts, Length: length}
+	violations := r.history.Check()
+	if r.records.lost != "" {
+		violations = slices.Insert(violations, 0, check.Violation{Rule: check.Durable, Evidence: r.records.lost})
+	}
+	return Result{Violations: violations, Counts: r.counts, Length: length}
 }
 
 func (r *run) play() error {
@@ -89,12 +99,7 @@ func (r *run) play() error {
 		return fmt.Errorf("setting the cluster up: %w", err)
 	}
 	r.users.start()
-	for _, step := range r.schedule.Steps {
-		if err := errors.Join(r.runFor(step.After), r.runStep(step)); err != nil {
-			return err
-		}
-	}
-	if err := r.runFor(500 * time.Millisecond); err != nil {
+	if err := r.runSteps(); err != nil {
 		return err
 	}
 	for _, n := range r.nodes {
@@ -114,6 +119,15 @@ func (r *run) play() error {
 	return r.salvage()
 }
 
+func (r *run) runSteps() error {
+	for _, step := range r.schedule.Steps {
+		if err := errors.Join(r.runFor(step.After), r.runStep(step)); err != nil {
+			return err
+		}
+	}
+	return r.runFor(500 * time.Millisecond)
+}
+
 // errSkip is returned by an action that was not performed. Either the action does not apply in the current situation,
 // or it would cause more failures than the cluster promises to survive.
 var errSkip = errors.New("skipped")
@@ -124,7 +138,7 @@ func (r *run) runStep(s Step) error {
 	err := errSkip
 	if n.member.Load() {
 		begin := r.now()
-		err = actions[s.Action](r, n, s.Amount)
+		err = r.actions[s.Action](r, n, s.Amount)
 		r.reviewDuties(s.Action, n, begin)
 	}
 	switch {

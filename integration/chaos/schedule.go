@@ -22,7 +22,9 @@ type Schedule struct {
 	// Sites is the number of nodes at each site, such as "2+2+1", or "" for a cluster without sites. In "3+2r" the
 	// second site has replicas. The header then ends with "sites 3+2r".
 	Sites string
-	Steps []Step
+	// Consensus selects bare nodes (see BareNode). The header then begins with "consensus".
+	Consensus bool
+	Steps     []Step
 }
 
 // ThisRelease is the number of the release that is being built. Release N knows the levels up to N.
@@ -41,10 +43,21 @@ type Step struct {
 // Machines returns the number of machines that a world needs, including one spare.
 func (s Schedule) Machines() int { return s.Nodes + 1 }
 
+// actions returns the actions that the schedule's steps can name.
+func (s Schedule) actions() map[string]action {
+	if s.Consensus {
+		return consensusActions()
+	}
+	return actions
+}
+
 const headerFormat = "seed %d nodes %d release %d"
 
 func (s Schedule) String() string {
 	lines := []string{fmt.Sprintf(headerFormat, s.Seed, s.Nodes, s.Release)}
+	if s.Consensus {
+		lines[0] = "consensus " + lines[0]
+	}
 	if s.Sites != "" {
 		lines[0] += " sites " + s.Sites
 	}
@@ -66,6 +79,9 @@ func Parse(text string) (s Schedule, err error) {
 		switch words := strings.Fields(line); {
 		case len(words) == 0:
 		case s.Nodes == 0:
+			if s.Consensus = words[0] == "consensus"; s.Consensus {
+				words = words[1:]
+			}
 			if len(words) == 8 && words[6] == "sites" {
 				s.Sites = words[7]
 			}
@@ -82,7 +98,7 @@ func Parse(text string) (s Schedule, err error) {
 					"with 1 to 3 nodes at each of 2 or 3 sites", i+1)
 			}
 		default:
-			step, err := parseStep(words, s.Machines())
+			step, err := parseStep(words, s.Machines(), s.actions())
 			if err != nil {
 				return s, fmt.Errorf("line %d: %w", i+1, err)
 			}
@@ -95,7 +111,7 @@ func Parse(text string) (s Schedule, err error) {
 	return s, nil
 }
 
-func parseStep(words []string, machines int) (s Step, err error) {
+func parseStep(words []string, machines int, actions map[string]action) (s Step, err error) {
 	if len(words) < 2 || len(words) > 4 {
 		return s, fmt.Errorf("a step is PAUSE ACTION [NODE [AMOUNT]]")
 	}

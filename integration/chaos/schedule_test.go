@@ -8,19 +8,21 @@ import (
 )
 
 func TestRandomSchedulesRepeatAndUseEveryAction(t *testing.T) {
-	used := map[string]bool{}
-	for seed := range uint64(3000) {
-		s, err := Parse(Random(seed).String())
-		if err != nil || !reflect.DeepEqual(s, Random(seed)) {
-			t.Fatalf("%v\nbecame\n%v\n%v", Random(seed), s, err)
+	for _, generate := range []func(uint64) Schedule{Random, Consensus} {
+		used := map[string]bool{}
+		for seed := range uint64(3000) {
+			s, err := Parse(generate(seed).String())
+			if err != nil || !reflect.DeepEqual(s, generate(seed)) {
+				t.Fatalf("%v\nbecame\n%v\n%v", generate(seed), s, err)
+			}
+			for _, step := range s.Steps {
+				used[step.Action] = true
+			}
 		}
-		for _, step := range s.Steps {
-			used[step.Action] = true
-		}
-	}
-	for name := range actions {
-		if !used[name] {
-			t.Errorf("no story has %s", name)
+		for name := range generate(1).actions() {
+			if !used[name] {
+				t.Errorf("no story has %s (consensus: %v)", name, generate(1).Consensus)
+			}
 		}
 	}
 }

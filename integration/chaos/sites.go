@@ -40,6 +40,7 @@ func places(layout string) (all []place) {
 // siteState is what the goroutine that performs the steps knows about the sites.
 type siteState struct {
 	roundTrip time.Duration
+	bandwidth int           // see Link.Rate
 	calm      bool          // There was no fault since the cluster was last whole.
 	wholeAt   time.Duration // Every node has the changes from before this time.
 	// voting lists the sites that may have the votes, where "" stands for the nodes that were configured as voters. It
@@ -131,6 +132,12 @@ func borderOf(site string) func(from, to *node) bool {
 // setDistance sets the round trip between any two sites, and ends the network's faults.
 func setDistance(r *run, _ *node, ms int) error {
 	r.sites.roundTrip = time.Duration(ms) * time.Millisecond
+	return r.setLinks(Link{}, func(_, _ *node) bool { return true })
+}
+
+// setBandwidth limits the bandwidth between any two sites, and ends the network's faults.
+func setBandwidth(r *run, _ *node, kbit int) error {
+	r.sites.bandwidth = kbit
 	return r.setLinks(Link{}, func(_, _ *node) bool { return true })
 }
 

@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 )
 
 // World holds the machines of one run and the network between them. Machines are numbered from 0. All methods of the
@@ -22,8 +24,15 @@ type World interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Simulation is a World that can also control time, and interrupt commands that work on the files of a stopped node.
+// Simulation is a World that can also control time, single messages and the speed of disks and links, and interrupt
+// commands that work on the files of a stopped node.
 type Simulation interface {
+	// Messages sets the faults of single messages between nodes, or ends them if f is nil.
+	Messages(f rafttest.Faults)
+	// WriteTime adds d to every write to a machine's Raft log.
+	WriteTime(machine int, d time.Duration)
+	// BareNode returns the node that runs on a machine in a schedule of consensus, or nil. It is called concurrently.
+	BareNode(machine int) *BareNode
 	// Skip advances all clocks of all machines, including boot clocks, as if the time d had passed.
 	Skip(d time.Duration)
 	// Interrupt runs a command on a machine whose node is down, and cuts the power at the command's nth fsync.
@@ -37,6 +46,7 @@ type Link struct {
 	Loss  int           // percentage of packets that are dropped
 
 	Latency time.Duration // added to every packet; it is the distance between two sites, and no fault
+	Rate    int           // the bandwidth between two sites in kbit/s, or 0 for no limit; only a Simulation has it
 }
 
 // Machine runs one node.
@@ -82,13 +92,14 @@ const (
 // Ending is a way for a node to end.
 type Ending int
 
-// The ways to end a node. TornWrite and KillAtAnswer wait up to a second for a write or a response to occur.
+// The ways to end a node. The last three wait up to a second for a write or a response to occur.
 const (
 	Stop         Ending = iota // SIGTERM
 	Kill                       // SIGKILL
 	PowerCut                   // SIGKILL, and unsynced data is lost
 	TornWrite                  // a power cut in the middle of one of the next writes
 	KillAtAnswer               // SIGKILL just after a response has been sent
+	KillAtVote                 // SIGKILL just before one of the next writes of a term or a vote, or a deletion
 )
 
 // Disk is the state of a disk.
@@ -102,6 +113,7 @@ const (
 	DiskLow          // free space is below the minimum that a node keeps in reserve
 	DiskFull         // ENOSPC
 	DiskFailing      // EIO; leaving this state may kill the node
+	DiskStalls       // now and then, mostly at terms, votes, deletions and snapshots; only in a Simulation
 )
 
 // AWSClient is implemented by a World that has its own client for the AWS door. It is called concurrently.

@@ -1,6 +1,10 @@
 package plant
 
-import "github.com/lockstep-kms/lockstep/integration/chaos/check"
+import (
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+)
 
 // lost lists the rules that a lost change can break: it shows in the final state, in an earlier read, or as a
 // ciphertext whose key is gone.
@@ -9,7 +13,9 @@ var lost = []check.Rule{check.Durable, check.Decrypts, check.Linearizable}
 var kept = []check.Rule{check.Kept}
 
 // Bugs lists all bugs that can be planted. Where the product has two guards against a mistake, the bug removes both.
-var Bugs = []Bug{
+var Bugs = slices.Concat(productBugs, raftBugs)
+
+var productBugs = []Bug{
 	// Voters are identified by name only, so a node with an empty disk counts as the node that it replaces.
 	{Name: "other-incarnation-votes", Rules: lost, edits: []edit{
 		{"server/cluster/consensus/wire.go", "return transport.Incarnation(", "if BUG { return target }; OLD"},

@@ -6,6 +6,7 @@ package plant
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"go/parser"
 	"go/token"
@@ -26,8 +27,15 @@ type Bug struct {
 	// reveal the bug.
 	Careless bool
 	Sites    bool // restricts the runs to schedules with sites
-	edits    []edit
+	// Consensus selects schedules of consensus.
+	Consensus bool
+	// Test is the directed test that must fail, for a bug that random schedules do not reach. Rules is then empty.
+	Test  Test
+	edits []edit
 }
+
+// Test names a test of a package.
+type Test struct{ Package, Name string }
 
 // edit replaces text that occurs exactly once in a file. In the new text, OLD stands for the old text, and BUG is true
 // while the bug is enabled. With BUG false, the code must behave as before.
@@ -51,33 +59,61 @@ import (
 var planted, plantedNow = os.Getenv(%q), time.Now
 `
 
-// Build builds bench/chaos with all bugs, from the source tree that contains the working directory. It writes into dir
-// and returns the program's path.
-func Build(ctx context.Context, dir string) (string, error) {
+// Tree is the source tree with all bugs in it.
+type Tree struct{ root, dir, overlay string }
+
+// Plant puts all bugs into the source tree that contains the working directory. It writes only into dir.
+func Plant(ctx context.Context, dir string) (Tree, error) {
 	module, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/lockstep-kms/lockstep").Output()
 	if err != nil {
-		return "", fmt.Errorf("planting needs Go, and a working directory in Lockstep's source: %w", err)
+		return Tree{}, fmt.Errorf("planting needs Go, and a working directory in Lockstep's source: %w", err)
 	}
-	root := strings.TrimSpace(string(module))
-	files, err := sources(root, Bugs)
+	t := Tree{root: strings.TrimSpace(string(module)), dir: dir, overlay: filepath.Join(dir, "overlay.json")}
+	files, err := sources(t.root, Bugs)
 	if err != nil {
-		return "", err
+		return Tree{}, err
 	}
-	// Windows needs the .exe extension.
-	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "planted.exe")
-	if err := writeOverlay(overlay, files); err != nil {
-		return "", err
+	return t, writeOverlay(t.overlay, files)
+}
+
+// Simulator builds bench/chaos, and returns the program's path.
+func (t Tree) Simulator(ctx context.Context) (string, error) {
+	return t.build(ctx, "bench/chaos", "build")
+}
+
+// build runs a command of Go that builds a package into a program, unless that program exists.
+func (t Tree) build(ctx context.Context, pkg string, command ...string) (string, error) {
+	program := filepath.Join(t.dir, filepath.Base(pkg)+".exe") // Windows needs the extension.
+	if _, err := os.Stat(program); err == nil {
+		return program, nil
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-tags=plant", "-ldflags=-w", "-overlay", overlay, "-o", program, "./bench/chaos")
+	args := append(command, "-tags=plant", "-ldflags=-w", "-overlay", t.overlay, "-o", program, "./"+pkg)
+	build := exec.CommandContext(ctx, "go", args...)
 	// An interrupted build leaves temporary files, so keep them in dir.
-	build.Dir, build.Env = root, append(os.Environ(), "GOTMPDIR="+dir)
+	build.Dir, build.Env = t.root, append(os.Environ(), "GOTMPDIR="+t.dir)
 	if said, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building with the bugs of %s: %w\n%s", bugTablePath, err, said)
 	}
 	return program, nil
 }
 
-const bugTablePath = "integration/chaos/plant/bugs.go"
+// RunTest runs a directed test with the named bug enabled, or none. It returns what the test printed if it failed, and
+// otherwise "". It must not be called concurrently.
+func (t Tree) RunTest(ctx context.Context, test Test, bug string) (failure string, err error) {
+	program, err := t.build(ctx, test.Package, "test", "-c", "-vet=off")
+	if err != nil {
+		return "", err
+	}
+	run := exec.CommandContext(ctx, program, "-test.run=^"+test.Name+"$", "-test.timeout=2m")
+	run.Dir, run.Env = filepath.Join(t.root, test.Package), append(os.Environ(), EnvVar+"="+bug)
+	said, err := run.CombinedOutput()
+	if _, failed := errors.AsType[*exec.ExitError](err); failed && ctx.Err() == nil {
+		return string(said), nil
+	}
+	return "", err
+}
+
+const bugTablePath = "integration/chaos/plant"
 
 // sources returns the contents of the files that the bugs change or add, by path.
 func sources(root string, bugs []Bug) (map[string]string, error) {

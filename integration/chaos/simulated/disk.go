@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -40,6 +41,9 @@ func init() {
 func (p *process) sync(f *os.File) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if strings.Contains(f.Name(), "/raft/snapshots") {
+		p.stall(oftenStalls)
+	}
 	if p.countDownToDeath(chaos.TornWrite) {
 		p.die(chaos.PowerCut)
 	}
@@ -95,26 +99,56 @@ func (p *process) readLog() []byte {
 }
 
 func (s *store) StoreLogs(logs []*raft.Log) error {
-	return s.p.commit(func() error { return s.BoltStore.StoreLogs(logs) })
+	return s.p.commit(false, func() error { return s.BoltStore.StoreLogs(logs) })
 }
 
 func (s *store) DeleteRange(from, to uint64) error {
-	return s.p.commit(func() error { return s.BoltStore.DeleteRange(from, to) })
+	return s.p.commit(true, func() error { return s.BoltStore.DeleteRange(from, to) })
 }
 
 func (s *store) Set(key, value []byte) error {
-	return s.p.commit(func() error { return s.BoltStore.Set(key, value) })
+	isRafts := !bytes.HasPrefix(key, []byte("lockstep."))
+	return s.p.commit(isRafts, func() error { return s.BoltStore.Set(key, value) })
 }
 
-// commit runs a log transaction after the simulated disk's delay, and applies the disk's faults to it.
-func (p *process) commit(transaction func() error) error {
+// These are the percentages of events at which a disk in the state DiskStalls stalls.
+const (
+	seldomStalls = 2
+	oftenStalls  = 30
+)
+
+// stall waits for up to 2.5 s with the given percentage, if the disk stalls. The caller holds mu.
+func (p *process) stall(percent int) {
+	if p.disk == chaos.DiskStalls && p.filesAtDeath == nil && p.rng.IntN(100) < percent {
+		took := time.Duration(1+p.rng.IntN([]int{100, 500, 2500}[p.rng.IntN(3)])) * time.Millisecond
+		p.world.tracef("the disk of %s stalls for %v", p.host, took)
+		p.await(time.After(took))
+	}
+}
+
+func (p *process) stallApply(*raft.Log) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.stall(seldomStalls)
+}
+
+// commit runs a log transaction after the simulated disk's delay, and applies the disk's faults to it. Terms, votes and
+// deletions are rare, and so that faults still meet them, they get more than their share.
+func (p *process) commit(rare bool, transaction func() error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !rare {
+		p.stall(seldomStalls)
+	} else if p.countDownToDeath(chaos.KillAtVote) {
+		p.die(chaos.Kill)
+	} else {
+		p.stall(oftenStalls)
+	}
 	longest := 2 * time.Millisecond
 	if p.disk == chaos.DiskSlow {
 		longest = 250 * time.Millisecond
 	}
-	p.await(time.After(time.Duration(p.rng.Int64N(int64(longest)))))
+	p.await(time.After(p.writeTime + time.Duration(p.rng.Int64N(int64(longest)))))
 	for p.filesAtDeath == nil && (p.frozen || p.disk == chaos.DiskHangs) {
 		p.await(nil)
 	}

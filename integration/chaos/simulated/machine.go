@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -24,6 +25,7 @@ type machine struct {
 	host  string
 	dir   string
 	clock clock
+	bare  atomic.Pointer[chaos.BareNode] // nil unless a bare node runs
 
 	// mu guards the fields below and the fields of the process. It is held during each write to the Raft log, but never
 	// while waiting.
@@ -33,6 +35,7 @@ type machine struct {
 	exitReason string
 	firstPanic string // the first panic in the node's log
 	disk       chaos.Disk
+	writeTime  time.Duration // added to each write to the Raft log
 	frozen     bool
 	changed    chan struct{} // closed and replaced when blocked writes should check the state again
 }
@@ -43,6 +46,7 @@ type machine struct {
 type process struct {
 	*machine
 	stop, stopNow    context.CancelFunc
+	probe            *rafttest.Probe // nil for a command that works on the files
 	stopped          bool
 	filesAtDeath     chaos.Files // the files at the moment of death; nil while the process is alive
 	pendingEnding    chaos.Ending
@@ -62,17 +66,14 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	}
 	running, stop := context.WithCancel(context.Background())
 	patient, hurry := context.WithCancel(context.Background())
-	p := &process{machine: m, stop: stop, stopNow: hurry, cache: newCache(m.dir)}
+	p := &process{machine: m, stop: stop, stopNow: hurry, cache: newCache(m.dir),
+		probe: m.world.monitor.Probe(cfg.Name)}
 	m.change(func() { m.process, m.exitReason, m.frozen = p, "", false })
 	m.world.net.Revive(m.host)
 	processes.Store(m.dir, p)
 	seams := p.testHooks(cfg, release)
 	go func() {
-		s, err := server.New(cfg, seams)
-		if err == nil {
-			context.AfterFunc(patient, s.StopNow)
-			err = s.Run(running)
-		}
+		err := p.run(running, patient, cfg, seams)
 		seams.APIListener.Close()
 		seams.PeerListener.Close()
 		p.exit(err)
@@ -80,18 +81,33 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	return nil
 }
 
+// run runs the node until running ends. Once patient ends too, the node does not wait for its requests.
+func (p *process) run(running, patient context.Context, cfg server.Config, hooks server.TestHooks) error {
+	if p.world.bare {
+		return p.runBare(running, cfg, hooks)
+	}
+	s, err := server.New(cfg, hooks)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(patient, s.StopNow)
+	return s.Run(running)
+}
+
 func (p *process) testHooks(cfg server.Config, release int) server.TestHooks {
 	network := p.world.net
 	s := server.TestHooks{
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: apiListener{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
-		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
+		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
+		Log:   storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
+		Probe: p.probe, Intercept: p.probe.Intercept,
 		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
 			t.Contact, t.PromotionDelay, t.Schedule, t.SettleDelay = 2*time.Second, time.Second, time.Second/2,
 				time.Second
 			// World.Skip advances the clocks by days at once, which must not count as a stall.
 			t.MaxLeaderPause = math.MaxInt64
+			t.EntriesPerAppend = p.world.entriesPerAppend
 		},
 	}
 	if release < chaos.ThisRelease {
@@ -189,7 +205,7 @@ func (m *machine) End(how chaos.Ending) error {
 	return err
 }
 
-// countDownToDeath counts one write (for TornWrite) or one response (for KillAtAnswer). It reports whether the process
+// countDownToDeath counts one of the writes or responses at which trap ends a process. It reports whether the process
 // is due to die at this event. The caller holds mu.
 func (p *process) countDownToDeath(trap chaos.Ending) bool {
 	if p.pendingEnding != trap || p.eventsUntilDeath == 0 {
@@ -213,6 +229,10 @@ func (p *process) die(how chaos.Ending) {
 	if powerless {
 		p.cache.dropUnsynced(p.filesAtDeath, p.rng)
 	}
+	if p.probe != nil {
+		p.probe.Kill()
+	}
+	p.bare.Store(nil)
 	p.stopped = true
 	p.stop()
 	p.stopNow()

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 )
 
 // Run runs a schedule. It writes the events and the nodes' logs to trace.
@@ -41,7 +42,12 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 	}()
 	synctest.Test(t, func(*testing.T) {
 		bubble = bubbleName.FindString(string(debug.Stack()))
-		w := &world{net: simnet.New(s.Seed), startTime: time.Now(), trace: trace}
+		w := &world{net: simnet.New(s.Seed), startTime: time.Now(), trace: trace, bare: s.Consensus}
+		w.monitor = rafttest.NewMonitor(w.tracef)
+		w.entriesPerAppend = []int{1, 3, 64, 64}[rand.New(rand.NewPCG(s.Seed, 99)).IntN(4)]
+		if s.Sites != "" { // One entry for each round trip would not keep up with the users.
+			w.entriesPerAppend = 64
+		}
 		for i := range s.Machines() {
 			m := &machine{world: w, host: fmt.Sprint("127.0.1.", 1+i), dir: filepath.Join(dir, fmt.Sprint(i)),
 				rng: rand.New(rand.NewPCG(s.Seed, uint64(100+i))), changed: make(chan struct{})}
@@ -49,6 +55,12 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 			w.machines = append(w.machines, m)
 		}
 		result = chaos.Run(w, s, trace)
+		var broken []check.Violation
+		for _, v := range w.monitor.TakeViolations() {
+			broken = append(broken, check.Violation{Rule: check.Rule(v.Invariant), Evidence: v.Evidence})
+		}
+		result.Violations = append(broken, result.Violations...)
+		w.monitor.Count(func(event string, n int) { result.Counts["raft "+event] = n })
 		// Let all pending timers fire. Simulated time stops when this function returns, and synctest would report a
 		// goroutine that still waits for a timer as leaked.
 		time.Sleep(10 * time.Minute)
@@ -85,7 +97,27 @@ type world struct {
 	machines  []*machine
 	startTime time.Time
 	trace     io.Writer
+	monitor   *rafttest.Monitor
+
+	bare             bool // the machines run bare nodes
+	entriesPerAppend int
 }
+
+func (w *world) tracef(format string, args ...any) {
+	fmt.Fprintf(w.trace, "%8.4f   %s\n", time.Since(w.startTime).Seconds(), fmt.Sprintf(format, args...))
+}
+
+// Messages implements chaos.Simulation.
+func (w *world) Messages(f rafttest.Faults) { w.monitor.SetFaults(f) }
+
+// WriteTime implements chaos.Simulation.
+func (w *world) WriteTime(machine int, d time.Duration) {
+	m := w.machines[machine]
+	m.change(func() { m.writeTime = d })
+}
+
+// BareNode implements chaos.Simulation.
+func (w *world) BareNode(machine int) *chaos.BareNode { return w.machines[machine].bare.Load() }
 
 func (w *world) Machine(i int) chaos.Machine { return w.machines[i] }
 
