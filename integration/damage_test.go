@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -20,8 +21,21 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
+
+// expectForgery returns the hooks for a cluster in which the test forges an entry. That must break the invariant that
+// logs match, and no other.
+func expectForgery(t *testing.T) func(int, *server.TestHooks) {
+	monitor := rafttest.NewMonitor(nil)
+	t.Cleanup(func() {
+		if broken := monitor.TakeViolations(); len(broken) != 1 || broken[0].Invariant != rafttest.LogsMatch {
+			t.Errorf("the broken invariants are %v", broken)
+		}
+	})
+	return func(i int, h *server.TestHooks) { h.Probe = monitor.Probe(fmt.Sprint("node-", i)) }
+}
 
 // forge rewrites a command in a stopped node's log: the last command at or before index at that change accepts. It
 // gives the entry a matching checksum, so the log's integrity checks cannot detect the change. It returns the entry's
@@ -94,7 +108,7 @@ func shiftBatchTime(data []byte) ([]byte, bool) {
 // command, report it, and apply none of it.
 func TestUnknownCommandStopsTheNode(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Hooks: expectForgery(t)})
 	n := c.Nodes[0]
 	createKey(t, n.Client(), "the last entry")
 	if err := n.Stop(); err != nil {
@@ -125,7 +139,7 @@ func frequentCheckpoints(_ int, cfg *server.Config) {
 // follower serves nothing until it has been wiped and has rejoined.
 func TestDivergentFollowerIsQuarantined(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: frequentCheckpoints})
+	c := testcluster.Start(t, testcluster.Options{Config: frequentCheckpoints, Hooks: expectForgery(t)})
 	key := createKey(t, c.Client(), "before")
 	n := c.Followers()[0]
 	// This ensures that the node has the key's entry.
@@ -146,7 +160,7 @@ func TestDivergentFollowerIsQuarantined(t *testing.T) {
 // TestDivergentLeaderIsQuarantined does the same for the leader, which the other nodes outvote.
 func TestDivergentLeaderIsQuarantined(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: frequentCheckpoints})
+	c := testcluster.Start(t, testcluster.Options{Config: frequentCheckpoints, Hooks: expectForgery(t)})
 	key := createKey(t, c.Client(), "before")
 	bad, good, lags := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	// This ensures that the node has the key's entry.
