@@ -172,13 +172,18 @@ func TestElectionOnSlowDisks(t *testing.T) {
 	for _, play := range []struct {
 		size, slow int // how many nodes there are, and how many of the survivors are slow
 		write      time.Duration
-	}{{3, 2, 200}, {3, 2, 500}, {3, 1, 500}, {5, 4, 500}, {5, 2, 500}} {
+	}{{3, 2, 200}, {3, 2, 500}, {3, 1, 500}, {5, 4, 500}, {5, 2, 500}, {3, 2, 1000}} {
 		t.Run(fmt.Sprintf("%d of %d at %d ms", play.slow, play.size, play.write), func(t *testing.T) {
 			t.Parallel()
 			var took []time.Duration
 			for seed := range uint64(effort.Pick(4, 100)) {
 				simulate(t, seed, play.size, func(c *simCluster) {
 					c.useDefaultTiming()
+					for _, n := range c.nodes {
+						if play.write > 500 { // The manual advises this timeout.
+							n.timing.ElectionTimeout = 10 * play.write * time.Millisecond
+						}
+					}
 					c.run()
 					leader := c.settled()
 					for _, n := range c.others(leader)[:play.slow] {
