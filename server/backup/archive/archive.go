@@ -219,7 +219,7 @@ func Open(r io.ReaderAt, size int64) (*File, error) {
 	}
 	if string(head) != magic {
 		if bytes.HasPrefix(head, []byte(magic[:len(magic)-1])) {
-			return nil, fmt.Errorf("%w: this one does not know its format, %d", ErrLater, head[len(head)-1])
+			return nil, fmt.Errorf("%w of a format that this release knows: install a later one", ErrFile)
 		}
 		return nil, fmt.Errorf("%w: it does not begin as one", ErrFile)
 	}
