@@ -146,6 +146,9 @@ func (n *Node) keepLease() {
 		interval := minPoll
 		p, err := n.polls.Ask(n.ctx)
 		if err == nil {
+			err = n.forgetFailover() // Only a new poll may do that, because an earlier one may predate a pledge.
+		}
+		if err == nil {
 			err = n.catchUpAndRenew(p)
 			if err == nil {
 				unreached = nil
@@ -181,9 +184,6 @@ func (n *Node) catchUpAndRenew(p pollResult) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	if err := n.fsm.Wait(ctx, p.Index); err != nil {
-		return err
-	}
-	if err := n.forgetFailover(); err != nil {
 		return err
 	}
 	n.lease.confirmedAt.Store(max(n.lease.confirmedAt.Load(), int64(p.sentAt)))

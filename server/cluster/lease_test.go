@@ -23,3 +23,23 @@ func TestLeaseFollowsUnsealingAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// After a failover, the index of an earlier poll may belong to another entry.
+func TestPollOfAnEarlierTermGivesNoLease(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, 1, func(c *simCluster) {
+		c.run()
+		r := c.settled().r
+		for age, renews := range []bool{true, false} {
+			p, err := r.polls.Ask(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.lease.current.Store(nil)
+			p.term -= uint64(age)
+			if r.renewLate([]pollResult{p}); (r.Lease() == nil) != renews {
+				t.Errorf("after a poll that is %d terms old, the lease says %v", age, r.Lease())
+			}
+		}
+	})
+}

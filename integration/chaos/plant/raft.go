@@ -102,6 +102,12 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "copy-votes-twice", Test: Test{inCluster, "TestOldCopyDoesNotLeadItsTermAgain"}, edits: []edit{
 		in("standing.go", "c.term != 0 &&", "!BUG && OLD"),
 	}},
+	{Name: "copy-trusted-too-soon", Test: Test{inCluster, "TestOldCopyDoesNotLeadItsTermAgain"}, edits: []edit{
+		in("standing.go", "end.Term >= known.term", "(BUG || OLD)"),
+	}},
+	{Name: "lease-across-terms", Test: Test{inCluster, "TestPollOfAnEarlierTermGivesNoLease"}, edits: []edit{
+		{inCluster + "/lease.go", "p.term != n.raft.CurrentTerm()", "!BUG && OLD"},
+	}},
 	{Name: "newcomer-never-votes", Test: Test{inCluster, "TestFormingGoesOn"}, edits: []edit{
 		in("wire.go", "if n.HasServer(n.id) {", "if BUG && !n.HasServer(n.id) && c.log.Index > formationEntry { "+
 			"return raft.ErrNotVoter }\nOLD"),
@@ -184,6 +190,17 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "failover-without-gap", Rules: append(invariants(rafttest.OneLeader), forked...), edits: []edit{
 		in("failover.go", "term = max(term, n.CurrentTerm()) + recoveryTermGap + randomMark()%recoveryTermGap",
 			"if BUG { term = max(term, n.CurrentTerm()) + 1 } else { OLD }"),
+	}},
+	{Name: "recovery-without-gap", Test: Test{inCluster, "TestOldDirectoryBesideARecoveredNode"}, edits: []edit{
+		in("recover.go", "return log.SetUint64([]byte(currentTermKey), term+recoveryTermGap)",
+			"if BUG { return nil }; OLD"),
+	}},
+	{Name: "superseded-log-recovered", Test: Test{inConsensus, "TestRecoveryLeavesOutWhatASnapshotHasSuperseded"},
+		edits: []edit{in("superseded.go", "entry.Term < snapshot.Term", "!BUG && OLD")}},
+	{Name: "snapshot-read-past-size", Test: Test{"storage", "TestSnapshotRoundTrip"}, edits: []edit{
+		{"storage/snapshot.go", "return io.NewSectionReader(r, start, stateSize), nil",
+			"if BUG { stateSize += snapshotFooterSize }; OLD"},
+		{"storage/snapshot.go", "state := io.LimitReader(f, meta.Size)", "OLD; if BUG { state = f }"},
 	}},
 	// Raft's own check counts non-voters, and heartbeats that were already in flight.
 	{Name: "read-by-verify-leader", Test: Test{inCluster, "TestOldHeartbeatsConfirmNoRead"}, edits: []edit{
