@@ -31,9 +31,9 @@ func TestPollOfAnEarlierTermGivesNoLease(t *testing.T) {
 		c.run()
 		r := c.settled().r
 		for age, renews := range []bool{true, false} {
-			p, err := r.polls.Ask(t.Context())
+			p, err := r.polls.Ask(c.t.Context())
 			if err != nil {
-				t.Fatal(err)
+				c.t.Fatal(err)
 			}
 			r.lease.current.Store(nil)
 			p.term -= uint64(age)

@@ -116,7 +116,7 @@ func TestCrashBetweenTheWritesOfAVoteInventsNone(t *testing.T) {
 
 		log, err := storage.OpenLog(filepath.Join(voter.dir, "raft"), storage.LogOptions{})
 		if err != nil {
-			t.Fatal(err)
+			c.t.Fatal(err)
 		}
 		defer log.Close()
 		term, _ := log.GetUint64([]byte("CurrentTerm"))
@@ -235,7 +235,7 @@ func TestVoteForACandidateThatWasPromotedUnseen(t *testing.T) {
 		promoted, behind := c.others(first)[0], c.others(first)[1]
 		must := func(f raft.Future) {
 			if err := f.Error(); err != nil {
-				t.Fatal(err)
+				c.t.Fatal(err)
 			}
 		}
 		must(first.r.raft.DemoteVoter(promoted.server().ID, 0, 0))
@@ -295,7 +295,7 @@ func TestOldHeartbeatsConfirmNoRead(t *testing.T) {
 		go func() { _ = old.r.raft.Transfer(context.Background(), next.server()) }()
 		c.leader(old.name).put("after")
 		if old.r.raft.State() != raft.Leader {
-			t.Fatal("the old leader has stepped down too early")
+			c.t.Fatal("the old leader has stepped down too early")
 		}
 		wantKind(t, old.r.Confirm(context.Background()), rpc.KindCannotConfirm)
 	})

@@ -75,7 +75,7 @@ func TestEntriesCrossASlowLink(t *testing.T) {
 		written := a.clock.Boot()
 		c.within(timeToCarry(2*bytes), "both replicas catch up", func() bool {
 			if l := a.r.lease.current.Load(); l.requestedAt > written && a.opened.OpenedIndex() < index {
-				t.Fatal("a replica has a lease for more than it has applied")
+				c.t.Fatal("a replica has a lease for more than it has applied")
 			}
 			return min(a.opened.OpenedIndex(), b.opened.OpenedIndex()) >= index
 		})
@@ -101,7 +101,7 @@ func TestSnapshotCrossesASlowLinkBesidePolls(t *testing.T) {
 			}
 			said = cmp.Or(behind.r.Status().Receiving, said)
 			if silence := behind.r.raft.LeaderSilence(); silence > voter.r.timing.Contact {
-				t.Fatalf("it has not heard its leader for %v, so a failover could begin", silence)
+				c.t.Fatalf("it has not heard its leader for %v, so a failover could begin", silence)
 			}
 			if reads%10 == 0 {
 				c.snapshot(voter.name)

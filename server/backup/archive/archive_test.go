@@ -139,12 +139,8 @@ func TestLaterLevel(t *testing.T) {
 		t.Errorf("loading it: %v", err)
 	}
 	for i := range file {
-		want := ErrFile
-		if i == len(magic)-1 { // This byte is the version of the format.
-			want = ErrLater
-		}
 		file[i] ^= 1 << (i % 8)
-		if err := verify(); !errors.Is(err, want) {
+		if err := verify(); !errors.Is(err, ErrFile) {
 			t.Fatalf("with a flipped bit in byte %d: %v", i, err)
 		}
 		file[i] ^= 1 << (i % 8)
