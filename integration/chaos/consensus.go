@@ -122,6 +122,12 @@ func (r *run) writeRecord(ctx context.Context, n *node, size int) error {
 
 // checkRecords returns an error unless each of the nodes writes, reads and has a lease. It notes a lost write.
 func (r *run) checkRecords(ctx context.Context, nodes []*node) error {
+	// Nothing is written before all nodes have caught up, because repeated checks could outrun a node with a slow disk.
+	for _, n := range nodes {
+		if err := r.onBareNode(n, func(b *BareNode) error { return b.Confirm(ctx) }); err != nil {
+			return err
+		}
+	}
 	for _, n := range nodes {
 		if err := r.writeRecord(ctx, n, 1); err != nil {
 			return err
