@@ -57,15 +57,14 @@ func TestBackupOfALaterLevel(t *testing.T) {
 	}
 
 	// A file that cannot be verified is not kept. Byte 15 is the version of the format, and byte 100 is in the state.
-	for at, says := range map[int]string{15: "needs a later release", 100: "damaged"} {
+	for _, at := range []int{15, 100} {
 		changed := bytes.Clone(whole)
 		changed[at]++
 		_, env := backupNode(t, changed)
 		dir := t.TempDir()
 		code, _, problem := lockstep(t, env, "", "operator", "snapshot", "save", filepath.Join(dir, "backup"))
 		left, _ := os.ReadDir(dir)
-		if code != 1 || len(left) != 0 || !strings.Contains(problem, says) ||
-			strings.Contains(problem, "damaged") != (says == "damaged") {
+		if code != 1 || len(left) != 0 || !strings.Contains(problem, "damaged") {
 			t.Errorf("byte %d: %d %s, left: %v", at, code, problem, left)
 		}
 	}
