@@ -120,37 +120,37 @@ func (r *run) writeRecord(ctx context.Context, n *node, size int) error {
 	})
 }
 
-// checkRecords returns an error unless each of the nodes writes, reads and has a lease. It notes a lost write.
-func (r *run) checkRecords(ctx context.Context, nodes []*node) error {
-	// Nothing is written before all nodes have caught up, because repeated checks could outrun a node with a slow disk.
+// awaitRecords waits until each of the nodes has passed checkRecords. A node that has passed writes no more, because
+// repeated checks could outrun a node with a slow disk.
+func (r *run) awaitRecords(what string, nodes []*node) error {
 	for _, n := range nodes {
-		if err := r.onBareNode(n, func(b *BareNode) error { return b.Confirm(ctx) }); err != nil {
-			return err
-		}
-	}
-	for _, n := range nodes {
-		if err := r.writeRecord(ctx, n, 1); err != nil {
-			return err
-		}
-		r.mu.Lock()
-		due := slices.Clone(r.records.acknowledged)
-		r.mu.Unlock()
-		err := r.onBareNode(n, func(b *BareNode) error {
-			if err := b.Confirm(ctx); err != nil {
-				return err
-			}
-			if i := slices.IndexFunc(due, b.lacks); i >= 0 {
-				r.mu.Lock()
-				defer r.mu.Unlock()
-				r.records.lost = fmt.Sprintf("%s is up to date, and lacks %s", n.name, due[i])
-			}
-			return b.Lease()
-		})
-		if err != nil {
+		if err := r.retryUntilOK(what, func(ctx context.Context) error { return r.checkRecords(ctx, n) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkRecords returns an error unless a node reads, writes and has a lease. It notes a lost write.
+func (r *run) checkRecords(ctx context.Context, n *node) error {
+	r.mu.Lock()
+	due := slices.Clone(r.records.acknowledged)
+	r.mu.Unlock()
+	err := r.onBareNode(n, func(b *BareNode) error {
+		if err := b.Confirm(ctx); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(due, b.lacks); i >= 0 {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.records.lost = fmt.Sprintf("%s is up to date, and lacks %s", n.name, due[i])
+		}
+		return b.Lease()
+	})
+	if err != nil {
+		return err
+	}
+	return r.writeRecord(ctx, n, 1)
 }
 
 func (b *BareNode) lacks(id string) bool {
@@ -185,12 +185,12 @@ func (r *run) recoverBareNodes() error {
 			}
 		}
 	}
-	return r.retryUntilOK("coming back", func(ctx context.Context) error {
+	if err := r.awaitRecords("coming back", r.members()); err != nil {
+		return err
+	}
+	return r.retryUntilOK("voting again", func(ctx context.Context) error {
 		if r.pendingActions.Load() > 0 {
 			return errors.New("the operator still waits for an answer")
-		}
-		if err := r.checkRecords(ctx, r.members()); err != nil {
-			return err
 		}
 		return r.onBareNode(r.nodes[0], func(b *BareNode) error { return r.checkBareVotes(ctx, b) })
 	})

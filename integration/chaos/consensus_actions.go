@@ -115,9 +115,7 @@ func mendOthers(r *run, n *node, _ int) error {
 	if err := errors.Join(err, calm(r, nil, 0)); err != nil {
 		return err
 	}
-	return r.retryUntilOK("going on without "+n.name, func(ctx context.Context) error {
-		return r.checkRecords(ctx, others)
-	})
+	return r.awaitRecords("going on without "+n.name, others)
 }
 
 func switchBareNodes(r *run, n *node, _ int) error {
