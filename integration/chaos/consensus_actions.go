@@ -139,17 +139,17 @@ func failBareNodesOver(r *run, n *node, _ int) error {
 	}
 	r.sites.voting = []string{n.site}
 	r.fork(elsewhere, nil)
-	ask := func(ctx context.Context) error {
+	ask := func(ctx context.Context, survivors []string) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*orderTimeout)
 		defer cancel()
 		return r.onBareNode(pick(r.rng, here...), func(b *BareNode) error {
-			q := &cluster.FailoverRequest{Site: n.site, Survivors: names(here)}
+			q := &cluster.FailoverRequest{Site: n.site, Survivors: survivors}
 			a, err := b.Failover(ctx, q, func([]byte) error { return nil })
 			r.tracef("operator: failover: %+v, %v", a, err)
 			return err
 		})
 	}
-	_ = ask(context.Background())
+	_ = ask(context.Background(), names(here))
 	err := r.setLinks(Link{}, func(from, to *node) bool { return from.site == n.site && to.site == n.site })
 	for _, m := range here {
 		err = errors.Join(err, m.repair())
@@ -161,7 +161,8 @@ func failBareNodesOver(r *run, n *node, _ int) error {
 	return r.retryUntilOK("taking over", func(ctx context.Context) error {
 		m := pick(r.rng, here...)
 		if err := r.writeRecord(ctx, m, 1); err != nil {
-			return errors.Join(err, ask(ctx))
+			// A survivor that has quarantined itself cannot take part again, and its vote may be missing.
+			return errors.Join(err, ask(ctx, nil))
 		}
 		return r.onBareNode(m, func(b *BareNode) error {
 			r.fork(elsewhere, b.lacks)
