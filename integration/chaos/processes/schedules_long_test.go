@@ -23,9 +23,10 @@ func TestSchedules(t *testing.T) {
 	must(t, err)
 	var all sync.WaitGroup // t.Parallel would run only one schedule per core, but the schedules mostly wait.
 	var byBoto atomic.Int64
-	for seed, action := range map[uint64]string{6: "upgrade", 9: "empty", 11: "restore"} {
-		if !slices.ContainsFunc(chaos.Random(seed).Steps, func(s chaos.Step) bool { return s.Action == action }) {
-			t.Errorf("seed %d has no %s any more: choose another", seed, action)
+	for _, action := range []string{"upgrade", "empty", "restore"} {
+		seed := uint64(6)
+		for !slices.ContainsFunc(chaos.Random(seed).Steps, func(s chaos.Step) bool { return s.Action == action }) {
+			seed++
 		}
 		all.Go(func() {
 			var trace chaos.Trace
