@@ -37,6 +37,7 @@ var Table = []*Feature{
 	TransitKeys,
 	Sites,
 	KeyStores,
+	BoundedStorage,
 }
 
 // These are the features of level 2.
@@ -163,3 +164,7 @@ var WaitingVersions = &Feature{Name: "Keys and secrets that wait for other sites
 // KeyStores covers external key stores and their keys.
 var KeyStores = &Feature{Name: "External key stores", Level: 3, Records: []fsm.Kind{fsm.KindKeyStore},
 	Fields: []string{"kms.Key.External", "kms.ExternalKey.Store", "kms.ExternalKey.ID"}}
+
+// BoundedStorage makes the state drop the bodies of tombstones, and tombstones of any kind when there are many.
+var BoundedStorage = &Feature{Name: "Bounded tombstones of all kinds", Level: fsm.StorageLevel,
+	Schemas: []string{"fsm tombstones without a body"}}
