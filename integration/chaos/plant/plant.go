@@ -73,7 +73,7 @@ func Plant(ctx context.Context, dir string) (Tree, error) {
 	if err != nil {
 		return Tree{}, err
 	}
-	return t, writeOverlay(t.overlay, files)
+	return t, WriteOverlay(t.overlay, files)
 }
 
 // Simulator builds bench/chaos, and returns the program's path.
@@ -150,8 +150,8 @@ func (e edit) apply(files map[string]string, path, bug string) error {
 	return err
 }
 
-// writeOverlay writes the overlay file for 'go build -overlay', and the replacement files next to it.
-func writeOverlay(overlay string, files map[string]string) error {
+// WriteOverlay writes the overlay file for 'go build -overlay', and the replacement files next to it.
+func WriteOverlay(overlay string, files map[string]string) error {
 	replace := map[string]string{}
 	for path, text := range files {
 		beside := filepath.Join(filepath.Dir(overlay), fmt.Sprint(len(replace), "-", filepath.Base(path)))
