@@ -40,10 +40,18 @@ func newWorld(t *testing.T) *world {
 
 func worldAt(t *testing.T, level uint32) *world {
 	t.Helper()
-	w := &world{t: t, Cluster: servicetest.New(t), beforeSwitch: func() {}}
-	for w.State().Level() < level {
-		w.TakeLevel()
+	c := servicetest.New(t)
+	for c.State().Level() < level {
+		c.TakeLevel()
 	}
+	w := worldOf(t, c)
+	w.key = w.node.CreateKey(w.Root)
+	w.saved = w.save()
+	return w
+}
+
+func worldOf(t *testing.T, c *servicetest.Cluster) *world {
+	w := &world{t: t, Cluster: c, beforeSwitch: func() {}}
 	w.node = w.Node(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}})
 	id := w.node.Catalog.View().ClusterID()
 	w.keeper = &backup.Keeper{
@@ -60,8 +68,6 @@ func worldAt(t *testing.T, level uint32) *world {
 		OldestTimes: func() (int64, int64, error) { return 0, 0, nil },
 	}
 	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
-	w.key = w.node.CreateKey(w.Root)
-	w.saved = w.save()
 	return w
 }
 
