@@ -97,49 +97,51 @@ func newJudge(ctx context.Context, out io.Writer, dir string, mutants []mutant) 
 	return j, plant.WriteOverlay(overlay, files)
 }
 
-// nearest returns the packages whose tests link pkg: itself, its parent, its top-level folder, and then the others.
-func (j *judge) nearest(pkg string) (packages []string) {
-	top, _, _ := strings.Cut(pkg, "/")
-	for _, near := range []string{pkg + "$", path.Dir(pkg) + "$", top, "service", "server", "api", "cmd", ""} {
-		pattern := regexp.MustCompile("^" + near)
-		for _, p := range slices.Sorted(maps.Keys(j.links)) {
-			if pattern.MatchString(p) && slices.Contains(j.links[p], pkg) && !slices.Contains(packages, p) {
-				packages = append(packages, p)
-			}
-		}
-	}
-	return packages
+// rounds lists the packages that judge a mutant, as patterns. Each round is only for what has survived those before it.
+var rounds = []string{"OWN$", "PARENT$", "TOP", "service", "server", "api", "cmd", ""}
+
+// trial is the state of the judgement of one mutant.
+type trial struct {
+	mutant
+	id       int
+	asked    []string // packages
+	passed   int      // tests that have reached the mutant without catching it
+	spent    time.Duration
+	caughtBy *test
 }
 
-// try prints the verdict on a mutant, and reports whether it was caught.
-func (j *judge) try(ctx context.Context, id int, m mutant) (bool, error) {
-	var spent time.Duration
-	passed := 0
-	for _, pkg := range j.nearest(path.Dir(m.place.Filename)) {
+func (tr *trial) open() bool { return tr.caughtBy == nil && tr.spent < patience }
+
+// try runs the tests of one round that reach a mutant, until one of them catches it.
+func (j *judge) try(ctx context.Context, tr *trial, round string) error {
+	own := path.Dir(tr.place.Filename)
+	top, _, _ := strings.Cut(own, "/")
+	words := strings.NewReplacer("OWN", own, "PARENT", path.Dir(own), "TOP", top)
+	near := regexp.MustCompile("^" + words.Replace(round))
+	for _, pkg := range slices.Sorted(maps.Keys(j.links)) {
+		judges := near.MatchString(pkg) && slices.Contains(j.links[pkg], own)
+		if !judges || !tr.open() || slices.Contains(tr.asked, pkg) {
+			continue
+		}
+		tr.asked = append(tr.asked, pkg)
 		if err := j.survey(ctx, pkg); err != nil {
-			return false, fmt.Errorf("the tests of %s: %w", pkg, err)
+			return fmt.Errorf("the tests of %s: %w", pkg, err)
 		}
 		for _, t := range j.tests[pkg] {
-			if t.failure != "" || !slices.Contains(t.reached, strconv.Itoa(id)) {
+			if !tr.open() || t.failure != "" || !slices.Contains(t.reached, strconv.Itoa(tr.id)) {
 				continue
 			}
-			with := j.run(ctx, t, id)
-			if with.failure != "" && j.confirm(ctx, t, id) {
-				fmt.Fprintf(j.out, "    caught by %s %s\n    %.76s\n", pkg, t.name, with.failure)
-				return true, nil
+			with := j.run(ctx, t, tr.id)
+			if with.failure != "" && j.confirm(ctx, t, tr.id) {
+				tr.caughtBy = &with
+				fmt.Fprintf(j.out, "%s\n    caught by %s %s\n    %.76s\n", tr.mutant, pkg, t.name, with.failure)
+				return nil
 			}
-			passed++
-			spent += with.took
-			if spent > patience {
-				fmt.Fprintf(j.out, "    SURVIVED the nearest tests that reach it: %d\n", passed)
-				return false, nil
-			}
+			tr.passed++
+			tr.spent += with.took
 		}
 	}
-	if ctx.Err() == nil {
-		fmt.Fprintf(j.out, "    SURVIVED all tests that reach it: %d\n", passed)
-	}
-	return false, ctx.Err()
+	return ctx.Err()
 }
 
 // confirm reports whether a test passes without a mutant under the present load, and then fails with it.
@@ -154,6 +156,14 @@ func (j *judge) program(pkg string) string { return filepath.Join(j.dir, pkg, "t
 func (j *judge) survey(ctx context.Context, pkg string) error {
 	if j.tests[pkg] != nil {
 		return nil
+	}
+	if slices.Contains(j.links[pkg], "integration/testcluster") { // Otherwise each test would link the product anew.
+		product := filepath.Join(j.dir, "lockstep")
+		_, err := command(ctx, "", j.env, "go", "build", "-ldflags=-w", "-o", product, "./cmd/lockstep")
+		if err != nil {
+			return err
+		}
+		j.env = append(j.env, "LOCKSTEP_TEST_BINARY="+product)
 	}
 	_, err := command(ctx, pkg, j.env, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-o", j.program(pkg))
 	if err != nil {
@@ -177,7 +187,7 @@ func (j *judge) survey(ctx context.Context, pkg string) error {
 	running.Wait()
 	for _, t := range tests {
 		if t.failure != "" && ctx.Err() == nil {
-			fmt.Fprintf(j.out, "    %s %s fails without a change, and is no judge\n", pkg, t.name)
+			fmt.Fprintf(j.out, "%s %s fails without a change, and is no judge\n", pkg, t.name)
 		}
 	}
 	slices.SortFunc(tests, func(a, b test) int { return cmp.Compare(a.took, b.took) })

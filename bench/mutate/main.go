@@ -67,25 +67,42 @@ func measure(ctx context.Context, out io.Writer, mutants []mutant, least int) er
 	if err != nil {
 		return err
 	}
+	var trials []*trial
+	for id, m := range mutants {
+		trials = append(trials, &trial{mutant: m, id: id})
+	}
+	for i, round := range rounds {
+		fmt.Fprintf(out, "Round %d of %d\n", i+1, len(rounds))
+		for _, tr := range trials {
+			if err := j.try(ctx, tr, round); err != nil {
+				return err
+			}
+			if i == 0 && tr.caughtBy == nil {
+				fmt.Fprintf(out, "%s\n    not caught in its own package\n", tr.mutant)
+			}
+		}
+	}
+	return summarize(out, trials, least)
+}
+
+func summarize(out io.Writer, trials []*trial, least int) error {
 	tried := map[kind]int{}
 	caught := map[kind]int{}
-	for id, m := range mutants {
-		fmt.Fprintf(out, "%s %s: %s\n", m.place, m.kind, m.text)
-		ok, err := j.try(ctx, id, m)
-		if err != nil {
-			return err
+	for _, tr := range trials {
+		tried[tr.kind]++
+		if tr.caughtBy != nil {
+			caught[tr.kind]++
+			continue
 		}
-		tried[m.kind]++
-		if ok {
-			caught[m.kind]++
-		}
+		fmt.Fprintf(out, "%s\n    SURVIVED; tests that reached it: %d, in %.0f s\n", tr.mutant, tr.passed,
+			tr.spent.Seconds())
 	}
 	total := 0
 	for _, k := range []kind{negatedError, negated, removed} {
 		fmt.Fprintf(out, "%2d of %2d %s\n", caught[k], tried[k], k)
 		total += caught[k]
 	}
-	fmt.Fprintf(out, "%2d of %2d caught in all\n", total, len(mutants))
+	fmt.Fprintf(out, "%2d of %2d caught in all\n", total, len(trials))
 	if total < least {
 		return fmt.Errorf("fewer than %d were caught: test each survivor, or delete it as dead", least)
 	}

@@ -36,6 +36,8 @@ type mutant struct {
 	expression string // the replacement, in which OLD is the expression and ID the mutant's number
 }
 
+func (m mutant) String() string { return fmt.Sprintf("%s %s: %s", m.place, m.kind, m.text) }
+
 // A condition is the list of the changes that it allows.
 type condition []mutant
 
@@ -144,7 +146,7 @@ func draw(conditions []condition, seed uint64) (mutants []mutant) {
 	return mutants
 }
 
-// find returns the changes at some places. A place without its column, or without its line too, names all that are in it.
+// find returns the changes at some places. A place is a file, a line of it, or a column of that line.
 func find(conditions []condition, places []string) (mutants []mutant, err error) {
 	for _, place := range places {
 		before := len(mutants)

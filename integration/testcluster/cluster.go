@@ -560,9 +560,12 @@ var binary struct {
 	err  error
 }
 
-// Binary builds the product once per test run and returns its path.
+// Binary builds the product once per test run and returns its path. bench/mutate supplies its own build.
 func Binary(tb testing.TB) string {
 	tb.Helper()
+	if built := os.Getenv("LOCKSTEP_TEST_BINARY"); built != "" {
+		return built
+	}
 	binary.Do(func() {
 		dir, err := os.MkdirTemp("", "lockstep-binary-")
 		if err != nil {

@@ -61,7 +61,8 @@ func TestNodePledgesOnlyAsItWasSurveyed(t *testing.T) {
 		n := c.nodes["node4"]
 		survey := func() pledgeRequest {
 			r := n.r.surveyReport(c.t.Context())
-			return pledgeRequest{Epoch: fsm.NextEpoch(n.r.Clock(), 1, r.Epoch), NodeID: r.NodeID, Began: r.Began, Log: r.Log}
+			epoch := fsm.NextEpoch(n.r.Clock(), 1, r.Epoch)
+			return pledgeRequest{Epoch: epoch, NodeID: r.NodeID, Began: r.Began, Log: r.Log}
 		}
 		refuses := func(why string, q pledgeRequest) {
 			if _, err := n.r.servePledge(c.t.Context(), q); err == nil || n.data.LatestPledge() != 0 {

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// sample is a module whose tests miss the upper bound of Valid, and never reach Unused.
+var sample = map[string]string{
+	"go.mod":     "module " + strings.TrimSuffix(module, "/") + "\ngo 1.26\n",
+	securityPage: "| subject | packages |\n|---|---|\n| all | `core` |\n\nNot `this`.\n",
+	"core/a.go": `package core
+func Valid(n int) bool {
+	if n < 0 || n > 9 {
+		return false
+	}
+	switch {
+	case n > 4 && n%2 == 0:
+		return false
+	case n == 3:
+		return false
+	}
+	return true
+}
+func Unused(err error) {
+	if err != nil {
+		panic(err)
+	}
+}`,
+	"core/a_test.go": `package core
+import ("os"; "testing")
+func TestValid(t *testing.T) {
+	if Valid(-1) || !Valid(2) || !Valid(5) {
+		t.Error("wrong")
+	}
+}
+func TestAlwaysFails(t *testing.T) {
+	t.Error(Valid(11))
+}
+func TestFailsFromItsSecondRun(t *testing.T) {
+	Valid(11)
+	if os.Mkdir("ran", 0o700) != nil {
+		t.Error("the machine is busy")
+	}
+}`,
+}
+
+func TestOnlyAFailureThatTheChangeCausesIsACatch(t *testing.T) {
+	if _, err := command(t.Context(), "", nil, isolated("true")...); err != nil {
+		t.Skipf("this machine cannot isolate tests: %v", err)
+	}
+	t.Chdir(t.TempDir())
+	for name, text := range sample {
+		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var out strings.Builder
+	if err := run(t.Context(), &out, 0, []string{"core/a.go"}); err == nil {
+		t.Error("survivors are no error")
+	}
+	for _, want := range []string{
+		"core TestAlwaysFails fails without a change",
+		"core/a.go:3:5 removed: n < 0\n    caught by core TestValid\n    a_test.go:5: wrong",
+		"removed: n > 9\n    SURVIVED; tests that reached it: 1",
+		"negated error check: err != nil\n    SURVIVED; tests that reached it: 0",
+		" 1 of  1 negated\n 3 of  4 removed\n 4 of  6 caught in all",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is not in:\n%s", want, &out)
+		}
+	}
+	if err := run(t.Context(), &out, 0, []string{"core/a.go:1"}); err == nil {
+		t.Error("a line without a condition is no error")
+	}
+}
