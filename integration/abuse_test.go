@@ -149,18 +149,18 @@ func swap(h *http.Request, old, with string) {
 	h.Header.Set("Authorization", strings.Replace(h.Header.Get("Authorization"), old, with, 1))
 }
 
-// replays resends signed writes. Each write takes effect once, whoever sends the copy and to whichever node.
+// replays resends writes with a signed id. Each takes effect once, whoever sends the copy and to whichever node.
 func (r *identityFixture) replays(t *testing.T) {
 	create := request{method: "POST", path: "/v1/keys", body: `{"description":"signed"}`}
+	create.header = http.Header{"Amz-Sdk-Invocation-Id": {"the-first"}}
 	first := r.byRoot.sign(t, r.c.Nodes[0], create)
 	made, err := send(t, first).created()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for what, change := range map[string]func(*http.Request){
-		"as it was":                  func(*http.Request) {},
-		"as an invocation of an SDK": func(h *http.Request) { h.Header.Set("Amz-Sdk-Invocation-Id", "4711") },
-		"from somewhere else":        func(h *http.Request) { h.Header.Set("X-Forwarded-For", "192.0.2.7") },
+		"as it was":           func(*http.Request) {},
+		"from somewhere else": func(h *http.Request) { h.Header.Set("X-Forwarded-For", "192.0.2.7") },
 		"with the parts in another order": func(h *http.Request) {
 			name, parts, _ := strings.Cut(h.Header.Get("Authorization"), " ")
 			all := strings.Split(parts, ", ")
@@ -174,6 +174,8 @@ func (r *identityFixture) replays(t *testing.T) {
 		}
 	}
 	for what, change := range map[string]func(*http.Request){
+		"another id":         func(h *http.Request) { h.Header.Set("Amz-Sdk-Invocation-Id", "4711") },
+		"no id":              func(h *http.Request) { h.Header.Del("Amz-Sdk-Invocation-Id") },
 		"an idempotency key": func(h *http.Request) { h.Header.Set("Idempotency-Key", "another") },
 		"another body": func(h *http.Request) {
 			h.Body, h.ContentLength = io.NopCloser(strings.NewReader(`{}`)), 2

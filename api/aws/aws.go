@@ -8,6 +8,7 @@
 package aws
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -88,7 +89,7 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, in *door.Admission, s 
 		c.Region = sigv4.Region(q.Header)
 	}
 	if c.Operation.Mutates {
-		c.IdempotencyKey = sigv4.InvocationID(q.Header) // A retry of a signed change must be applied only once.
+		c.IdempotencyKey = cmp.Or(q.Header.Get(wire.HeaderIdempotencyKey), sigv4.InvocationID(q.Header))
 	}
 	result, err := in.Do(q.Context(), e.service, c)
 	if err != nil {

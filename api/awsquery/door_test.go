@@ -58,6 +58,7 @@ func send(f *fake, scope, target, body string) *httptest.ResponseRecorder {
 	q.Header.Set("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
 	if scope != "" {
 		q.Header.Set("X-Amz-Date", timestamp)
+		q.Header.Set("Amz-Sdk-Invocation-Id", "4711")
 		q.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=AKIATEST/20260102/"+scope+"/aws4_request, SignedHeaders=host;x-amz-date, Signature="+strings.Repeat("0a", 32))
 	}
 	w := httptest.NewRecorder()

@@ -100,7 +100,7 @@ func (b *binding) decodeCall(d *door.Door, w http.ResponseWriter, q *http.Reques
 		c.Region = sigv4.Region(q.Header) // Default to the region for which the request was signed.
 	}
 	if c.IdempotencyKey == "" && c.Operation.Mutates {
-		c.IdempotencyKey = sigv4.RetryID(q.Header) // A retry of a signed change must be applied only once.
+		c.IdempotencyKey = sigv4.InvocationID(q.Header)
 	}
 	return c, nil
 }

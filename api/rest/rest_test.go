@@ -286,7 +286,7 @@ func TestRegionOfSignedRequests(t *testing.T) {
 	}
 }
 
-// A signed change without an Idempotency-Key uses its signature as the key, or the invocation id of an SDK.
+// A signed change without an Idempotency-Key uses the invocation id of an SDK as the key, and never its signature.
 func TestSignedChanges(t *testing.T) {
 	f := &fake{}
 	h := handler(f, Config{})
@@ -300,7 +300,8 @@ func TestSignedChanges(t *testing.T) {
 		headers        []string
 		want           string
 	}{
-		{"POST", "/v1/keys", signed, "sigv4:" + hexa},
+		{"POST", "/v1/keys", slices.Concat(signed[:2], signed[4:]), ""},
+		{"POST", "/v1/keys", signed, "sigv4:id:4711"},
 		{"POST", "/v1/keys", invoked, "sigv4:id:4711"},
 		{"POST", "/v1/keys", append(slices.Clone(signed), wire.HeaderIdempotencyKey, "own"), "own"},
 		{"POST", "/v1/keys", []string{"Authorization", "Basic eA=="}, ""},

@@ -44,7 +44,7 @@
 // # Limitations
 //
 //   - As with AWS, a request can be replayed within the five minutes. The package does not remember requests, but a
-//     server can use RetryID to recognize a copy.
+//     server can use InvocationID to recognize a copy of one that has a signed id.
 //   - A signature does not cover the order of query parameters with the same name, nor whether a list was sent in one
 //     header or in several. A server must not depend on either.
 //   - The access key id itself is not signed. It only selects the secret, so two ids must never share a secret.
