@@ -60,9 +60,13 @@ type Keeper struct {
 
 // SaveSnapshot implements gate.Cluster. The backup is streamed, and contains the node's state at the time when
 // streaming starts.
-func (k *Keeper) SaveSnapshot() *ceremony.SnapshotAnswer {
+func (k *Keeper) SaveSnapshot(userAgent string) *ceremony.SnapshotAnswer {
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
-		_, err := k.Write(w)
+		v := k.FSM.View()
+		if archive.NeedsWrapper(userAgent, v.Level()) {
+			return archive.WriteWrapped(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
+		}
+		_, err := archive.Write(w, v, time.Now(), k.Name, k.Version, k.Catalog.BackupMAC)
 		return err
 	}}
 }

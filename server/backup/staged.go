@@ -131,6 +131,9 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 }
 
 func notWholeError(cause error) error {
+	if errors.Is(cause, archive.ErrWrapped) {
+		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v.", cause)
+	}
 	if errors.Is(cause, archive.ErrLater) {
 		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v on the nodes.", cause)
 	}

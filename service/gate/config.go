@@ -72,8 +72,8 @@ type Cluster interface {
 	// doing so automatically. Both return an index at which the change is in effect.
 	TakeLevel(ctx context.Context) (index uint64, err error)
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
-	// SaveSnapshot returns a backup of this node's current state.
-	SaveSnapshot() *ceremony.SnapshotAnswer
+	// SaveSnapshot returns a backup of this node's current state, in a form that the client with this User-Agent keeps.
+	SaveSnapshot(userAgent string) *ceremony.SnapshotAnswer
 	// OpenPrevious returns the backup with the given file name, which this node saved before a restore.
 	OpenPrevious(file string) (*ceremony.SnapshotAnswer, error)
 	// ReadStaged uses a backup's key shares to decrypt the backup that StageSnapshot uploaded. It passes the contents

@@ -11,7 +11,7 @@ import (
 
 func saveSnapshot(_ context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (any, uint64, error) {
 	if q.PreviousState == "" {
-		return r.Cluster.SaveSnapshot(), 0, nil
+		return r.Cluster.SaveSnapshot(r.Call.UserAgent), 0, nil
 	}
 	answer, err := r.Cluster.OpenPrevious(q.PreviousState)
 	if err != nil {

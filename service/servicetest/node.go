@@ -178,14 +178,14 @@ func (m fakeCluster) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 }
 
 // SaveSnapshot implements gate.Cluster.
-func (m fakeCluster) SaveSnapshot() *ceremony.SnapshotAnswer {
+func (m fakeCluster) SaveSnapshot(string) *ceremony.SnapshotAnswer {
 	m.countCall(func(c *Counts) { c.ClusterOps++ })
 	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
 }
 
 // OpenPrevious implements gate.Cluster.
 func (m fakeCluster) OpenPrevious(string) (*ceremony.SnapshotAnswer, error) {
-	return m.SaveSnapshot(), nil
+	return m.SaveSnapshot(""), nil
 }
 
 // ReadStaged implements gate.Cluster. Without Faults.ReadStaged, the backup is the node's own state.

@@ -163,28 +163,33 @@ func Write(w io.Writer, v *fsm.View, made time.Time, node, version string, sign 
 	}
 	m := manifestOf(v.Summary(), c)
 	m.Made, m.Node, m.Version = made.UnixMilli(), node, version
+	return m, writeFile(w, m, c, v.WriteSnapshot, sign)
+}
+
+// writeFile frames the snapshot that the callback writes. It completes m with the snapshot's size and hash.
+func writeFile(w io.Writer, m *Manifest, c seal.Config, snapshot func(io.Writer) error, sign Sign) error {
 	if _, err := io.WriteString(w, magic); err != nil {
-		return nil, err
+		return err
 	}
 	hash := sha256.New()
 	size := &byteCounter{}
-	if err := v.WriteSnapshot(io.MultiWriter(w, hash, size)); err != nil {
-		return nil, err
+	if err := snapshot(io.MultiWriter(w, hash, size)); err != nil {
+		return err
 	}
 	m.Size, m.Hash = uint64(size.n), [32]byte(hash.Sum(nil))
 	end, err := encoder.Marshal(m)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	mac, err := sign(c, end)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	length := uint32(len(end))
 	end = append(end, mac[:]...)
 	end = binary.BigEndian.AppendUint32(end, crc32.Checksum(end, castagnoli))
 	_, err = w.Write(binary.BigEndian.AppendUint32(end, length))
-	return m, err
+	return err
 }
 
 // manifestOf builds the manifest of a state.
@@ -208,8 +213,17 @@ type File struct {
 	snapshot *io.SectionReader
 }
 
-// Open reads the manifest of a backup. Use Verify to check the contents against it.
+// Open reads the manifest of a backup. Use Verify to check the contents against it. For a wrapper, Open reads the
+// whole file and returns the backup inside.
 func Open(r io.ReaderAt, size int64) (*File, error) {
+	f, err := openFrame(r, size)
+	if err != nil || !isWrapper(&f.Manifest, f.Proof) {
+		return f, err
+	}
+	return f.unwrap()
+}
+
+func openFrame(r io.ReaderAt, size int64) (*File, error) {
 	head, end := make([]byte, len(magic)), make([]byte, 8)
 	if size < int64(len(magic)+trailerSize) {
 		return nil, fmt.Errorf("%w: it has %d bytes", ErrFile, size)

@@ -191,6 +191,7 @@ func FuzzOpen(f *testing.F) {
 	file, _ := newCluster(f, 1).save(f)
 	f.Add(file)
 	f.Add(file[:len(file)/2])
+	f.Add(must(os.ReadFile("testdata/wrapped.backup")))
 	f.Add([]byte(magic))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, err := Open(bytes.NewReader(data), int64(len(data)))

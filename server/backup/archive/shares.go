@@ -1,11 +1,15 @@
 package archive
 
 // ManifestOf decodes the manifest in proof, which is the File.Proof of a backup. The manifest is not authenticated
-// until UnlockAndAuthenticate succeeds. It is for those who go on to read the records, and so refuses a later level.
+// until UnlockAndAuthenticate succeeds. It is for those who go on to read the records, and so refuses a later level
+// and a wrapper.
 func ManifestOf(proof []byte) (*Manifest, error) {
 	m, err := decodeManifest(proof)
 	if err != nil {
 		return nil, err
+	}
+	if isWrapper(m, proof) {
+		return nil, ErrWrapped
 	}
 	return m, m.CheckLevel()
 }
