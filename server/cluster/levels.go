@@ -187,11 +187,31 @@ func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 	if err := n.waitView(ctx, s.Index); err != nil {
 		return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "level %d is taken, but this node has not heard of it yet", s.Level)
 	}
-	return s.Index, nil
+	return s.Index, n.checkUpgradeFinished() // A leader of an earlier release stops at the last level that it knows.
+}
+
+// checkUpgradeFinished returns an error if some members support the next level and others hold it back. This node may
+// be one of the latter.
+func (n *Node) checkUpgradeFinished() error {
+	v := n.fsm.View()
+	next := v.Level() + 1
+	var behind []string
+	members := n.raft.Servers()
+	for _, m := range members {
+		record, _, _ := membership.Find(v, string(m.Address))
+		if record.FeatureLevel < next {
+			behind = append(behind, string(m.Address)+" runs "+level.Release(record.Version, record.FeatureLevel))
+		}
+	}
+	if len(behind) == 0 || len(behind) == len(members) {
+		return nil
+	}
+	return errLevelBlocked(next, strings.Join(behind, ", "))
 }
 
 func errLevelBlocked(next uint32, why string) *rpc.Error {
-	return rpc.Errorf(rpc.KindRefused, "level %d needs every member on release %d or later: %s; upgrade, start or remove the node", next, next, why)
+	return rpc.Errorf(rpc.KindRefused, "the cluster is at level %d, and level %d needs every member on release %[2]d "+
+		"or later: %s; upgrade, start or remove the node", next-1, next, why)
 }
 
 // SettleLevel waits until a new cluster has reached the newest format level that all its members support. It is called
@@ -222,13 +242,16 @@ func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error)
 	if err != nil {
 		return Levels{}, err
 	}
-	if !q.Take || n.fsm.View().Level() >= n.id.cfg.Level {
+	if !q.Take {
 		return n.levelsSeen(g), nil
 	}
 	for n.fsm.View().Level() < n.id.cfg.Level {
 		if err := n.takeLevel(ctx, g, true); err != nil {
 			return Levels{}, err
 		}
+	}
+	if err := n.checkUpgradeFinished(); err != nil {
+		return Levels{}, err
 	}
 	if _, err := n.HoldLevel(ctx, false); err != nil { // An explicit request for the level also ends the hold.
 		return Levels{}, err

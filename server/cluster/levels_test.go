@@ -209,3 +209,35 @@ func TestOldReleasesAreRefused(t *testing.T) {
 		}
 	})
 }
+
+// The nodes that hold a level back refuse to take it too, although they do not know it. The hold stays.
+func TestOldNodesDoNotReportTheLevelAsTaken(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		for _, n := range c.nodes {
+			n.level = level.Newest - 1
+		}
+		c.start()
+		leader := c.settled()
+		c.until("their level is taken", func() bool { return leader.r.LevelsSeen().Next == 0 })
+		holdAndTake := func(n *testNode) error {
+			if _, err := leader.r.HoldLevel(t.Context(), true); err != nil {
+				t.Fatal(err)
+			}
+			_, err := n.r.TakeLevel(t.Context())
+			return err
+		}
+		if err := holdAndTake(leader); err != nil || leader.r.LevelsSeen().Held {
+			t.Errorf("before the upgrade: %v, %+v", err, leader.r.LevelsSeen())
+		}
+		upgraded := c.follower()
+		c.upgrade(upgraded)
+		c.until("the upgrade is recorded", func() bool { return len(upgraded.r.LevelsSeen().Waiting) == 2 })
+		for _, n := range c.nodes {
+			err := holdAndTake(n)
+			if err == nil || !strings.Contains(err.Error(), leader.name+" runs") || !leader.r.LevelsSeen().Held {
+				t.Errorf("at %s: %v, %+v", n.name, err, leader.r.LevelsSeen())
+			}
+		}
+	})
+}

@@ -99,7 +99,25 @@ func (n *Node) serveLead(ctx context.Context, q leadRequest) (string, error) {
 	if err := n.raft.Transfer(ctx, to); err != nil {
 		return "", rpc.Errorf(rpc.KindNotLeader, "handing leadership over to node %s: %v", to.Address, err)
 	}
-	return string(to.Address), nil
+	return n.awaitSuccessor(ctx, q.Name)
+}
+
+// awaitSuccessor returns the leader after a transfer. A transfer only starts an election, so a node other than the
+// wanted one may win. The error then makes the caller repeat its request there.
+func (n *Node) awaitSuccessor(ctx context.Context, wanted string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Propose)
+	defer cancel()
+	leader := n.raft.LeaderName()
+	for leader == "" || leader == n.name {
+		if !transport.Pause(ctx, rpc.RetryGap) {
+			return "", rpc.Errorf(rpc.KindNotLeader, "no other node has taken over from node %s", n.name)
+		}
+		leader = n.raft.LeaderName()
+	}
+	if wanted != "" && leader != wanted {
+		return "", rpc.Errorf(rpc.KindNotLeader, "node %s took over instead of node %s", leader, wanted)
+	}
+	return leader, nil
 }
 
 // chooseSuccessor returns the next leader: the named member, or the most suitable other member if name is "". It

@@ -121,3 +121,17 @@ func TestLeadershipIsTransferred(t *testing.T) {
 		first.put("x")
 	})
 }
+
+// A transfer has failed if the old leader still leads, or if a node other than the named one does.
+func TestTransferNeedsItsSuccessor(t *testing.T) {
+	threeVoters(t, func(c *simCluster, leader, first, second *testNode) {
+		_, err := leader.r.awaitSuccessor(context.Background(), "")
+		wantKind(c.t, err, rpc.KindNotLeader)
+		_, err = first.r.awaitSuccessor(context.Background(), second.name)
+		wantKind(c.t, err, rpc.KindNotLeader)
+		said, err := leader.r.TransferLeadership(context.Background(), first.name)
+		if seen := leader.r.raft.LeaderName(); err != nil || said != first.name || seen != said {
+			c.t.Errorf("%q is said to lead, and the old leader follows %q: %v", said, seen, err)
+		}
+	})
+}
