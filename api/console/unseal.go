@@ -71,7 +71,8 @@ func unseal(v *visit) error {
 	case err != nil:
 		return v.redirectWithError(unsealPath, err)
 	case v.Health.Sealed && !a.Sealed:
-		v.redirect(homePath, flashMessage{Text: "That was the last share: the cluster is unsealed."})
+		v.redirect(homePath, flashMessage{Text: "That was the last share: this node is unsealed, and passes the " +
+			"shares on to the others."})
 	default:
 		v.redirect(unsealPath, flashMessage{Text: "The share is right, and goes to every sealed node."})
 	}

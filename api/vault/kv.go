@@ -11,6 +11,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/mounts"
 	"github.com/lockstep-kms/lockstep/service/secrets"
 )
 
@@ -206,26 +208,34 @@ func (r *request) updateRequest() (q *kms.UpdateSecretRequest, nulls []string) {
 	return q, nulls
 }
 
+// settingsResponse answers a change of settings. Status 204 has no body, and would hide that a setting was misspelled.
+func (r *request) settingsResponse() *response {
+	if r.unknownFieldWarnings() == nil {
+		return nil
+	}
+	return &response{}
+}
+
 func writeEntryMetadata(r *request) (*response, error) {
 	q, nulls := r.updateRequest()
 	for _, name := range nulls {
 		q.Metadata[name] = ""
 	}
 	_, err := call[kms.Empty](r, kms.OpUpdateSecret, q)
-	return nil, err
+	return r.settingsResponse(), err
 }
 
 func patchEntryMetadata(r *request) (*response, error) {
 	q, nulls := r.updateRequest()
 	_, err := call[kms.Empty](r, kms.OpUpdateSecret,
 		&secrets.PatchSettingsRequest{UpdateSecretRequest: *q, Remove: nulls})
-	return nil, replaceNotFound(err, errAbsent)
+	return r.settingsResponse(), replaceNotFound(err, errAbsent)
 }
 
 // kvMount returns the request's mount. It needs no permission beyond authentication, because Percona Server would take
 // a refusal to mean that the mount is KV version 1.
-func (r *request) kvMount() (*kms.MountAnswer, error) {
-	m, err := r.findMount(r.mount)
+func (r *request) kvMount(options ...func(*gate.Call)) (*kms.MountAnswer, error) {
+	m, err := call[kms.MountAnswer](r, kms.OpDescribeMount, &mounts.FindRequest{Path: r.mount}, options...)
 	if err == nil && m.Type != kms.MountKV {
 		return nil, kms.Errorf(kms.CodeNotFound, "unsupported path: %s/ is not a KV mount", m.Path)
 	}
@@ -233,7 +243,7 @@ func (r *request) kvMount() (*kms.MountAnswer, error) {
 }
 
 func readKVConfig(r *request) (*response, error) {
-	m, err := r.kvMount()
+	m, err := r.kvMount(allowStale)
 	if err != nil {
 		return nil, err
 	}
@@ -245,10 +255,10 @@ func readKVConfig(r *request) (*response, error) {
 func writeKVConfig(r *request) (*response, error) {
 	q := &kms.UpdateMountRequest{Path: r.mount}
 	q.MaxVersions, q.CASRequired = r.retention()
-	m, err := r.kvMount()
+	m, err := r.kvMount() // A stale read could show the defaults, and the change would be left out.
 	if err == nil && (m.MaxVersions != 0 || m.CASRequired ||
 		differs(q.MaxVersions, 0) || differs(q.CASRequired, false)) {
 		_, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q)
 	}
-	return nil, err
+	return r.settingsResponse(), err
 }
