@@ -51,7 +51,6 @@ func TestRelease3SavesThisRelease(t *testing.T) {
 		if err == nil || !strings.Contains(said, "install release 4") {
 			t.Errorf("release %d restores the wrapper: %v: %s", release, err, said)
 		}
-		t.Log(said)
 		for _, verb := range []string{"verify", "inspect"} {
 			var summary struct{ Level uint32 }
 			o.must(&summary, "operator", "snapshot", verb, file)

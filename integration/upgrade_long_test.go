@@ -147,6 +147,12 @@ func (u *upgrade) checkMixed(n *testcluster.Node, release int) {
 		!strings.Contains(err.Error(), runs) {
 		u.t.Errorf("taking the level beside nodes of release %d: %v", release, err)
 	}
+	for _, asked := range u.c.Nodes {
+		said, err := operator{t: u.t, c: u.c}.run(nil, "operator", "level", "take", "--addr", asked.APIAddr)
+		if err == nil || release > 1 && !strings.Contains(said, runs) {
+			u.t.Errorf("'level take' at %s, beside nodes of release %d: %v: %s", asked.Name, release, err, said)
+		}
+	}
 	if s, err := n.Client().HoldLevel(ctx, &kms.HoldLevelRequest{}); err != nil || !s.Held || len(s.WaitingFor) != 2 {
 		u.t.Errorf("holding the level beside nodes of release %d: %+v, %v", release, s, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 func (a commands) operatorMembers() *cobra.Command {
@@ -121,12 +122,35 @@ longer wait for its disk. Use this for a node that is distant, slow, or about to
 The command reports how many failures the cluster can then survive, and asks for confirmation on a terminal.`,
 		Example: "  lockstep operator demote node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return removeVoter(cmd.Context(), a, args[0], "demote", "has no vote", yes, (*client.Client).DemoteMember,
+			return removeVoter(cmd.Context(), a, args[0], "demote", "has no vote", yes, demoteMember,
 				&kms.MemberRequest{Name: args[0]})
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cli.Calls(a.WriteFlags(cmd), "DemoteMember")
+}
+
+// voteWait is how long a demoted node may keep its vote before the command fails.
+const voteWait = 3 * time.Second
+
+// demoteMember fails if the node still votes. The cluster records a demotion first, and takes the vote only when the
+// others have a majority. An operator who stopped the node before that would lose the quorum.
+func demoteMember(c *client.Client, ctx context.Context, r *kms.MemberRequest, opts ...client.Option) error {
+	if err := c.DemoteMember(ctx, r, opts...); err != nil {
+		return err
+	}
+	patience, cancel := context.WithTimeout(ctx, voteWait)
+	defer cancel()
+	for {
+		answer, err := c.Members(ctx) // A caller that may demote members might not be allowed to list them.
+		if err != nil || !hasMember(answer, r.Name, func(m kms.Member) bool { return m.Voter }) {
+			return nil
+		}
+		if !transport.Pause(patience, formationPollInterval) {
+			return fmt.Errorf("the demotion is recorded, but %s keeps its vote until the other voters have a "+
+				"majority: leave it running, bring them back, and repeat this", r.Name)
+		}
+	}
 }
 
 func (a commands) operatorTransferLeader() *cobra.Command {

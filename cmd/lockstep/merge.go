@@ -35,7 +35,8 @@ It reads a threshold of the key shares that open FILE, from hidden prompts or
 standard input, lists what it would add, and asks.
 
 A key that comes back is Disabled: review its policy, then enable it. A key or
-secret that was destroyed on purpose comes back only if you name it.`,
+secret that was destroyed on purpose comes back only if you name it. The
+command fails if it leaves a part of a named key or secret in the backup.`,
 		Example: `  lockstep operator snapshot merge yesterday.backup --dry-run
   lockstep operator snapshot merge yesterday.backup --key alias/payroll
   lockstep operator snapshot merge /var/lib/lockstep.old --yes < shares.txt`,
@@ -61,7 +62,10 @@ secret that was destroyed on purpose comes back only if you name it.`,
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) { printMergeResult(w, answer) })
+			if err := a.Print(answer, func(w io.Writer) { printMergeResult(w, answer) }); err != nil {
+				return err
+			}
+			return checkNamedMerged(&r, answer)
 		},
 	}
 	f := cmd.Flags()
@@ -145,6 +149,18 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 		}
 		return nil, errors.Join(err, dropped)
 	}
+}
+
+// checkNamedMerged returns an error if a merge has left out something that the user asked for by name. A merge of
+// everything leaves out what was destroyed on purpose, which is no failure.
+func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSnapshotAnswer) error {
+	for _, d := range answer.Left {
+		named := d.What == "key" && len(r.Keys) > 0 || d.What == "secret" && len(r.Secrets) > 0
+		if named && answer.Merged {
+			return fmt.Errorf("the merge is incomplete, so keep the backup: the %s %s %s", d.What, d.Name, d.How)
+		}
+	}
+	return nil
 }
 
 func printMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {

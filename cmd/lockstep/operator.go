@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -45,7 +46,8 @@ func (a commands) operatorUnseal() *cobra.Command {
 		Long: `Submits a share to the first address. It comes from a hidden prompt, from standard input (one share a
 line), or from the argument, which others on this machine can see while the command runs. With
 --cluster the node relays the shares to every sealed node, also when it is unsealed itself. With an
-identity the command then names the nodes that are still sealed after a few seconds.`,
+identity the command then names the nodes that are still sealed after a few seconds. After a threshold of
+shares, it fails if one of them answers that it still waits for shares.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -82,22 +84,21 @@ identity the command then names the nodes that are still sealed after a few seco
 			if err != nil {
 				return err
 			}
+			var sealed []kms.Member
 			if r.Cluster && !result.Sealed && a.HasIdentity() {
-				result.StillSealed = stillSealedMembers(cmd.Context(), c)
+				sealed = stillSealedMembers(cmd.Context(), c)
+			}
+			for _, m := range sealed {
+				result.StillSealed = append(result.StillSealed, m.Name)
 			}
 			if len(result.StillSealed) > 0 && len(shares) < result.Threshold {
 				fmt.Fprintf(a.Err, "The share was passed on. A sealed node opens when it has %d different ones.\n",
 					result.Threshold)
 			}
-			return a.Print(result, func(w io.Writer) {
-				printSealStatus(w, result.SealStatus)
-				if result.AttemptID != "" && result.Sealed {
-					cli.Row(w, "ATTEMPT ID", result.AttemptID)
-				}
-				if len(result.StillSealed) > 0 {
-					cli.Row(w, "STILL SEALED", strings.Join(result.StillSealed, ", "))
-				}
-			})
+			if err := a.Print(result, result.print); err != nil || len(shares) < result.Threshold {
+				return err
+			}
+			return a.checkSharesArrived(cmd.Context(), sealed)
 		},
 	}
 	f := cmd.Flags()
@@ -150,6 +151,48 @@ type unsealResult struct {
 	StillSealed []string `json:"still_sealed,omitempty"` // node names; empty if the caller may not list members
 }
 
+func (r unsealResult) print(w io.Writer) {
+	printSealStatus(w, r.SealStatus)
+	if r.AttemptID != "" && r.Sealed {
+		cli.Row(w, "ATTEMPT ID", r.AttemptID)
+	}
+	if len(r.StillSealed) > 0 {
+		cli.Row(w, "STILL SEALED", strings.Join(r.StillSealed, ", "))
+	}
+}
+
+// checkSharesArrived returns an error if one of the members says that it still waits for shares. A node that is down,
+// or is decrypting its records, is no failure of the unseal.
+func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) error {
+	var addrs []string
+	for _, m := range sealed {
+		addrs = append(addrs, m.APIAddr)
+	}
+	for i, s := range askEach(ctx, a, addrs, (*client.Client).SealStatus) {
+		if s != nil && s.Initialized && s.Sealed && !s.Opening {
+			return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
+				sealed[i].Name, cli.QuoteForShell(addrs[i]))
+		}
+	}
+	return nil
+}
+
+// askEach asks all addresses at once, without credentials. An address that fails to answer soon has a nil result.
+func askEach[Answer any](ctx context.Context, a commands, addrs []string,
+	ask func(*client.Client, context.Context) (*Answer, error)) []*Answer {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	answers := make([]*Answer, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		if c, err := a.ConnectAnonymously(addr); err == nil {
+			wg.Go(func() { answers[i], _ = ask(c, ctx) })
+		}
+	}
+	wg.Wait()
+	return answers
+}
+
 // submitShares sends shares to a node until the node is unsealed. With --cluster it always sends a full threshold of
 // shares, because the node passes them on to other nodes that may still be sealed.
 func submitShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
@@ -188,23 +231,23 @@ func submitShare(ctx context.Context, c *client.Client, r client.UnsealRequest) 
 
 // stillSealedMembers returns the members that are still sealed after a few seconds, or nil if the caller may not list
 // members.
-func stillSealedMembers(ctx context.Context, c *client.Client) []string {
+func stillSealedMembers(ctx context.Context, c *client.Client) []kms.Member {
 	ctx, cancel := context.WithTimeout(ctx, stillSealedWait)
 	defer cancel()
 	tick := time.NewTicker(stillSealedWait / 20)
 	defer tick.Stop()
-	var names []string
+	var sealed []kms.Member
 	for {
 		answer, err := c.Members(ctx)
 		switch {
 		case err == nil:
-			names = nil
+			sealed = nil
 			for _, m := range answer.Members {
 				if m.Sealed {
-					names = append(names, m.Name)
+					sealed = append(sealed, m)
 				}
 			}
-			if len(names) == 0 {
+			if len(sealed) == 0 {
 				return nil
 			}
 		case ctx.Err() == nil && kms.CodeOf(err).Class() != kms.ClassUnavailable:
@@ -212,7 +255,7 @@ func stillSealedMembers(ctx context.Context, c *client.Client) []string {
 		}
 		select {
 		case <-ctx.Done():
-			return names
+			return sealed
 		case <-tick.C:
 		}
 	}

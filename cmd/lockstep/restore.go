@@ -65,7 +65,12 @@ To restore a fresh cluster from another machine, pass its init_token
 			if err != nil {
 				return err
 			}
-			return a.Print(answer, func(w io.Writer) { printRestoreResult(w, answer) })
+			err = a.Print(answer, func(w io.Writer) { printRestoreResult(w, answer) })
+			if err == nil && !answer.Restored && answer.Unreadable > 0 {
+				return fmt.Errorf("%s of the backup cannot be opened: keep the earlier backups, and drill those",
+					text.Count(answer.Unreadable, "record"))
+			}
+			return err
 		},
 	}
 	f := cmd.Flags()
@@ -77,6 +82,9 @@ To restore a fresh cluster from another machine, pass its init_token
 
 func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	state := "nothing was changed: the backup is whole and opens with these shares"
+	if answer.Unreadable > 0 {
+		state = "nothing was changed: these shares open the backup only in part"
+	}
 	if answer.Restored {
 		state = "restored, and every node is sealed"
 	}

@@ -173,6 +173,12 @@ func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
 	return c, nil
 }
 
+// ConnectAnonymously returns a client for one node, without an access key or a session. Call it after Connect, whose
+// TLS settings it reuses: their files may have been pipes, which cannot be read again.
+func (a *App) ConnectAnonymously(addr string) (*client.Client, error) {
+	return client.New(client.Config{Addrs: []string{addr}, TLS: a.stored.lastTLS.Load(), UserAgent: a.userAgent()})
+}
+
 // ConnectIn returns a client for all configured nodes and the given region, ignoring the region in the flags.
 func (a *App) ConnectIn(region string) (*client.Client, error) {
 	there := *a

@@ -55,8 +55,7 @@ func (a *App) SayIfOlder(ctx context.Context, err error) error {
 
 // askLevel notes the level of a node that has refused a request. It ignores failures, because the refusal matters more.
 func (a *App) askLevel(ctx context.Context, addr string) {
-	tlsConfig := a.stored.lastTLS.Load() // The files may have been pipes, which cannot be read again.
-	c, err := client.New(client.Config{Addrs: []string{addr}, TLS: tlsConfig, UserAgent: a.userAgent()})
+	c, err := a.ConnectAnonymously(addr)
 	if err != nil {
 		return
 	}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// A command fails if its call succeeded and did less than the command was asked.
+func TestLessThanAsked(t *testing.T) {
+	t.Parallel()
+	answering := func(op *kms.Operation, answer any) *node {
+		return &node{answers: map[*kms.Operation]any{op: answer, kms.OpStageSnapshot: &kms.Empty{}}}
+	}
+	beside := func(other *node) *node {
+		m := kms.Member{Name: "b", Voter: true, Sealed: other.sealed, APIAddr: serve(t, other)["LOCKSTEP_ADDR"]}
+		return &node{need: 2, members: &kms.MembersAnswer{Members: []kms.Member{m}}}
+	}
+	leaving := func(what string) *node {
+		left := []ceremony.Difference{{What: what, Name: "x", How: "does not open"}}
+		return answering(kms.OpMergeSnapshot, &ceremony.MergeSnapshotAnswer{Merged: true, Left: left})
+	}
+	heldBack := &kms.LevelAnswer{Taken: 2, Next: 3, Reason: "a runs release 2"}
+	damaged := answering(kms.OpRestoreSnapshot, &ceremony.RestoreSnapshotAnswer{Unreadable: 2})
+	const merge = "snapshot merge --yes " + testBackup
+	var wg sync.WaitGroup // Several cases wait for seconds.
+	defer wg.Wait()
+	for name, tt := range map[string]struct {
+		node             *node
+		command, problem string
+	}{
+		"the leader knows a level": {answering(kms.OpTakeLevel, heldBack), "level take", "level 3: a runs release 2"},
+		"a member knows a level":   {beside(&node{level: heldBack}), "level take", "level 3: a runs release 2"},
+		"nobody knows a level":     {beside(&node{level: &kms.LevelAnswer{Taken: 2}}), "level take", ""},
+		"shares did not arrive":    {beside(&node{sealed: true}), "unseal --cluster", "b is still sealed"},
+		"more shares are to come":  {beside(&node{sealed: true}), "unseal --cluster one", ""},
+		"a demoted node votes":     {beside(&node{}), "demote b", "b keeps its vote"},
+		"a damaged backup":         {damaged, "snapshot restore --drill " + testBackup, "2 records"},
+		"a named key is left":      {leaving("key"), merge + " --key x", "the key x does not open"},
+		"a named secret is left":   {leaving("secret"), merge + " --secret x", "the secret x does not open"},
+		"its grants are left":      {leaving("grants of key"), merge + " --key x", ""},
+		"an unnamed key is left":   {leaving("key"), merge, ""},
+	} {
+		env := serve(t, tt.node)
+		wg.Go(func() {
+			code, out, problem := lockstep(t, env, "one\ntwo\n", strings.Fields("operator "+tt.command)...)
+			if code != min(len(tt.problem), 1) || !strings.Contains(problem, tt.problem) {
+				t.Errorf("%s: %d %s %s", name, code, out, problem)
+			}
+		})
+	}
+}
