@@ -18,7 +18,6 @@ type Query struct {
 	ResourceAccount string // the account that Resource belongs to
 	Key             bool   // Resource is a key, and so always has a policy
 	Policy          *policy.Document
-	PolicyRef       Ref // the record that holds Policy
 
 	Context policy.Context // the request's condition keys; Decide adds those of the principal
 	Grants  policy.Grants  // the key's grants; nil if there are none
@@ -48,22 +47,6 @@ type Decision struct {
 	Reason string
 
 	principal *Principal
-	policy    Ref
-}
-
-// Read returns the records that the decision depends on: the principal's records and, if it was consulted, the key
-// policy. If the decision allows a write, that write may be applied only while these records are unchanged. The same
-// goes for the grant that Decision.Grant names.
-func (d *Decision) Read() []Ref {
-	if d.principal == nil {
-		return nil
-	}
-	refs := make([]Ref, 0, len(d.principal.Refs)+1)
-	refs = append(refs, d.principal.Refs...)
-	if d.policy != (Ref{}) {
-		refs = append(refs, d.policy)
-	}
-	return refs
 }
 
 // PolicyID returns the ID of the principal's policy that determined the decision. It returns "" if the decision came
@@ -133,9 +116,8 @@ func Decide(q *Query) Decision {
 	case own && !p.Operator:
 		d.Reason = ReasonNotOperator
 	case q.Key && q.Policy == nil:
-		d.Reason, d.policy = ReasonUnreadable, q.PolicyRef
+		d.Reason = ReasonUnreadable
 	default:
-		d.policy = q.PolicyRef
 		d.evaluate(q, action)
 	}
 	return d

@@ -3,7 +3,6 @@ package auth
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -259,32 +258,6 @@ func TestDecideAsksGrants(t *testing.T) {
 	}
 }
 
-func TestDecisionReportsWhatItRead(t *testing.T) {
-	ref := Ref{Kind: 9, ID: "policy", Revision: 4}
-	p := root(tenant, false)
-	q := change(onKey(p, defaultPolicy(t, tenant)), func(q *Query) { q.Operation, q.PolicyRef = kms.OpDisableKey, ref })
-	want := append(slices.Clone(p.Refs), ref)
-	read := func(name string, want []Ref) {
-		t.Helper()
-		d := Decide(&q)
-		if got := d.Read(); !slices.Equal(got, want) {
-			t.Errorf("%s: read %v, want %v", name, got, want)
-		}
-	}
-	read("allowed", want)
-	q.Policy = keyPolicyAllowing(t, roleARN)
-	read("denied by the policy", want)
-	q.Policy = nil
-	read("policy that cannot be read", want)
-	q.Operation, q.Resource, q.Key, q.PolicyRef = kms.OpCreateKey, "*", false, Ref{}
-	read("no key", p.Refs)
-	q = Query{}
-	read("nobody", nil)
-	if len(p.Refs) != 2 {
-		t.Error("the principal was changed")
-	}
-}
-
 func TestDefaultKeyPolicy(t *testing.T) {
 	const want = `{"Id":"key-default-1","Statement":[{"Action":"kms:*","Effect":"Allow",` +
 		`"Principal":{"AWS":"arn:aws:iam::111122223333:root"},"Resource":"*","Sid":"Enable IAM User Permissions"}],"Version":"2012-10-17"}`
@@ -391,7 +364,7 @@ func tenStatements(t testing.TB) *Query {
 	p := roleSession()
 	p.Complete(nil)
 	q := onKey(p, parse(t, policy.KeyPolicy, `{"Version":"2012-10-17","Statement":[`+strings.Join(all, ",")+`]}`))
-	q.PolicyRef, q.Context = Ref{Kind: 9, ID: "policy", Revision: 4}, &encryptionContext{"App", "orders"}
+	q.Context = &encryptionContext{"App", "orders"}
 	return &q
 }
 

@@ -54,7 +54,7 @@ func (a peerUnsealNode) Keys() (*seal.Barrier, []seal.Wrapper) {
 	if v == nil || held.Node || held.Cluster {
 		return nil, nil
 	}
-	c, _, err := v.SealConfig()
+	c, err := v.SealConfig()
 	if err != nil {
 		return v.Barrier(), nil
 	}

@@ -70,7 +70,7 @@ func (n *node) prepareClusterSubmission(ctx context.Context, q *ceremony.Collect
 	}
 	defer r.Release()
 	var pending *ceremony.PendingRekey
-	set, _, err := r.View.SealConfig()
+	set, err := r.View.SealConfig()
 	if q.Ceremony == ceremony.KindRekeyFinish {
 		pending, set, err = operator.PendingRekey(r.View)
 	}

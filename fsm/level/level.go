@@ -83,6 +83,9 @@ func AllowWrites(s State, t *fsm.Txn) error {
 	return nil
 }
 
+// Knows reports whether every node that may be a member at the state's level knows a kind of record.
+func Knows(s State, kind fsm.Kind) bool { return byKind[kind] == nil || Taken(s, byKind[kind]) }
+
 // byKind maps each record kind to the feature that added it. The kinds of the first release map to nil.
 var byKind = func() (all [256]*Feature) {
 	for _, f := range Table {

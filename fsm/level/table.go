@@ -37,6 +37,7 @@ var Table = []*Feature{
 	TransitKeys,
 	Sites,
 	KeyStores,
+	MountContents,
 	BoundedStorage,
 }
 
@@ -142,6 +143,10 @@ var ValueTombstones = &Feature{Name: "Bounded tombstones of secrets' versions", 
 // Mounts are the paths that are enabled for Vault's clients, and the aliases of the keys in them.
 var Mounts = &Feature{Name: "Mounts", Level: 3, Records: []fsm.Kind{fsm.KindMount},
 	Schemas: []string{"kms.Alias in a transit mount"}}
+
+// MountContents are the scopes by which a change of a mount notices a concurrent new key or secret in it.
+var MountContents = &Feature{Name: "Guards on the contents of mounts", Level: 4,
+	Schemas: []string{"kms.Secret in the scopes of its folders", "kms.Alias in the scope of its mount"}}
 
 // ImportedSecrets marks the versions of a secret that were copied from another system.
 var ImportedSecrets = &Feature{Name: "Imported secrets", Level: 3, Fields: []string{"kms.SecretVersion.Imported"}}

@@ -279,7 +279,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 			answer.Lost = append(answer.Lost, d)
 		}
 	})
-	if c, _, err := now.SealConfig(); err == nil && c.SetID != m.SetID {
+	if c, err := now.SealConfig(); err == nil && c.SetID != m.SetID {
 		answer.Revived = append(answer.Revived, ceremony.Revived{
 			What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares),
 			How: "from before the last rekey open the cluster again: rekey after the restore",

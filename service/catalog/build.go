@@ -424,7 +424,7 @@ func (b *builder) publish(state *fsm.View) *View {
 	if b.publishedKinds == nil {
 		b.publishedKinds = maps.Clone(b.kinds)
 	}
-	return &View{
+	return &View{snapshot: &snapshot{
 		session: b.session, state: state,
 		tenants:         b.tenants.Copy(),
 		credentials:     b.credentials.Copy(),
@@ -437,7 +437,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		waiting:         b.waiting.Copy(),
 		kinds:           b.publishedKinds,
 		revocationBound: b.revocationBound(),
-	}
+	}}
 }
 
 // revocationBound returns the revocation bound. If the setting cannot be read, it returns the minimum, so that the

@@ -20,6 +20,7 @@ func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte,
 // still at a node that is cut off.
 func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*material.Key) ([]byte, error)) (
 	[]byte, kms.Material, error) {
+	v.readKey(k)
 	var plaintext []byte
 	var opened *material.Key
 	err := ErrNotFound

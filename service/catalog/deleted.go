@@ -21,6 +21,7 @@ type DeletedKey struct {
 // older tombstones that it did not examine. If ref has an id, only keys with that id are returned. If ref also has a
 // scope, the scope must match too.
 func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, others int, err error) {
+	v.ReadUnguarded("the tombstones of keys")
 	all := v.state.Deleted(fsm.KindKey)
 	for i, id := range slices.Backward(all) {
 		if len(found) == limit {
@@ -50,7 +51,10 @@ func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, other
 
 // BroughtAt returns the time, in Unix ms, at which records from a backup were last written to the log, or 0 if that
 // never happened.
-func (v *View) BroughtAt() int64 { return v.state.BroughtAt() }
+func (v *View) BroughtAt() int64 {
+	v.ReadUnguarded("the parts of staged backups")
+	return v.state.BroughtAt()
+}
 
 // Keyring reports whether this node still has the given term (generation) of the keyring. If a rekey has replaced the
 // term, the second result is the time at which the term's keys can be removed. That result is 0 for any other term, or

@@ -7,13 +7,12 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Catalog entries are immutable and shared between views. Each entry carries the id and revision of its record, so that
-// a transaction can guard against changes to the entries it read.
+// Catalog entries are immutable and shared between views. Each entry carries the id of its record, so that a view can
+// record a read without deriving the id again.
 
 // Key is a key with its policy.
 type Key struct {
@@ -27,28 +26,12 @@ type Key struct {
 	handles *handles // shared by all entries of this key
 }
 
-// Guard returns a guard that fails a transaction if the key has changed since it was read.
-func (k *Key) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindKey, ID: k.Record, Revision: k.Revision}
-}
-
 // Policy is a key's policy document. Every key has a policy, so a nil Document means that the policy's record could not
 // be read. The account's default policy has no record, and its Record and Revision are zero.
 type Policy struct {
 	Document *Document
 	Record   fsm.ID
 	Revision uint64
-
-	key *Key // the key that the policy belongs to; set only for the default policy
-}
-
-// Ref identifies the record on which an access decision under this policy depends. For the default policy, which has no
-// record, Ref returns the key's record, because that record selects the default.
-func (p *Policy) Ref() auth.Ref {
-	if p.key != nil {
-		return auth.Ref{Kind: uint8(fsm.KindKey), ID: string(p.key.Record), Revision: p.key.Revision}
-	}
-	return auth.Ref{Kind: uint8(fsm.KindPolicy), ID: string(p.Record), Revision: p.Revision}
 }
 
 // Alias is the catalog entry for a key alias.
@@ -59,11 +42,6 @@ type Alias struct {
 	Revision uint64
 }
 
-// Guard returns a guard that fails a transaction if the alias has changed since it was read.
-func (a *Alias) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindAlias, ID: a.Record, Revision: a.Revision}
-}
-
 // Grant is the catalog entry for a grant.
 type Grant struct {
 	kms.Grant
@@ -72,21 +50,11 @@ type Grant struct {
 	Revision uint64
 }
 
-// Guard returns a guard that fails a transaction if the grant has changed since it was read.
-func (g *Grant) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindGrant, ID: g.Record, Revision: g.Revision}
-}
-
 // Account is the catalog entry for an account.
 type Account struct {
 	kms.Account
 	Record   fsm.ID
 	Revision uint64
-}
-
-// Guard returns a guard that fails a transaction if the account has changed since it was read.
-func (a *Account) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindAccount, ID: a.Record, Revision: a.Revision}
 }
 
 // Setting is the catalog entry for a setting that has been written at least once.

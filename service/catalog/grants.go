@@ -18,9 +18,11 @@ import (
 func (v *View) Grant(s kms.Scope, key [16]byte, grantID string) (*Grant, error) {
 	if r := v.region(s); r != nil && r.grants != nil {
 		if item, ok := r.grants.all.Get(grantPivot("", key, grantID)); ok {
+			v.read(fsm.KindGrant, item.grant.Record)
 			return item.grant, nil
 		}
 	}
+	v.readScopeOfKey(s, key, IDs.GrantsOf)
 	return nil, v.missingError(
 		func() fsm.Ref { return v.IDs().Grant(s, kms.KeyIDFromBytes(key), grantID) },
 		func() fsm.Ref { return v.IDs().Grant(s, kms.MultiRegionIDFromBytes(key), grantID) })
@@ -29,6 +31,7 @@ func (v *View) Grant(s kms.Scope, key [16]byte, grantID string) (*Grant, error) 
 // Grants returns up to limit of a key's grants, in ascending order of grant id, with ids greater than the parameter
 // after.
 func (v *View) Grants(s kms.Scope, key [16]byte, after string, limit int) []*Grant {
+	v.readScopeOfKey(s, key, IDs.GrantsOf)
 	r := v.region(s)
 	if r == nil || r.grants == nil {
 		return nil
@@ -40,6 +43,7 @@ func (v *View) Grants(s kms.Scope, key [16]byte, after string, limit int) []*Gra
 
 // GrantsTo is like Grants, but returns only the grants to one grantee. It does not scan other grants.
 func (v *View) GrantsTo(s kms.Scope, key [16]byte, grantee, after string, limit int) []*Grant {
+	v.readScopeOfKey(s, key, IDs.GrantsOf)
 	r := v.region(s)
 	if r == nil || r.grants == nil {
 		return nil
@@ -51,6 +55,7 @@ func (v *View) GrantsTo(s kms.Scope, key [16]byte, grantee, after string, limit 
 
 // EachGrantTo passes each of the grantee's grants on the key to the callback, until the callback returns false.
 func (v *View) EachGrantTo(s kms.Scope, key [16]byte, grantee string, do func(*Grant) bool) {
+	v.readScopeOfKey(s, key, IDs.GrantsOf)
 	r := v.region(s)
 	if r == nil || r.grants == nil {
 		return
@@ -64,6 +69,7 @@ func (v *View) EachGrantTo(s kms.Scope, key [16]byte, grantee string, do func(*G
 // RetirableGrants returns up to limit grants in the scope that have the given retiring principal. They are ordered by
 // key id and grant id, and start after the position (afterKey, after).
 func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, after string, limit int) []*Grant {
+	v.ReadUnguarded("a range of grants")
 	r := v.region(s)
 	if r == nil || r.grants == nil || retiring == "" {
 		return nil
@@ -92,6 +98,7 @@ func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belong
 // Due returns up to limit keys that are due at or before the given time (see kms.Key.Due), earliest first. It covers
 // all accounts and regions. Keys whose policy cannot be read are included.
 func (v *View) Due(before int64, limit int) []*Key {
+	v.ReadUnguarded("all keys")
 	var page []*Key
 	v.due.Scan(func(item dueItem) bool {
 		if item.at > before || len(page) >= limit {
@@ -107,7 +114,7 @@ func (v *View) Due(before int64, limit int) []*Key {
 // again. The error is CodeUnavailable if decryption fails, or CodeSealed.
 func (v *View) Usage(k *Key) (*kms.Usage, uint64, error) {
 	ref := v.IDs().Usage(k.Scope, k.ID)
-	r, ok := v.state.Get(ref.Kind, ref.ID)
+	r, ok := v.get(ref)
 	if !ok {
 		return nil, 0, nil
 	}
@@ -129,7 +136,7 @@ func (v *View) ClusterID() string {
 // CodeUnavailable if decryption fails, or CodeSealed.
 func (v *View) AuditAnchor(node string) (*kms.AuditAnchor, error) {
 	ref := v.IDs().AuditAnchor(node)
-	r, ok := v.state.Get(ref.Kind, ref.ID)
+	r, ok := v.get(ref)
 	if !ok {
 		return nil, nil
 	}
@@ -140,6 +147,7 @@ func (v *View) AuditAnchor(node string) (*kms.AuditAnchor, error) {
 // their seeds. If an anchor cannot be decrypted, AuditAnchors returns the anchors read so far with CodeUnavailable or
 // CodeSealed.
 func (v *View) AuditAnchors() (all []*kms.AuditAnchor, err error) {
+	v.ReadUnguarded("all audit anchors")
 	v.state.Ascend(fsm.KindAuditAnchor, "", func(id fsm.ID, r fsm.Record) bool {
 		var a *kms.AuditAnchor
 		if a, err = v.openAnchor(fsm.Ref{Kind: fsm.KindAuditAnchor, ID: id}, r); err == nil {

@@ -68,7 +68,8 @@ func (v *View) unrevoked(p *auth.Principal, s *auth.Session) bool {
 		if list, err := v.Revoked(ref); err != nil || list.Has(id) {
 			return false
 		}
-		p.Refs = append(p.Refs, auth.Ref{Kind: uint8(ref.Kind), ID: string(ref.ID), Revision: v.Guard(ref).Revision})
+		revision, _ := v.state.Revision(ref.Kind, ref.ID)
+		p.Refs = append(p.Refs, auth.Ref{Kind: uint8(ref.Kind), ID: string(ref.ID), Revision: revision})
 	}
 	return true
 }

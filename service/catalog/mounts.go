@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -43,6 +44,7 @@ func (b *builder) dropMount(record fsm.ID) {
 // if the record cannot be decrypted.
 func (v *View) StoredMount(account, path string) (*kms.Mount, error) {
 	if m, ok := v.mounts.Get(mountIndexKey(account, path)); ok {
+		v.read(fsm.KindMount, m.record)
 		return &m.Mount, nil
 	}
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Mount(account, path) })
@@ -50,6 +52,7 @@ func (v *View) StoredMount(account, path string) (*kms.Mount, error) {
 
 // StoredMounts yields the records of an account's mounts in the order of their paths. They must not be modified.
 func (v *View) StoredMounts(account string) iter.Seq[*kms.Mount] {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.MountsOf(account) })
 	return func(yield func(*kms.Mount) bool) {
 		v.mounts.Ascend(mountIndexKey(account, ""), func(_ string, m *mountEntry) bool {
 			return m.Account == account && yield(&m.Mount)
@@ -67,7 +70,7 @@ func (v *View) Mount(s kms.Scope, path string) (*kms.Mount, error) {
 	switch {
 	case !errors.Is(err, ErrNotFound):
 		return m, err
-	case path == kms.TransitMount || v.HoldsKeys(s, path):
+	case path == kms.TransitMount || v.holdsKeys(s, path):
 		return unstoredMount(s.Account, path, kms.MountTransit), nil
 	case path != "" && !strings.Contains(path, "/") && !kms.IsReservedMount(path):
 		return unstoredMount(s.Account, path, kms.MountKV), nil
@@ -105,9 +108,22 @@ func (v *View) TransitNames(s kms.Scope, mount, after string) iter.Seq[string] {
 
 // HoldsKeys reports whether an alias names a key of the transit mount at path.
 func (v *View) HoldsKeys(s kms.Scope, path string) bool {
-	for range v.TransitNames(s, path, "") {
+	if !v.Taken(level.MountContents) {
+		v.ReadUnguarded("the keys in a mount, below level 4")
+	}
+	return v.holdsKeys(s, path)
+}
+
+// holdsKeys is HoldsKeys for a caller that has read the mount's record. That guard suffices below level 4, because
+// only a merge puts a first key into a mount without a record.
+func (v *View) holdsKeys(s kms.Scope, path string) bool {
+	for name := range v.Peek("the first alias, or else the mount's scope, is read instead").TransitNames(s, path, "") {
+		if v.reads != nil {
+			v.read(fsm.KindAlias, v.IDs().Alias(s, kms.MountedAlias(path, name)).ID)
+		}
 		return true
 	}
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.AliasesIn(s.Account, path) })
 	return false
 }
 
@@ -126,14 +142,70 @@ func (v *View) firstSecret(s kms.Scope, from string) (name string) {
 // HoldsSecrets reports whether a secret belongs to a mount at path, or would if there were one. Secrets of mounts
 // further inside do not count.
 func (v *View) HoldsSecrets(s kms.Scope, path string) bool {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.MountsOf(s.Account) })
+	inner := v.Peek("the scope of all mounts is read instead")
 	for name := v.firstSecret(s, path+"/"); strings.HasPrefix(name, path+"/"); {
-		m, err := v.MountOf(s, name[:strings.LastIndexByte(name, '/')])
+		m, err := inner.MountOf(s, name[:strings.LastIndexByte(name, '/')])
 		if err != nil || len(m.Path) <= len(path) || m.Type != kms.MountKV {
+			record, _ := v.secrets.Get(secretIndexKey(s, name))
+			v.read(fsm.KindSecret, record)
 			return true
 		}
 		name = v.firstSecret(s, m.Path+"/"+afterFolder)
 	}
+	v.readFolder(s.Account, path)
 	return false
+}
+
+// readFolder records a scan of the secrets below a folder. The scope of all the account's secrets would never be
+// unchanged in a busy account.
+func (v *View) readFolder(account, folder string) {
+	if v.Taken(level.MountContents) {
+		folders := scopedFolders(folder + "/")
+		v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsIn(account, folders[len(folders)-1]) })
+		return
+	}
+	// The count shows a new secret, unless another one is destroyed at the same time.
+	v.ReadUnguarded("the secrets in a mount, below level 4")
+	all := v.IDs().SecretsOf(account)
+	_, stored := v.state.Scope(all)
+	v.reads.addScope(fsm.ScopeGuard{Scope: all, Below: stored + 1})
+}
+
+// scopedDepth is the depth down to which folders have scopes. A record has room for fsm.MaxScopes, so deeper folders
+// share the scope above them. The number is part of level 4.
+const scopedDepth = 5
+
+// scopedFolders returns the folders of a name that have scopes, outermost first.
+func scopedFolders(name string) (folders []string) {
+	for i := range len(name) {
+		if name[i] == '/' && len(folders) < scopedDepth {
+			folders = append(folders, name[:i])
+		}
+	}
+	return folders
+}
+
+// withMountScopes adds the scopes that HoldsKeys and HoldsSecrets guard to those of a record.
+func (v *View) withMountScopes(scopes []fsm.ScopeID, body any) []fsm.ScopeID {
+	if !level.Taken(v.state, level.MountContents) {
+		return scopes
+	}
+	add := func(scope fsm.ScopeID) {
+		if !slices.Contains(scopes, scope) { // A record from a backup may have it already.
+			scopes = append(slices.Clip(scopes), scope)
+		}
+	}
+	switch body := body.(type) {
+	case *kms.Secret:
+		for _, folder := range scopedFolders(body.Name) {
+			add(v.IDs().SecretsIn(body.Scope.Account, folder))
+		}
+	case *kms.Alias:
+		mount, _ := kms.SplitMountedAlias(body.Name)
+		add(v.IDs().AliasesIn(body.Scope.Account, mount))
+	}
+	return scopes
 }
 
 // Mounts returns up to limit mounts whose paths, with a slash appended, follow that of after in ascending order. They

@@ -88,7 +88,7 @@ func (p *packedKey) entry(body kms.Key, raw [16]byte) *Key {
 	k.Scope, k.State, k.Spec, k.Usage, k.Origin = c.scope, c.State, c.Spec, c.usage, c.origin
 	k.ARN = kms.ARN(c.partition, c.scope, "key/"+k.ID)
 	k.ID = k.ARN[len(k.ARN)-len(k.ID):]
-	if k.Policy = (Policy{Document: c.policy, key: k}); p.policy != nil {
+	if k.Policy = (Policy{Document: c.policy}); p.policy != nil {
 		k.Policy = *p.policy
 	}
 	return k

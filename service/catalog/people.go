@@ -59,11 +59,6 @@ type Identity struct {
 	trust  *Document
 }
 
-// Guard returns a guard that fails a transaction if the identity has changed since it was read.
-func (i *Identity) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindIdentity, ID: i.Record, Revision: i.Revision}
-}
-
 func (i *Identity) ref() auth.Ref {
 	return auth.Ref{Kind: uint8(fsm.KindIdentity), ID: string(i.Record), Revision: i.Revision}
 }
@@ -78,22 +73,12 @@ type Credential struct {
 	Revision uint64
 }
 
-// Guard returns a guard that fails a transaction if the access key has changed since it was read.
-func (c *Credential) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindCredential, ID: c.Record, Revision: c.Revision}
-}
-
 // ManagedPolicy is the catalog entry for a managed policy.
 type ManagedPolicy struct {
 	kms.ManagedPolicy
 	Record   fsm.ID
 	Revision uint64
 	Default  *Document // the document of the default version
-}
-
-// Guard returns a guard that fails a transaction if the policy has changed since it was read.
-func (p *ManagedPolicy) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindManagedPolicy, ID: p.Record, Revision: p.Revision}
 }
 
 func (p *ManagedPolicy) ref() auth.Ref {
@@ -107,11 +92,6 @@ type Provider struct {
 	Revision uint64
 
 	anchor *auth.Anchor // set only for a trust anchor whose certificates could be parsed
-}
-
-// Guard returns a guard that fails a transaction if the provider has changed since it was read.
-func (p *Provider) Guard() fsm.Guard {
-	return fsm.Guard{Kind: fsm.KindProvider, ID: p.Record, Revision: p.Revision}
 }
 
 // iamEntries holds the identities, access keys, managed policies and identity providers of one account.

@@ -32,6 +32,19 @@ var slotSeed = maphash.MakeSeed()
 // Credential implements auth.Directory. An access key is not found if its own record, or the record of its identity or
 // account, cannot be decrypted.
 func (v *View) Credential(accessKeyID string) (*auth.Credential, bool) {
+	c, ok := v.credential(accessKeyID)
+	if !ok {
+		v.readNoPrincipal()
+		return nil, false
+	}
+	v.readPrincipal(&c.Principal)
+	return c, true
+}
+
+// readNoPrincipal records that a caller was not found, which any of several records can cause.
+func (v *View) readNoPrincipal() { v.ReadUnguarded("why there is no such principal") }
+
+func (v *View) credential(accessKeyID string) (*auth.Credential, bool) {
 	place := &v.recentCredentials[maphash.String(slotSeed, accessKeyID)%uint64(len(v.recentCredentials))]
 	if c := place.Load(); c != nil && c.AccessKeyID == accessKeyID {
 		return c, true
@@ -122,6 +135,7 @@ func (v *View) policyOf(t *tenant, arn string) (*ManagedPolicy, bool) {
 func (v *View) PrincipalOf(who *Identity) *auth.Principal {
 	t, _ := v.tenants.Get(who.Account)
 	if t == nil || t.account == nil || who.Type == kms.TypeGroup {
+		v.readNoPrincipal()
 		return nil
 	}
 	p := new(auth.Principal)
@@ -130,6 +144,7 @@ func (v *View) PrincipalOf(who *Identity) *auth.Principal {
 		v.assume(p, who, &auth.Session{Account: who.Account, Role: who.Name, RoleID: who.ID, Name: "simulated", Issued: v.LogTime()})
 	}
 	p.Complete(nil)
+	v.readPrincipal(p)
 	return p
 }
 
@@ -155,6 +170,17 @@ func (v *View) assume(p *auth.Principal, role *Identity, s *auth.Session) {
 
 // Assumed implements auth.Directory. The principal is cached in the session until the state changes.
 func (v *View) Assumed(s *auth.Session) (*auth.Principal, bool) {
+	p, ok := v.assumed(s)
+	if !ok {
+		v.readNoPrincipal()
+		return nil, false
+	}
+	v.readLevel() // The level decides whether single sessions can have been revoked.
+	v.readPrincipal(p)
+	return p, true
+}
+
+func (v *View) assumed(s *auth.Session) (*auth.Principal, bool) {
 	if p := s.CachedPrincipal(v.Epoch(), v.Index()); p != nil {
 		return p, true
 	}
@@ -210,6 +236,7 @@ func (v *View) roleOf(account, name string) (*Identity, *tenant, bool) {
 
 // Anchors implements auth.Directory.
 func (v *View) Anchors(account string) (all []*auth.Anchor) {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.ProvidersOf(account) })
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
@@ -228,10 +255,12 @@ func (v *View) Anchors(account string) (all []*auth.Anchor) {
 func (v *View) AssumedByCertificate(account string, a *auth.Anchor, name string, cert *x509.Certificate) (*auth.Principal, bool) {
 	role, t, ok := v.roleOf(account, name)
 	if !ok {
+		v.readNoPrincipal()
 		return nil, false
 	}
 	tags := auth.CertificateTags(cert)
 	if !auth.TrustsCertificate(role.TrustPolicy(), role.ARN(v.session.partition), a.ARN, tags) {
+		v.readNoPrincipal()
 		return nil, false
 	}
 	p := new(auth.Principal)
@@ -240,6 +269,7 @@ func (v *View) AssumedByCertificate(account string, a *auth.Anchor, name string,
 		Issued: v.LogTime(), Issuer: a.ARN, Certificate: true})
 	p.Refs = append(p.Refs, a.Ref)
 	p.Complete(nil)
+	v.readPrincipal(p)
 	return p, true
 }
 
@@ -350,6 +380,7 @@ func (t *tokenCache) wipe() {
 // Identities returns up to limit identities of the given account and type, in ascending order of kms.IdentityKey, with
 // keys greater than the parameter after.
 func (v *View) Identities(account, kind, after string, limit int) []*Identity {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.IdentitiesOf(account, kind) })
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
@@ -361,6 +392,7 @@ func (v *View) Identities(account, kind, after string, limit int) []*Identity {
 // PrincipalIdentities returns up to limit of an account's identities other than groups, in ascending order of
 // kms.IdentityKey, starting at the given key (inclusive). The root comes first because its key is "".
 func (v *View) PrincipalIdentities(account, from string, limit int) (all []*Identity) {
+	v.ReadUnguarded("a range of identities")
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
@@ -393,6 +425,7 @@ func pageOf[V any](all *btree.Map[string, V], prefix, after string, limit int) (
 func (v *View) Identity(account, key string) (*Identity, error) {
 	if t, ok := v.tenants.Get(account); ok {
 		if i, ok := t.iam.identities.Get(key); ok {
+			v.read(fsm.KindIdentity, i.Record)
 			return i, nil
 		}
 	}
@@ -401,17 +434,23 @@ func (v *View) Identity(account, key string) (*Identity, error) {
 
 // Credentials returns the access keys of an identity, sorted by access key id.
 func (v *View) Credentials(account, identityID string) []*Credential {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.CredentialsOf(account, identityID) })
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
 	}
-	return pageOf(t.iam.credentials, identityID+"/", "", 100)
+	all := pageOf(t.iam.credentials, identityID+"/", "", 100)
+	for _, c := range all { // The first access key of a root is in no scope.
+		v.read(fsm.KindCredential, c.Record)
+	}
+	return all
 }
 
 // AccessKey returns the access key with the given id. It returns ErrNotFound if there is none, or CodeUnavailable if
 // the record cannot be decrypted.
 func (v *View) AccessKey(accessKeyID string) (*Credential, error) {
 	if c, ok := v.credentials.Get(accessKeyID); ok {
+		v.read(fsm.KindCredential, c.Record)
 		return c, nil
 	}
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Credential(accessKeyID) })
@@ -420,6 +459,7 @@ func (v *View) AccessKey(accessKeyID string) (*Credential, error) {
 // ManagedPolicies returns up to limit managed policies of an account, in ascending order of lower-case name, with names
 // greater than the parameter after.
 func (v *View) ManagedPolicies(account, after string, limit int) []*ManagedPolicy {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.PoliciesOf(account) })
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
@@ -432,6 +472,7 @@ func (v *View) ManagedPolicies(account, after string, limit int) []*ManagedPolic
 func (v *View) ManagedPolicy(account, name string) (*ManagedPolicy, error) {
 	if t, ok := v.tenants.Get(account); ok {
 		if p, ok := t.iam.policies.Get(lower(name)); ok {
+			v.read(fsm.KindManagedPolicy, p.Record)
 			return p, nil
 		}
 	}
@@ -440,6 +481,7 @@ func (v *View) ManagedPolicy(account, name string) (*ManagedPolicy, error) {
 
 // Providers returns the identity providers of the given account and type, sorted by name.
 func (v *View) Providers(account, kind string) []*Provider {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.ProvidersOf(account) })
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
@@ -452,6 +494,7 @@ func (v *View) Providers(account, kind string) []*Provider {
 func (v *View) Provider(account, kind, name string) (*Provider, error) {
 	if t, ok := v.tenants.Get(account); ok {
 		if p, ok := t.iam.providers.Get(providerKey(kind, name)); ok {
+			v.read(fsm.KindProvider, p.Record)
 			return p, nil
 		}
 	}

@@ -43,10 +43,10 @@ func sealConfig(state *fsm.View) (seal.Config, error) {
 	return seal.DecodeConfig(r.Body)
 }
 
-// SealConfig returns the cluster's seal configuration, and a guard that it is still the latest.
-func (v *View) SealConfig() (seal.Config, fsm.Guard, error) {
-	c, err := sealConfig(v.state)
-	return c, v.Guard(fsm.Ref{Kind: fsm.KindSealConfig, ID: SealConfigID}), err
+// SealConfig returns the cluster's seal configuration.
+func (v *View) SealConfig() (seal.Config, error) {
+	v.read(fsm.KindSealConfig, SealConfigID)
+	return sealConfig(v.state)
 }
 
 // PutSealConfig returns the write that stores an encoded seal configuration.
@@ -56,7 +56,10 @@ func (v *View) PutSealConfig(body []byte) fsm.Write {
 
 // StagedAt returns the log time at which the latest part of a backup was staged for restoring, or 0 if nothing is
 // staged.
-func (v *View) StagedAt() int64 { return v.state.StagedAt() }
+func (v *View) StagedAt() int64 {
+	v.ReadUnguarded("the parts of staged backups")
+	return v.state.StagedAt()
+}
 
 // Barrier returns the barrier that decrypts the view's records. The catalog owns the barrier and wipes it.
 func (v *View) Barrier() *seal.Barrier { return v.session.barrier }
@@ -64,7 +67,7 @@ func (v *View) Barrier() *seal.Barrier { return v.session.barrier }
 // Rekey returns the pending rekey, which describes the new set of key shares, or nil if no rekey is pending.
 func (v *View) Rekey() (*kms.Rekey, error) {
 	ref := v.IDs().Rekey()
-	r, ok := v.state.Get(ref.Kind, ref.ID)
+	r, ok := v.get(ref)
 	if !ok {
 		return nil, nil
 	}

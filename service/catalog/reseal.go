@@ -11,9 +11,8 @@ import (
 // Resealed is a batch of records that Reseal has re-encrypted because a rekey replaced the keys that encrypted them.
 type Resealed struct {
 	Writes []fsm.Write
-	Guards []fsm.Guard // guards against changes to the records since the view
-	Broken []fsm.Ref   // records that cannot be decrypted and are left unchanged
-	Next   fsm.Ref     // start of the next batch; the zero Ref after the last batch
+	Broken []fsm.Ref // records that cannot be decrypted and are left unchanged
+	Next   fsm.Ref   // start of the next batch; the zero Ref after the last batch
 }
 
 // Reseal finds the records whose encryption keys a rekey has replaced, and re-encrypts them under the current keyring.
@@ -38,7 +37,8 @@ func (v *View) Reseal(from fsm.Ref, maxRecords, maxBytes int) (all Resealed, err
 			all.Broken, err = append(all.Broken, ref), nil
 			return true
 		}
-		all.Writes, all.Guards = append(all.Writes, w), append(all.Guards, v.Guard(ref))
+		v.read(ref.Kind, ref.ID)
+		all.Writes = append(all.Writes, w)
 		size += len(w.Body)
 		return true
 	})
@@ -65,6 +65,7 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 // SealedRecords returns the number of live encrypted records, and how many of them are encrypted under keys that a
 // rekey has replaced.
 func (v *View) SealedRecords() (all, old uint64) {
+	v.ReadUnguarded("the counts of records by keyring term")
 	all, _ = v.state.SealedBefore(math.MaxUint32)
 	old, _ = v.state.SealedBefore(v.session.barrier.Term())
 	return all, old
@@ -75,6 +76,7 @@ func (v *View) SealedRecords() (all, old uint64) {
 // tombstones are gone. The time is 0 if there are no old terms. Removal also requires that no live record uses them.
 // The second result is true if nothing in the state is encrypted under an old term.
 func (v *View) TermsEnd() (end int64, unused bool) {
+	v.ReadUnguarded("the counts of records by keyring term")
 	b := v.session.barrier
 	if b.OldestTerm() == b.Term() {
 		return 0, true
@@ -91,22 +93,22 @@ func (v *View) TermsEnd() (end int64, unused bool) {
 	return replaced + longestSession, live == 0
 }
 
-// RetireTerms returns the writes and guards that remove all terms (generations) from the keyring except the active
-// term. The transaction fails if any record is still encrypted under an old term. It also fails if a rekey is pending,
+// RetireTerms returns the writes that remove all terms (generations) from the keyring except the active term. The
+// transaction fails if any record is still encrypted under an old term. The caller must check that no rekey is pending,
 // because the rekey's keyring contains the old terms.
-func (v *View) RetireTerms() (writes []fsm.Write, guards []fsm.Guard, err error) {
-	present, guard, err := v.SealConfig()
+func (v *View) RetireTerms() ([]fsm.Write, error) {
+	present, err := v.SealConfig()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	b := v.session.barrier
 	next, err := b.Retire(present)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	body, err := next.Encode()
 	oldest := fsm.Write{Kind: fsm.KindOldestTerm, ID: fsm.OldestTermID, Revision: v.state.NextRevision(fsm.KindOldestTerm, fsm.OldestTermID), Body: fsm.OldestTerm(b.Term())}
-	return []fsm.Write{v.PutSealConfig(body), oldest}, []fsm.Guard{guard, Absent(v.IDs().Rekey())}, err
+	return []fsm.Write{v.PutSealConfig(body), oldest}, err
 }
 
 // HasRetiredTerm reports whether a token claims to be encrypted under a key that has been removed from the keyring. It

@@ -48,7 +48,11 @@ func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
 // SecretValue returns the ciphertext of an existing version of a secret. It returns CodeUnavailable if the record
 // cannot be read.
 func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
-	body, err := v.Open(v.IDs().SecretValue(s.Scope, s.Name, version))
+	if v.reads != nil {
+		v.read(fsm.KindSecret, v.IDs().Secret(s.Scope, s.Name).ID)
+	}
+	values := v.Peek("every change of a value also writes its secret's record")
+	body, err := values.Open(v.IDs().SecretValue(s.Scope, s.Name, version))
 	if err != nil {
 		return nil, unavailable(err)
 	}
@@ -65,6 +69,7 @@ const afterFolder = "\xff"
 // SecretNames returns CodeUnavailable if any secret of the account cannot be decrypted. Omitting the secret would be
 // unsafe, because a client such as a database would conclude that its key does not exist.
 func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (iter.Seq[string], error) {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsOf(s.Account) })
 	for key := range v.unreadable.Scan {
 		if id, is := strings.CutPrefix(key, refKey(fsm.Ref{Kind: fsm.KindSecret})); is {
 			if r, _ := v.state.Get(fsm.KindSecret, fsm.ID(id)); slices.Contains(r.Scopes, v.IDs().SecretsOf(s.Account)) {
@@ -100,5 +105,15 @@ func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (ite
 // SecretBytes returns the size of the stored records of an account's secrets in all regions: their names, metadata and
 // the values of all versions.
 func (v *View) SecretBytes(account string) int64 {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsOf(account) })
 	return v.state.SecretBytes(v.IDs().SecretsOf(account)) + v.state.SecretBytes(v.IDs().SecretValuesOf(account))
+}
+
+// SecretsFit reports whether SecretBytes is at most limit. The state machine counts records and not bytes, so a change
+// that relies on the room lets only as many writes come first as would fit at the size largestWrite.
+func (v *View) SecretsFit(account string, limit, largestWrite int64) bool {
+	left := limit - v.Peek("writes of different secrets must not conflict over the quota").SecretBytes(account)
+	values := v.IDs().SecretValuesOf(account)
+	_, stored := v.state.Scope(values)
+	return left >= 0 && v.HasFewer(values, stored+1+uint64(left/largestWrite))
 }

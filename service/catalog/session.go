@@ -190,6 +190,7 @@ func (v *View) Material(k *Key, version uint32) (*material.Key, error) {
 }
 
 func (v *View) material(k *Key, version uint32) (*material.Key, error) {
+	v.readKey(k) // The key's record stands for its material.
 	if one := k.handles.find(version, ""); one != nil && one.err == nil {
 		return one.material, nil
 	}

@@ -52,11 +52,15 @@ func (v *View) OpenKeyStore(s kms.Scope, id string) (*kms.KeyStore, error) {
 
 // KeyStores yields the key stores of a scope in the order of their ids. They lack the secret and must not be modified.
 func (v *View) KeyStores(s kms.Scope) iter.Seq[*kms.KeyStore] {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.KeyStoresOf(s) })
 	return v.storesBelow(storeIndexKey(s, ""))
 }
 
 // AllKeyStores is like KeyStores, for all accounts and regions.
-func (v *View) AllKeyStores() iter.Seq[*kms.KeyStore] { return v.storesBelow("") }
+func (v *View) AllKeyStores() iter.Seq[*kms.KeyStore] {
+	v.ReadUnguarded("all key stores")
+	return v.storesBelow("")
+}
 
 func (v *View) storesBelow(prefix string) iter.Seq[*kms.KeyStore] {
 	return func(yield func(*kms.KeyStore) bool) {
@@ -70,6 +74,9 @@ func (v *View) storesBelow(prefix string) iter.Seq[*kms.KeyStore] {
 // key's store, so that one small transaction disconnects any number of keys and each keeps its own state.
 func (v *View) KeyState(k *kms.Key, now int64) kms.KeyState {
 	if k.External != nil && (k.State == kms.StateEnabled || k.State == kms.StateDisabled) {
+		if v.reads != nil {
+			v.read(fsm.KindKeyStore, v.IDs().KeyStore(k.Scope, k.External.Store).ID)
+		}
 		if s, ok := v.stores.Get(storeIndexKey(k.Scope, k.External.Store)); !ok || s.State != kms.StoreConnected {
 			return kms.StateUnavailable
 		}

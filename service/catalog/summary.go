@@ -48,6 +48,7 @@ func (g *KeySummary) fill(v *View, item keyItem, now int64) {
 // Each summary has the key's state at the given time. KeySummaries walks the key and alias trees side by side to avoid
 // lookups. The yielded KeySummary is reused for the next key.
 func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*KeySummary] {
+	v.ReadUnguarded("all keys")
 	return func(yield func(*KeySummary) bool) {
 		r := v.region(s)
 		if r == nil {

@@ -262,7 +262,7 @@ func (v *View) AccessKeyWritten(id string, at int64) {
 // CodeUnavailable if the record cannot be decrypted, or CodeSealed.
 func (v *View) AccessKeyUsage(c *Credential) (AccessKeyUse, error) {
 	ref := v.IDs().AccessKeyUsage(c.Account, c.AccessKeyID)
-	r, ok := v.state.Get(ref.Kind, ref.ID)
+	r, ok := v.get(ref)
 	if !ok {
 		return AccessKeyUse{}, nil
 	}

@@ -20,7 +20,15 @@ var ErrNotFound = errors.New("catalog: no such object")
 
 // View is the decrypted state as of one Raft command. It is immutable and safe for concurrent readers. Catalog.Seal
 // wipes its key material and secrets, so requests must read it through a Hold.
+//
+// Every method that reads the state must record that read; see Recording.
 type View struct {
+	*snapshot
+	reads *readSet // nil unless the view records
+}
+
+// snapshot holds the contents that all views of one state share.
+type snapshot struct {
 	session         *session
 	state           *fsm.View
 	tenants         *btree.Map[string, *tenant]
@@ -48,7 +56,10 @@ var _ auth.Directory = (*View)(nil)
 func (v *View) Index() uint64 { return v.state.Index() }
 
 // State returns the encrypted records from which the view was built.
-func (v *View) State() *fsm.View { return v.state }
+func (v *View) State() *fsm.View {
+	v.ReadUnguarded("the encrypted records")
+	return v.state
+}
 
 // Epoch returns a number that increases whenever the cluster is restored from a backup or recovered. Log indexes are
 // comparable only between views with the same epoch.
@@ -59,18 +70,40 @@ func (v *View) RestoreEpoch() uint64 { return v.state.RestoreEpoch() }
 
 // Held reports whether rotations and deletions are paused after a restore. They resume when an operator runs 'lockstep
 // operator snapshot release'.
-func (v *View) Held() bool { return v.state.Held() }
+func (v *View) Held() bool {
+	v.read(fsm.KindRestore, fsm.SwitchID)
+	v.read(fsm.KindRestore, fsm.ReleasedID)
+	return v.state.Held()
+}
 
 // LogTime returns the cluster's time, in Unix ms, as of the last command that the view holds.
 func (v *View) LogTime() int64 { return v.state.LogTime() }
+
+// Clock returns the record of the time that the cluster has seen pass.
+func (v *View) Clock() fsm.Clock {
+	v.read(fsm.KindNode, fsm.ClockID)
+	return v.state.Clock()
+}
 
 // IDs returns the helper that computes record IDs.
 func (v *View) IDs() IDs { return NewIDs(v.session.barrier) }
 
 // Members returns the number of live records in a scope, which is a group of records such as the grants of one key.
 func (v *View) Members(scope fsm.ScopeID) uint64 {
+	v.readScope(func(IDs) fsm.ScopeID { return scope })
 	_, members := v.state.Scope(scope)
 	return members
+}
+
+// HasFewer reports whether a scope has fewer live records than limit. Unlike with Members, concurrent changes conflict
+// only if they use up the room.
+func (v *View) HasFewer(scope fsm.ScopeID, limit uint64) bool {
+	if _, members := v.state.Scope(scope); members >= limit {
+		v.reads.addScope(v.unchanged(scope))
+		return false
+	}
+	v.reads.addScope(fsm.ScopeGuard{Scope: scope, Below: limit})
+	return true
 }
 
 // Txn returns the remembered outcome of a transaction, if there is one. See fsm.View.
@@ -79,7 +112,10 @@ func (v *View) Txn(id fsm.TxnID, request [32]byte) (fsm.Outcome, bool) {
 }
 
 // RevocationBound returns the value of the revocation bound setting, or its default.
-func (v *View) RevocationBound() time.Duration { return v.revocationBound }
+func (v *View) RevocationBound() time.Duration {
+	v.ReadUnguarded("the cached revocation bound")
+	return v.revocationBound
+}
 
 // LongestRevocationBound returns the longest bound that may still apply to a lease on any node, including a node that
 // has not seen the latest change of the setting. After the setting is lowered, that is the earlier bound until its
@@ -105,7 +141,10 @@ func (v *View) LongestRevocationBound(now int64) time.Duration {
 
 // Unreadable returns the number of live records that cannot be decrypted. Key material is not counted before its first
 // use.
-func (v *View) Unreadable() int { return v.unreadable.Len() }
+func (v *View) Unreadable() int {
+	v.ReadUnguarded("all unreadable records")
+	return v.unreadable.Len()
+}
 
 // KeyKind is a combination of key spec and state. The catalog counts keys by kind.
 type KeyKind struct {
@@ -115,11 +154,15 @@ type KeyKind struct {
 
 // KeyKinds returns the number of keys of each spec and state, across all accounts and regions. The caller must not
 // modify the map.
-func (v *View) KeyKinds() map[KeyKind]int { return v.kinds }
+func (v *View) KeyKinds() map[KeyKind]int {
+	v.ReadUnguarded("all keys")
+	return v.kinds
+}
 
 // Account returns an account. The error is ErrNotFound, or CodeUnavailable if its record cannot be decrypted.
 func (v *View) Account(id string) (*Account, error) {
 	if t, ok := v.tenants.Get(id); ok && t.account != nil {
+		v.read(fsm.KindAccount, t.account.Record)
 		return t.account, nil
 	}
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Account(id) })
@@ -127,6 +170,7 @@ func (v *View) Account(id string) (*Account, error) {
 
 // Accounts returns up to limit accounts with an ID greater than the parameter after, in ascending order.
 func (v *View) Accounts(after string, limit int) []*Account {
+	v.ReadUnguarded("all accounts")
 	page := make([]*Account, 0, min(limit, v.tenants.Len()))
 	v.tenants.Ascend(after, func(id string, t *tenant) bool {
 		if id != after && t.account != nil {
@@ -142,11 +186,13 @@ func (v *View) Accounts(after string, limit int) []*Account {
 func (v *View) Key(s kms.Scope, raw [16]byte) (*Key, error) {
 	recent := &v.recentKeys[recentSlot(s, raw)]
 	if k := recent.Load(); k != nil && k.Raw == raw && k.Scope == s {
+		v.readKey(k)
 		return k, nil
 	}
 	if r := v.region(s); r != nil {
 		if item, ok := r.keys.Get(keyPivot(raw)); ok {
 			k := item.cachedKey()
+			v.readKey(k)
 			if k.Policy.Document == nil {
 				return nil, errUnavailable()
 			}
@@ -159,6 +205,14 @@ func (v *View) Key(s kms.Scope, raw [16]byte) (*Key, error) {
 		func() fsm.Ref { return v.IDs().Key(s, kms.MultiRegionIDFromBytes(raw)) })
 }
 
+// readKey records that a key was read with its policy.
+func (v *View) readKey(k *Key) {
+	if v.reads != nil {
+		v.read(fsm.KindKey, k.Record)
+		v.read(fsm.KindPolicy, k.Policy.Record)
+	}
+}
+
 // DefaultPolicy returns the default key policy of an account, or nil if the account does not exist.
 func (v *View) DefaultPolicy(account string) *Document {
 	if t, ok := v.tenants.Get(account); ok {
@@ -169,14 +223,16 @@ func (v *View) DefaultPolicy(account string) *Document {
 
 // KeyAnywhere searches all accounts for the key with the given region and raw ID. It returns nil if there is no such
 // key.
-func (v *View) KeyAnywhere(region string, raw [16]byte) (found *Key) {
-	v.tenants.Scan(func(id string, _ *tenant) bool {
-		if k, err := v.Key(kms.Scope{Account: id, Region: region}, raw); err == nil {
-			found = k
+func (v *View) KeyAnywhere(region string, raw [16]byte) *Key {
+	all := v.Peek("a key's id is random, so only one account can have it")
+	for account := range v.tenants.Scan {
+		if k, err := all.Key(kms.Scope{Account: account, Region: region}, raw); err == nil {
+			v.readKey(k)
+			return k
 		}
-		return found == nil
-	})
-	return found
+	}
+	v.ReadUnguarded("all keys")
+	return nil
 }
 
 // recentSlot returns a key's index in View.recentKeys. Key IDs are random, but related multi-Region keys share an ID,
@@ -192,6 +248,7 @@ func recentSlot(s kms.Scope, raw [16]byte) uint8 {
 // Keys returns up to limit keys of the scope with an ID greater than the parameter after, in ascending order. Pass the
 // zero ID to start at the beginning.
 func (v *View) Keys(s kms.Scope, after [16]byte, limit int) []*Key {
+	v.readScope(func(ids IDs) fsm.ScopeID { return ids.KeysOf(s.Account) })
 	r := v.region(s)
 	if r == nil {
 		return nil
@@ -212,6 +269,7 @@ func (v *View) Keys(s kms.Scope, after [16]byte, limit int) []*Key {
 func (v *View) Alias(s kms.Scope, name string) (*Alias, error) {
 	if r := v.region(s); r != nil {
 		if a, ok := r.aliases.Get(name); ok {
+			v.read(fsm.KindAlias, a.Record)
 			return a, nil
 		}
 	}
@@ -220,6 +278,7 @@ func (v *View) Alias(s kms.Scope, name string) (*Alias, error) {
 
 // Aliases returns up to limit aliases of the scope with a name greater than the parameter after, in ascending order.
 func (v *View) Aliases(s kms.Scope, after string, limit int) []*Alias {
+	v.ReadUnguarded("a range of aliases")
 	r := v.region(s)
 	if r == nil {
 		return nil
@@ -237,6 +296,7 @@ func (v *View) Aliases(s kms.Scope, after string, limit int) []*Alias {
 // AliasNames yields, in ascending order, the names of a scope's aliases that sort later than after. The sequence holds
 // only the index of aliases, so it stays valid after the view is released.
 func (v *View) AliasNames(s kms.Scope, after string) iter.Seq[string] {
+	v.ReadUnguarded("a range of aliases")
 	r := v.region(s)
 	if r == nil {
 		return func(func(string) bool) {}
@@ -249,6 +309,7 @@ func (v *View) AliasNames(s kms.Scope, after string) iter.Seq[string] {
 
 // AliasesOf is like Aliases, but returns only the aliases of the target key.
 func (v *View) AliasesOf(s kms.Scope, target [16]byte, after string, limit int) []*Alias {
+	v.readScopeOfKey(s, target, IDs.AliasesOf)
 	r := v.region(s)
 	if r == nil {
 		return nil
@@ -271,6 +332,7 @@ func (v *View) AliasesOf(s kms.Scope, target [16]byte, after string, limit int) 
 // its record cannot be decrypted.
 func (v *View) Setting(name string) (*Setting, error) {
 	if s, ok := v.settings.Get(name); ok {
+		v.read(fsm.KindSetting, s.Record)
 		return s, nil
 	}
 	return nil, v.missingError(func() fsm.Ref { return v.IDs().Setting(name) })
@@ -283,14 +345,17 @@ func (v *View) region(s kms.Scope) *region {
 	return nil
 }
 
-// missingError returns the error for an object that is not in the view: CodeUnavailable if its record cannot be
-// decrypted, and ErrNotFound otherwise. It calls refs only if the node has unreadable records.
+// missingError records that an object is not in the view, and returns the error: CodeUnavailable if its record cannot
+// be decrypted, and ErrNotFound otherwise. It calls refs only if the view records or has unreadable records.
 func (v *View) missingError(refs ...func() fsm.Ref) error {
-	if v.unreadable.Len() > 0 {
-		for _, ref := range refs {
-			if _, damaged := v.unreadable.Get(refKey(ref())); damaged {
-				return errUnavailable()
-			}
+	if v.reads == nil && v.unreadable.Len() == 0 {
+		return ErrNotFound
+	}
+	for _, derive := range refs {
+		ref := derive()
+		v.read(ref.Kind, ref.ID)
+		if _, damaged := v.unreadable.Get(refKey(ref)); damaged {
+			return errUnavailable()
 		}
 	}
 	return ErrNotFound
@@ -301,6 +366,7 @@ func refKey(r fsm.Ref) string { return string(rune(r.Kind)) + string(r.ID) }
 // Open decrypts a record or a tombstone and returns its body, a pointer to the record type for ref's kind. The caller
 // may modify the body. The error is ErrNotFound, or CodeUnavailable if the record cannot be decrypted.
 func (v *View) Open(ref fsm.Ref) (body any, err error) {
+	v.read(ref.Kind, ref.ID)
 	r, ok := v.state.GetAny(ref.Kind, ref.ID)
 	if !ok {
 		return nil, ErrNotFound
@@ -313,31 +379,24 @@ func (v *View) Open(ref fsm.Ref) (body any, err error) {
 
 // Has reports whether ref names a live record.
 func (v *View) Has(ref fsm.Ref) bool {
+	v.read(ref.Kind, ref.ID)
 	_, live := v.state.Revision(ref.Kind, ref.ID)
 	return live
 }
 
-// Guard returns a guard that requires a record to be as it is in this view: live at the same revision, or absent.
-func (v *View) Guard(ref fsm.Ref) fsm.Guard {
-	revision, live := v.state.Revision(ref.Kind, ref.ID)
-	if !live {
-		revision = 0
-	}
-	return fsm.Guard{Kind: ref.Kind, ID: ref.ID, Revision: revision}
+// get returns a live record in its encrypted form.
+func (v *View) get(ref fsm.Ref) (fsm.Record, bool) {
+	v.read(ref.Kind, ref.ID)
+	return v.state.Get(ref.Kind, ref.ID)
 }
-
-// Unchanged returns a guard that fails if any record in the scope was added, removed or written since this view.
-func (v *View) Unchanged(scope fsm.ScopeID) fsm.ScopeGuard {
-	revision, _ := v.state.Scope(scope)
-	return fsm.ScopeGuard{Scope: scope, Exact: true, Revision: revision}
-}
-
-// Absent returns a guard that fails if ref names a live record.
-func Absent(ref fsm.Ref) fsm.Guard { return fsm.Guard{Kind: ref.Kind, ID: ref.ID} }
 
 // Put returns a write that stores body, encrypted for a revision higher than any that this view knows. The body must be
 // a pointer to the record type for ref's kind.
 func (v *View) Put(ref fsm.Ref, body any, scopes ...fsm.ScopeID) (fsm.Write, error) {
+	return v.encrypt(ref, body, v.withMountScopes(scopes, body))
+}
+
+func (v *View) encrypt(ref fsm.Ref, body any, scopes []fsm.ScopeID) (fsm.Write, error) {
 	revision := v.state.NextRevision(ref.Kind, ref.ID)
 	if k, isKey := body.(*kms.Key); isKey && level.Taken(v.state, level.ShortKeys) {
 		if plain, fits := compact.Encode(k); fits {
@@ -350,7 +409,7 @@ func (v *View) Put(ref fsm.Ref, body any, scopes ...fsm.ScopeID) (fsm.Write, err
 // Delete returns a write that replaces a record with a tombstone. The tombstone holds the last body, so that the
 // catalog can tell which object was deleted and a retried request can get its response.
 func (v *View) Delete(ref fsm.Ref, body any) (fsm.Write, error) {
-	w, err := v.Put(ref, body)
+	w, err := v.encrypt(ref, body, nil)
 	w.Delete = true
 	return w, err
 }

@@ -63,7 +63,10 @@ func (t *Table) Irreplaceable(then func(r *Request, answer any), ops ...*kms.Ope
 }
 
 // Sites returns the cluster's sites.
-func (r *Request) Sites() Sites { return r.gate.Sites }
+func (r *Request) Sites() Sites {
+	r.View.ReadUnguarded("the sites")
+	return r.gate.Sites
+}
 
 // NeedsTwoSites reports whether the setting acknowledge_sites asks for a second site. An unreadable setting does. A
 // cluster without sites ignores the setting, which may have come with a backup.
@@ -73,14 +76,6 @@ func (r *Request) NeedsTwoSites() bool {
 		return false
 	}
 	return r.Sites().Count() > 0
-}
-
-// guardAcknowledgeSites makes an irreplaceable change fail if the setting acknowledge_sites has changed since r's view.
-// A lagging node would otherwise make a key that encrypts before a second site has it.
-func (r *Request) guardAcknowledgeSites(c *Change) {
-	if r.gate.Handlers[r.Op].irreplaceable && r.Sites().Count() > 0 {
-		c.Guard(r.View.Guard(r.View.IDs().Setting(kms.SettingAcknowledgeSites)))
-	}
 }
 
 // SecondSiteRemedy ends the errors that the setting acknowledge_sites causes.

@@ -25,12 +25,18 @@ func (s *Gate) Background(ctx context.Context) (*Request, error) {
 }
 
 // Background calls Gate.Background. It is for operations that commit transactions of their own.
-func (r *Request) Background(ctx context.Context) (*Request, error) { return r.gate.Background(ctx) }
+func (r *Request) Background(ctx context.Context) (*Request, error) {
+	b, err := r.gate.Background(ctx)
+	if err == nil {
+		b.confirmed = r.confirmed // Its view is no older than r's.
+	}
+	return b, err
+}
 
 // BackgroundForCaller is like Background, but the audit events of the returned request name the caller of r as their
 // cause.
 func (r *Request) BackgroundForCaller(ctx context.Context) (*Request, error) {
-	b, err := r.gate.Background(ctx)
+	b, err := r.Background(ctx)
 	if err == nil {
 		b.Principal, b.Call = r.Principal, r.Call
 	}
@@ -47,12 +53,10 @@ func (s *Gate) BackgroundIn(ctx context.Context, scope kms.Scope) (*Request, err
 }
 
 // CommitAsCaller is like Commit, for a change that needs the caller's permissions. It authenticates the caller before
-// each call of plan. The transaction fails if a record that authorized the change, such as a policy, has been modified
-// in the meantime.
+// each call of plan.
 func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
-	guarding := r.collectGuards
-	r.collectGuards = true
-	defer func() { r.collectGuards = guarding }()
+	defer func(was bool) { r.changing = was }(r.changing)
+	r.changing = true
 	return r.Commit(ctx, func() (*Change, error) {
 		c, err := r.attempt(func(*Request) (any, error) { return plan() })
 		if err != nil {
@@ -62,22 +66,33 @@ func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, erro
 	})
 }
 
-// Commit calls plan and proposes the resulting change, and retries both if a concurrent change conflicts. If plan
-// returns nil, there is nothing to do and done is false.
+// Commit calls plan and proposes the resulting change, and retries both if something that plan has read from r.View
+// changes in between. So plan itself must read all that it decides on. If plan returns nil, there is nothing to do and
+// done is false.
 func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
+	if err := r.leaseOrConfirm(ctx); err != nil {
+		return false, markNodeWide(err)
+	}
+	defer r.refreshView() // That ends the recording.
 	for range maxAttempts {
+		r.View = r.View.Recording()
 		c, err := plan()
 		if err != nil || c == nil {
 			return false, err
 		}
-		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.basedAt(), Writes: c.Writes, ScopeGuards: c.ScopeGuards,
-			Guards: r.guards(c.Guards)}
+		if r.readUnguarded() {
+			if err := r.confirmChange(ctx); err != nil {
+				return false, markNodeWide(err)
+			}
+			continue
+		}
+		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.basedAt(), Writes: c.Writes}
+		if err := r.View.Guard(&txn); err != nil {
+			return false, err
+		}
 		outcome, err := r.gate.Node.Propose(ctx, &txn)
 		if err != nil {
-			if isNodeWide(err) {
-				err = &NodeWideError{err}
-			}
-			return false, err
+			return false, markNodeWide(err)
 		}
 		r.refreshView()
 		switch outcome.Status {
@@ -132,12 +147,11 @@ type NodeWideError struct{ error }
 // Unwrap returns the wrapped error.
 func (u *NodeWideError) Unwrap() error { return u.error }
 
-// isNodeWide reports whether a proposal error is caused by the node rather than the transaction, so that the next
-// transaction would fail too.
-func isNodeWide(err error) bool {
+// markNodeWide wraps the error of a proposal in a NodeWideError if the node caused it rather than the transaction.
+func markNodeWide(err error) error {
 	switch kms.CodeOf(err) {
 	case kms.CodeNoQuorum, kms.CodeThrottled, kms.CodeUnavailable:
-		return true
+		return &NodeWideError{err}
 	}
-	return false
+	return err
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -14,13 +13,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Change holds the writes that an operation has decided on, and the response to return once they are applied.
+// Change holds the writes that an operation has decided on, and the response to return once they are applied. The
+// gate derives the transaction's guards from what the operation has read from r.View.
 type Change struct {
-	Event       string
-	Guards      []fsm.Guard      // records that must be unchanged at commit; the gate adds more
-	ScopeGuards []fsm.ScopeGuard // conditions on sets of records, such as a limit on their number
-	Writes      []fsm.Write
-	Answer      any
+	Event  string
+	Writes []fsm.Write
+	Answer any
 }
 
 // Put adds a write that stores body in the record ref, encrypted with the keyring of r.View. The record becomes a
@@ -39,33 +37,50 @@ func (c *Change) write(w fsm.Write, err error) error {
 	return err
 }
 
-// Guard adds preconditions to the change. Each guard makes the transaction fail if a record was modified after the
-// operation read it.
-func (c *Change) Guard(guards ...fsm.Guard) { c.Guards = append(c.Guards, guards...) }
-
-// RequireAbsent makes the change fail if the record ref exists. The parameter err is the error from the record's
-// lookup. If the record exists already, RequireAbsent returns CodeAlreadyExists with a message built from format and
-// args.
-func (c *Change) RequireAbsent(err error, ref fsm.Ref, format string, args ...any) error {
+// RequireAbsent takes the error of a lookup. It returns CodeAlreadyExists, with a message built from format and args,
+// if the object was found, and nil if it does not exist.
+func RequireAbsent(err error, format string, args ...any) error {
 	if err == nil {
 		return kms.Errorf(kms.CodeAlreadyExists, format, args...)
 	}
-	if !errors.Is(err, catalog.ErrNotFound) {
-		return err
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
 	}
-	c.Guard(catalog.Absent(ref))
-	return nil
+	return err
 }
 
-// RequireBelow lets the change commit only if a scope (a set of records) has fewer members than the limit. If the scope
-// is already full, it returns CodeLimitExceeded with a message that names the owner and the kind of items.
-func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, limit uint64, owner, items string) error {
-	if r.View.Members(scope) >= limit {
-		return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", owner, limit, items)
+// RequireBelow returns CodeLimitExceeded unless a scope (a set of records) has fewer members than the limit. The
+// message names the owner and the kind of items.
+func (r *Request) RequireBelow(scope fsm.ScopeID, limit uint64, owner, items string) error {
+	if r.View.HasFewer(scope, limit) {
+		return nil
 	}
-	c.ScopeGuards = append(c.ScopeGuards, fsm.ScopeGuard{Scope: scope, Below: limit})
-	return nil
+	return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", owner, limit, items)
 }
+
+// leaseOrConfirm switches to a view from which a change may start: the latest under a valid lease, or a confirmed one.
+// Even a read without a guard is then no older than the revocation bound.
+func (r *Request) leaseOrConfirm(ctx context.Context) error {
+	if !r.confirmed && r.gate.Node.Lease() != nil {
+		return r.confirmChange(ctx)
+	}
+	r.refreshView() // A valid lease proves only that the latest view is recent enough.
+	return r.hold.Sealing()
+}
+
+// confirmChange is like confirm, but without a leader it fails as the change's proposal would.
+func (r *Request) confirmChange(ctx context.Context) error {
+	err := r.confirm(ctx)
+	if kms.CodeOf(err) != kms.CodeCannotConfirm {
+		return err
+	}
+	e := kms.Errorf(kms.CodeNoQuorum, "Nothing was changed: %s", kms.AsError(err).Message).RetryIn(time.Second)
+	e.Reason = string(kms.CodeNoQuorum)
+	return e
+}
+
+// readUnguarded reports whether the decision must be repeated on a confirmed view, because no guard covers a read.
+func (r *Request) readUnguarded() bool { return !r.confirmed && r.View.Unguarded() != "" }
 
 // runChange serves an operation that writes: it builds the transaction and proposes it. If a concurrent change
 // conflicts, it starts over, for at most conflictRetryTimeout.
@@ -76,7 +91,10 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 	if err := r.gate.Audit.Healthy(); err != nil {
 		return nil, err
 	}
-	r.collectGuards = true
+	if err := r.leaseOrConfirm(ctx); err != nil {
+		return nil, err
+	}
+	r.changing = true
 	until := time.Now().Add(conflictRetryTimeout)
 	var leave func() // leaves the record's queue; nil if the request has not joined one
 	defer func() {
@@ -90,13 +108,20 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if leave == nil && len(txn.Writes) > 0 && r.gate.Handlers[r.Op].irreplaceable {
+		if len(txn.Writes) > 0 && r.gate.Handlers[r.Op].irreplaceable {
 			err := r.CheckSecondSite(ctx)
 			if kms.CodeOf(err) == kms.CodeUnavailable && !r.confirmed && r.confirm(ctx) == nil {
 				continue // A newer view may have another setting, or know the request as a repeated one.
 			} else if err != nil {
 				return nil, err
 			}
+		}
+		if r.readUnguarded() {
+			if err := r.confirmChange(ctx); err != nil {
+				return nil, err
+			}
+			until = time.Now().Add(conflictRetryTimeout) // Generating an RSA key may have used up the time.
+			continue
 		}
 		if leave == nil && len(txn.Writes) > 0 {
 			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); conflicted || r.gate.lanes.Busy(ref) {
@@ -108,6 +133,11 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 				}
 				r.refreshView() // Other changes were applied during the wait.
 				continue
+			}
+		}
+		if txn.Event != eventRepeated {
+			if err := r.View.Guard(&txn); err != nil {
+				return nil, err
 			}
 		}
 		outcome, err := r.gate.Node.Propose(ctx, &txn)
@@ -188,6 +218,9 @@ func outcomeError(o fsm.Outcome) error {
 	}
 }
 
+// eventRepeated is the event of the transaction that looks up an earlier request with the same idempotency key.
+const eventRepeated = "request.repeated"
+
 // plan runs the operation's handler on the current view of the state. It builds the transaction in txn and returns the
 // response to send once txn is applied.
 func (r *Request) plan(txn *fsm.Txn) (any, error) {
@@ -199,7 +232,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 		// The idempotency key was used before. Propose a transaction without writes, so that the state machine reports
 		// whether the earlier request was the same. If the state machine has forgotten the key by then, failingGuard
 		// causes a conflict, and the retry treats the request as new.
-		txn.Event, txn.Guards, txn.Writes = "request.repeated", failingGuard(), nil
+		txn.Event, txn.Guards, txn.Writes = eventRepeated, failingGuard(), nil
 		return nil, nil
 	}
 	c, err := r.handler.Change(r)
@@ -209,9 +242,8 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.guardAcknowledgeSites(c)
-	txn.Event, txn.Writes, txn.ScopeGuards = c.Event, c.Writes, append(c.ScopeGuards, r.authScopeGuards...)
-	txn.Guards = r.guards(c.Guards)
+	txn.Event = c.Event
+	txn.Writes = c.Writes
 	return c.Answer, nil
 }
 
@@ -286,36 +318,6 @@ func canonicalFields(request any) ([]string, error) {
 // failingGuard returns a precondition that no transaction can meet: it requires a record that never exists.
 func failingGuard() []fsm.Guard {
 	return []fsm.Guard{{Kind: fsm.KindMaterial, ID: "-", Revision: 1}}
-}
-
-// guards returns all preconditions of the request's transaction, without duplicates. The parameter own holds the
-// operation's guards. The others require that the keyring and the level are unchanged, and so are the records that
-// authorized the caller.
-func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
-	all := make([]fsm.Guard, 0, len(own)+8)
-	add := func(g fsm.Guard) {
-		if !slices.Contains(all, g) {
-			all = append(all, g)
-		}
-	}
-	for _, g := range r.View.SameKeys() {
-		add(g)
-	}
-	for _, g := range r.View.SameLevel() {
-		add(g)
-	}
-	for _, g := range own {
-		add(g)
-	}
-	for _, g := range r.authGuards {
-		add(g)
-	}
-	for i := range r.policyDecisions {
-		for _, ref := range r.policyDecisions[i].Read() {
-			add(fsm.Guard{Kind: fsm.Kind(ref.Kind), ID: fsm.ID(ref.ID), Revision: ref.Revision})
-		}
-	}
-	return all
 }
 
 // Records identifies the records that a request wrote. When the request is retried with the same idempotency key, the

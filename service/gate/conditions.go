@@ -189,8 +189,7 @@ func (f *Facts) lookupKey(name, sub string) (v policy.Values, ok, known bool) {
 // MaxAliasesOfKey is the maximum number of aliases of one key.
 const MaxAliasesOfKey = 50
 
-// aliases returns the names of the key's aliases. If the request is a change, its transaction is made to fail if the
-// aliases are modified concurrently. If an alias cannot be decrypted, aliases sets f.Err, which fails the
+// aliases returns the names of the key's aliases. If an alias cannot be decrypted, aliases sets f.Err, which fails the
 // authorization.
 func (f *Facts) aliases() []string {
 	r := f.Request
@@ -198,9 +197,6 @@ func (f *Facts) aliases() []string {
 	all := r.View.AliasesOf(f.Key.Scope, f.Key.Raw, "", MaxAliasesOfKey)
 	if uint64(len(all)) != r.View.Members(scope) {
 		f.Err = kms.Errorf(kms.CodeUnavailable, "An alias of the key cannot be read on this node.")
-	}
-	if r.collectGuards {
-		r.authScopeGuards = append(r.authScopeGuards, r.View.Unchanged(scope))
 	}
 	names := make([]string, len(all))
 	for i, a := range all {

@@ -59,7 +59,8 @@ func (r *Request) RootARN(account string) string {
 // there is none.
 func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *catalog.Grant) {
 	k := r.facts.Key
-	r.View.EachGrantTo(k.Scope, k.Raw, grantee, func(g *catalog.Grant) bool {
+	grants := r.View.Peek("grants only allow, so only the one that is found matters")
+	grants.EachGrantTo(k.Scope, k.Raw, grantee, func(g *catalog.Grant) bool {
 		if r.workLeft--; r.workLeft < 0 {
 			return false
 		}
@@ -68,6 +69,9 @@ func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *
 		}
 		return found == nil
 	})
+	if found != nil {
+		found, _ = r.View.Grant(k.Scope, k.Raw, found.ID)
+	}
 	return found
 }
 
@@ -104,13 +108,6 @@ func contains(all, some map[string]string) bool {
 		}
 	}
 	return true
-}
-
-// guardGrant makes the request's transaction fail if the grant that allowed the request is deleted or modified first.
-func (r *Request) guardGrant(k *catalog.Key, id string) {
-	if g, err := r.View.Grant(k.Scope, k.Raw, id); err == nil {
-		r.authGuards = append(r.authGuards, g.Guard())
-	}
 }
 
 // AllowRetire checks that the caller may retire a grant. The key policy plays no part. The grant itself names who may

@@ -105,9 +105,8 @@ func Lasting(u *Handler) { u.lasting = true }
 // WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.
 func WhileCutOff(u *Handler) { u.whileCutOff = true }
 
-// Fresh marks a change whose handler has side effects, such as fetching key shares, or reads what no guard covers, such
-// as whether a mount is empty. The gate catches up with the leader before it runs such a handler. Other changes are
-// first tried on whatever state the node has.
+// Fresh marks a change whose handler has side effects that no guard takes back, such as fetching key shares. The gate
+// catches up with the leader before it runs such a handler.
 func Fresh(u *Handler) { u.fresh = true }
 
 // Grows marks a change that can add much to the stored data. A node refuses it while it has no spare memory, because

@@ -38,15 +38,6 @@ func (r *Request) ItemOutcome(err error) (outcome, end error) {
 // so that the gate catches up with the leader and runs the handler again.
 func (r *Request) NeedsConfirming(err error) bool { return !r.confirmed && kms.IsRefusal(err) }
 
-// RequireFresh is Fresh for only some requests of an operation. It returns an error unless the request has caught up
-// with the leader. The handler must return that error, as for NeedsConfirming, and no client sees it.
-func (r *Request) RequireFresh() error {
-	if r.confirmed {
-		return nil
-	}
-	return kms.Errorf(kms.CodeInvalidState, "This node has not caught up with the leader.")
-}
-
 // Part describes one audit record of a batch call. Each record covers a single key, so that the key's owner can find
 // the record but learns nothing about the other keys.
 type Part struct {

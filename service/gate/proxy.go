@@ -15,6 +15,10 @@ const maxProxyWait = 3 * keystore.Timeout
 // core meanwhile. It keeps its hold on the catalog, but no call begins once the node is being sealed, so sealing waits
 // for keystore.Timeout at most.
 func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystore.Call) error) error {
+	if r.handler.Change != nil && !r.confirmed {
+		// No guard takes a call back. The gate meets this refusal by confirming the view and deciding again.
+		return kms.Errorf(kms.CodeInvalidState, "This node has not caught up with the leader.")
+	}
 	if err := r.hold.Sealing(); err != nil {
 		return err
 	}

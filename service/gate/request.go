@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/trace"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -87,12 +86,7 @@ type decision struct {
 
 	sawContext bool // A policy or a grant has read the encryption context.
 
-	// collectGuards makes the request fill the three fields below with the records that authorize it. The request's
-	// transaction then fails if one of these records changes before it commits.
-	collectGuards   bool
-	policyDecisions []auth.Decision  // policy decisions, with the records that they read
-	authGuards      []fsm.Guard      // preconditions on grants and accounts
-	authScopeGuards []fsm.ScopeGuard // preconditions on sets of records, such as a key's aliases
+	changing bool // Each attempt reads through a view that records.
 }
 
 // outcome is the result of the call.

@@ -95,9 +95,6 @@ func (r *Request) RequireEnabledAccount(account string) error {
 	if err == nil && a.Disabled {
 		err = catalog.ErrNotFound
 	}
-	if err == nil && r.collectGuards {
-		r.authGuards = append(r.authGuards, a.Guard())
-	}
 	return err
 }
 
@@ -139,9 +136,6 @@ func (r *Request) KeyState(k *catalog.Key) kms.KeyState {
 // use such a key in its own account under the default key policy. Any other caller gets the same error as for a
 // forbidden key. A missing alias could point to any key, so the check then uses key/*.
 func (r *Request) AllowMissingKey(action string, ref kms.KeyRef) error {
-	guarding := r.collectGuards
-	r.collectGuards = false
-	defer func() { r.collectGuards = guarding }()
 	resource := "key/*"
 	if ref.Alias == "" {
 		resource = "key/" + ref.ID
@@ -194,7 +188,7 @@ func (r *Request) AllowKeyWith(k *catalog.Key, action, alias string, context map
 	extra ConditionValues) error {
 	r.query = auth.Query{
 		Action: action, Resource: k.ARN, ResourceAccount: k.Scope.Account,
-		Key: true, Policy: k.Policy.Document.Policy(), PolicyRef: k.Policy.Ref(), Grants: (*grantFinder)(r),
+		Key: true, Policy: k.Policy.Document.Policy(), Grants: (*grantFinder)(r),
 	}
 	return r.Allow(&r.query, Facts{Key: k, Alias: alias, EncryptionContext: context, Extra: extra})
 }
@@ -217,8 +211,7 @@ func (r *Request) AllowIn(region, action string) error {
 	return r.Allow(&auth.Query{Action: action, Resource: "*", ResourceAccount: r.Scope.Account}, Facts{Region: region})
 }
 
-// Allow checks that the policies allow the caller to do what q describes. For a change, it also remembers the records
-// that it read, so that the transaction fails if one of them is modified before the commit.
+// Allow checks that the policies allow the caller to do what q describes.
 func (r *Request) Allow(q *auth.Query, f Facts) error {
 	if q.Action == "" {
 		q.Action = r.Op.Action
@@ -254,27 +247,20 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 		}
 		return r.Denied(q.Action, resource)
 	}
-	if r.collectGuards {
-		r.policyDecisions = append(r.policyDecisions, d)
-		if d.Grant != "" {
-			r.guardGrant(f.Key, d.Grant)
-		}
-	}
 	return nil
 }
 
 // ExplicitlyDenied reports whether a Deny statement decided the latest call of Allow.
 func (r *Request) ExplicitlyDenied() bool { return r.effect == policy.ExplicitDeny }
 
-// WouldAllow is like Allow, but for a hypothetical request of principal p. The records that it reads do not become
-// preconditions of the request's transaction.
+// WouldAllow is like Allow, but for a hypothetical request of principal p.
 func (r *Request) WouldAllow(p *auth.Principal, q *auth.Query, f Facts) error {
 	defer r.impersonate(p)()
 	return r.Allow(q, f)
 }
 
 // Simulate returns the policy decision for a hypothetical request of q.Principal. Unlike Allow, it does not fill empty
-// fields of q and f from the call. The records that it reads do not become preconditions of the request's transaction.
+// fields of q and f from the call.
 func (r *Request) Simulate(q *auth.Query, f Facts) (auth.Decision, error) {
 	defer r.impersonate(q.Principal)()
 	f.Request, f.Simulated = r, true
@@ -286,12 +272,11 @@ func (r *Request) Simulate(q *auth.Query, f Facts) (auth.Decision, error) {
 	return d, r.facts.Err
 }
 
-// impersonate makes p the request's principal until restore is called. In the meantime, authorization checks add no
-// preconditions to the request's transaction.
+// impersonate makes p the request's principal until restore is called.
 func (r *Request) impersonate(p *auth.Principal) (restore func()) {
-	caller, guarding := r.Principal, r.collectGuards
-	r.Principal, r.collectGuards = p, false
-	return func() { r.Principal, r.collectGuards = caller, guarding }
+	caller := r.Principal
+	r.Principal = p
+	return func() { r.Principal = caller }
 }
 
 // Denied returns the access-denied error for an action on a resource.

@@ -128,7 +128,7 @@ func WithoutCreate(err error) error {
 func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error)) (any, error) {
 	for created := false; ; {
 		answer, err := r.attempt(verdict)
-		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed && !r.standsWithoutLeader(err) {
+		if !r.confirmed && r.mayBeOutdated(err) && !r.standsWithoutLeader(err) {
 			if r.confirmErr = r.confirm(ctx); r.confirmErr == nil || r.handler.itemized && r.gate.Node.Lease() == nil {
 				r.refreshView() // A valid lease proves only that the latest view is recent enough.
 				r.proxyWait = 0 // The second attempt repeats the calls of the first.
@@ -157,11 +157,18 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 	}
 }
 
+// mayBeOutdated reports whether a newer view might not cause err. The mounts decide which aliases are valid.
+func (r *Request) mayBeOutdated(err error) bool {
+	return err != r.malformed && (kms.IsRefusal(err) || kms.CodeOf(err) == kms.CodeInvalidAliasName)
+}
+
 // attempt authenticates the caller, validates the request if that has not been done yet, and calls verdict on the
 // current view of the state.
 func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	// Discard what the previous attempt collected.
-	r.policyDecisions, r.authGuards, r.authScopeGuards = r.policyDecisions[:0], r.authGuards[:0], r.authScopeGuards[:0]
+	if r.changing {
+		r.View = r.View.Recording()
+	}
 	r.workLeft, r.loopWorkSpent = policy.MaxWork, 0
 	r.resourceCount, r.usedKeyCount, r.pendingDeletion, r.parts = 0, 0, nil, nil
 	r.item, r.included = nil, includedOperation{}

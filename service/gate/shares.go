@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -67,16 +66,15 @@ func (r *Request) spendShares() {
 	}
 }
 
-// ProveShares verifies that shares contains at least a threshold of the cluster's current key shares. It returns a
-// precondition for the transaction, which fails if the key shares are replaced before the commit.
-func (r *Request) ProveShares(shares []kms.SensitiveString) (fsm.Guard, error) {
-	present, guard, err := r.View.SealConfig()
+// ProveShares verifies that shares contains at least a threshold of the cluster's current key shares.
+func (r *Request) ProveShares(shares []kms.SensitiveString) error {
+	present, err := r.View.SealConfig()
 	if err != nil {
-		return guard, err
+		return err
 	}
 	texts := make([]string, len(shares))
 	for i, s := range shares {
 		texts[i] = string(s)
 	}
-	return guard, r.View.Barrier().Prove(present, texts)
+	return r.View.Barrier().Prove(present, texts)
 }

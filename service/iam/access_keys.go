@@ -95,11 +95,7 @@ func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, err
 	}
 	body := &kms.Credential{Schema: 1, AccessKeyID: id, Account: i.Account, Identity: i.ID, Holder: i.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}
 	defer sec.Wipe()
-	// The scope is the set of the identity's access keys, but a root's first access key is not a member of it. A limit
-	// on the scope's size could therefore admit one key too many. Also require that the scope is unchanged since the
-	// keys were counted above.
-	c := &gate.Change{Event: "access_key.created", Guards: []fsm.Guard{i.Guard()},
-		ScopeGuards: []fsm.ScopeGuard{r.View.Unchanged(scope), {Scope: scope, Below: maxAccessKeys}}}
+	c := &gate.Change{Event: "access_key.created"}
 	c.Answer = accessKeyAnswer(r, body, holderName(i), true)
 	return c, c.Put(r, ids.Credential(id), body, scope)
 }
@@ -176,9 +172,9 @@ func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Chan
 	}
 	body := old.Credential
 	body.Disabled = q.Status == kms.AccessKeyInactive
-	c := &gate.Change{Event: "access_key.changed", Guards: []fsm.Guard{old.Guard()}, Answer: accessKeyAnswer(r, &body, holderName(i), false)}
+	c := &gate.Change{Event: "access_key.changed", Answer: accessKeyAnswer(r, &body, holderName(i), false)}
 	if body.Disabled {
-		if err := checkRootKeepsAccessKey(r, c, i, old); err != nil {
+		if err := checkRootKeepsAccessKey(r, i, old); err != nil {
 			return nil, err
 		}
 	}
@@ -186,14 +182,13 @@ func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Chan
 }
 
 // checkRootKeepsAccessKey refuses to delete or deactivate a root's last active access key, because nobody else could
-// create a new key for the root. It makes c fail if the remaining active key is changed concurrently.
-func checkRootKeepsAccessKey(r *gate.Request, c *gate.Change, i *catalog.Identity, gone *catalog.Credential) error {
+// create a new key for the root.
+func checkRootKeepsAccessKey(r *gate.Request, i *catalog.Identity, gone *catalog.Credential) error {
 	if i.Type != kms.TypeRoot {
 		return nil
 	}
 	for _, other := range r.View.Credentials(i.Account, i.ID) {
 		if other.AccessKeyID != gone.AccessKeyID && !other.Disabled {
-			c.Guard(other.Guard())
 			return nil
 		}
 	}
@@ -206,7 +201,7 @@ func deleteAccessKey(r *gate.Request, q *kms.DeleteAccessKeyRequest) (*gate.Chan
 		return nil, err
 	}
 	c := &gate.Change{Event: "access_key.deleted", Answer: &kms.Empty{}}
-	if err := checkRootKeepsAccessKey(r, c, i, old); err != nil {
+	if err := checkRootKeepsAccessKey(r, i, old); err != nil {
 		return nil, err
 	}
 	return c, dropAccessKey(r, c, old)

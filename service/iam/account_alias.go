@@ -53,7 +53,7 @@ func deleteAccountAlias(r *gate.Request, q *kms.DeleteAccountAliasRequest) (*gat
 func setAccountAlias(r *gate.Request, old *catalog.Account, alias, event string) (*gate.Change, error) {
 	a := old.Account
 	a.Alias = alias
-	c := &gate.Change{Event: event, Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}
+	c := &gate.Change{Event: event, Answer: &kms.Empty{}}
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindAccount, ID: old.Record}, &a)
 }
 

@@ -88,7 +88,7 @@ func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, 
 	ids := r.View.IDs()
 	c := &gate.Change{Event: "account.created"}
 	_, err := r.View.Account(id)
-	if err := c.RequireAbsent(err, ids.Account(id), "The account %s exists already.", id); err != nil {
+	if err := gate.RequireAbsent(err, "The account %s exists already.", id); err != nil {
 		return nil, err
 	}
 	a, err := newAccount(id, q.Name, false, r.LogNow())
@@ -141,7 +141,7 @@ func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error
 	}
 	a := old.Account
 	a.Disabled = true
-	c := &gate.Change{Event: "account.disabled", Guards: []fsm.Guard{old.Guard()}, Answer: &kms.AccountAnswer{Account: accountEntry(&a)}}
+	c := &gate.Change{Event: "account.disabled", Answer: &kms.AccountAnswer{Account: accountEntry(&a)}}
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindAccount, ID: old.Record}, &a)
 }
 

@@ -45,9 +45,9 @@ func putAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) (*gate.Change, er
 		return nil, gate.NotFound(err, "The account %s does not exist.", m.Account)
 	}
 	ref, scope := r.View.IDs().AuthMount(m.Path), r.View.IDs().AuthMounts()
-	c := &gate.Change{Event: "auth_mount.put", Guards: []fsm.Guard{r.View.Guard(ref)}, Answer: authMountAnswer(r, m)}
+	c := &gate.Change{Event: "auth_mount.put", Answer: authMountAnswer(r, m)}
 	if !r.View.Has(ref) {
-		if err := c.RequireBelow(r, scope, maxAuthMounts, "The cluster", "auth mounts"); err != nil {
+		if err := r.RequireBelow(scope, maxAuthMounts, "The cluster", "auth mounts"); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +96,7 @@ func deleteAuthMount(r *gate.Request, q *kms.AuthMountRequest) (*gate.Change, er
 	if !r.View.Has(ref) {
 		return nil, kms.Errorf(kms.CodeNotFound, "There is no auth mount %s.", q.Path)
 	}
-	c := &gate.Change{Event: "auth_mount.deleted", Guards: []fsm.Guard{r.View.Guard(ref)}, Answer: &kms.Empty{}}
+	c := &gate.Change{Event: "auth_mount.deleted", Answer: &kms.Empty{}}
 	return c, c.Delete(r, ref, &kms.AuthMount{Schema: 1, Path: q.Path})
 }
 

@@ -188,14 +188,14 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	ref, scope := ids.Identity(i.Account, i.Key()), ids.IdentitiesOf(i.Account, s.kind)
 	c := &gate.Change{Event: s.noun + ".created"}
 	_, err := r.View.Identity(i.Account, i.Key())
-	if err := c.RequireAbsent(err, ref, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
+	if err := gate.RequireAbsent(err, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
 		return nil, err
 	}
-	if err := c.RequireBelow(r, scope, s.maxPerAccount, "The account", s.noun+"s"); err != nil {
+	if err := r.RequireBelow(scope, s.maxPerAccount, "The account", s.noun+"s"); err != nil {
 		return nil, err
 	}
 	if i.Boundary != "" {
-		if err := requirePolicyExists(r, c, i.Boundary); err != nil {
+		if err := requirePolicyExists(r, i.Boundary); err != nil {
 			return nil, err
 		}
 	}
@@ -288,7 +288,7 @@ func editIdentity(r *gate.Request, s *identityType, name, event string, edit fun
 // editAuthorizedIdentity is like editIdentity for an identity that has already been found and authorized.
 func editAuthorizedIdentity(r *gate.Request, old *catalog.Identity, event string,
 	edit func(*gate.Change, *kms.Identity) error) (*gate.Change, error) {
-	c, i := &gate.Change{Event: event, Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}, old.Identity
+	c, i := &gate.Change{Event: event, Answer: &kms.Empty{}}, old.Identity
 	if err := edit(c, &i); err != nil {
 		return nil, err
 	}
@@ -296,7 +296,7 @@ func editAuthorizedIdentity(r *gate.Request, old *catalog.Identity, event string
 }
 
 // deleteIdentity returns the handler function that deletes a user, group or role. The identity must have no policies,
-// group memberships, access keys or users left. The transaction fails if it gains any of them concurrently.
+// group memberships, access keys or users left.
 func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
 		old, err := findIdentity(r, s, q.Name)
@@ -319,14 +319,7 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 		if left != "" {
 			return nil, kms.Errorf(kms.CodeDeleteConflict, "The %s %s cannot be deleted yet: %s first.", s.noun, old.Name, left)
 		}
-		ids := r.View.IDs()
-		c := &gate.Change{Event: s.noun + ".deleted", Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}
-		switch s {
-		case user:
-			c.ScopeGuards = []fsm.ScopeGuard{{Scope: ids.CredentialsOf(old.Account, old.ID), Below: 1}}
-		case group:
-			c.ScopeGuards = []fsm.ScopeGuard{r.View.Unchanged(ids.IdentitiesOf(old.Account, kms.TypeUser))}
-		}
+		c := &gate.Change{Event: s.noun + ".deleted", Answer: &kms.Empty{}}
 		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &old.Identity)
 	}
 }

@@ -90,18 +90,13 @@ func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error
 	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
-// requirePolicyExists checks that the managed policy arn exists, and makes c fail if the policy is deleted
-// concurrently. It does not check the caller's permission to attach the policy.
-func requirePolicyExists(r *gate.Request, c *gate.Change, arn string) error {
+// requirePolicyExists checks that the managed policy arn exists, but not the caller's permission to attach it.
+func requirePolicyExists(r *gate.Request, arn string) error {
 	if err := parsePolicyARN(r, "policyArn", arn); err != nil {
 		return err
 	}
-	p, err := policyByARN(r, arn)
-	if err != nil {
-		return gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
-	}
-	c.Guard(p.Guard())
-	return nil
+	_, err := policyByARN(r, arn)
+	return gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
 // policyByARN finds a managed policy of the caller's account.
@@ -133,11 +128,11 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 	ref, scope := ids.ManagedPolicy(p.Account, p.Name), ids.PoliciesOf(p.Account)
 	c := &gate.Change{Event: "managed_policy.created"}
 	_, err := r.View.ManagedPolicy(p.Account, p.Name)
-	if err := c.RequireAbsent(err, ref, "A policy called %s already exists. Duplicate names are not allowed.",
+	if err := gate.RequireAbsent(err, "A policy called %s already exists. Duplicate names are not allowed.",
 		p.Name); err != nil {
 		return nil, err
 	}
-	if err := c.RequireBelow(r, scope, maxPolicies, "The account", "policies"); err != nil {
+	if err := r.RequireBelow(scope, maxPolicies, "The account", "policies"); err != nil {
 		return nil, err
 	}
 	if p.ID, err = auth.NewUniqueID(rand.Reader, "ANPA"); err != nil {
@@ -149,7 +144,8 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 
 // policyAnswer builds the response that carries a managed policy.
 func policyAnswer(r *gate.Request, p *kms.ManagedPolicy) *kms.PolicyAnswer {
-	return &kms.PolicyAnswer{Policy: policyEntry(r, p, policyUsages(r))}
+	uses := policyUsages(r.View.Peek("the counts of a policy's uses are only shown"), p.Account)
+	return &kms.PolicyAnswer{Policy: policyEntry(r, p, uses)}
 }
 
 func policyEntry(r *gate.Request, p *kms.ManagedPolicy, attachments map[string]policyUsage) kms.PolicyEntry {
@@ -200,28 +196,24 @@ func listManagedPolicies(r *gate.Request, q *kms.ListRequest) (any, error) {
 	}
 	shown, next := paging.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.ReadLimit),
 		func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
-	attachments := policyUsages(r)
+	attachments := policyUsages(r.View, r.Scope.Account)
 	return &kms.ListPoliciesAnswer{NextMarker: next,
 		Policies: paging.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
 }
 
-// deletePolicy deletes a policy that no identity uses. The transaction fails if any identity of the account changes
-// concurrently, because that change might attach the policy.
+// deletePolicy deletes a policy that no identity uses.
 func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
 	p, err := authorizePolicy(r, q.PolicyARN)
 	if err != nil {
 		return nil, err
 	}
 	switch {
-	case policyUsages(r)[q.PolicyARN] != policyUsage{}:
+	case policyUsages(r.View, r.Scope.Account)[q.PolicyARN] != policyUsage{}:
 		return nil, kms.Errorf(kms.CodeDeleteConflict, "Cannot delete a policy attached to entities.")
 	case len(p.Versions) > 1:
 		return nil, kms.Errorf(kms.CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
 	}
-	c := &gate.Change{Event: "managed_policy.deleted", Guards: []fsm.Guard{p.Guard()}, Answer: &kms.Empty{}}
-	for _, s := range []*identityType{user, group, role} {
-		c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(r.View.IDs().IdentitiesOf(p.Account, s.kind)))
-	}
+	c := &gate.Change{Event: "managed_policy.deleted", Answer: &kms.Empty{}}
 	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindManagedPolicy, ID: p.Record}, &p.ManagedPolicy)
 }
 
@@ -236,7 +228,7 @@ func editPolicy(r *gate.Request, arn, event string, edit func(*gate.Change, *kms
 	if err != nil {
 		return nil, err
 	}
-	c, p := &gate.Change{Event: event, Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}, old.ManagedPolicy
+	c, p := &gate.Change{Event: event, Answer: &kms.Empty{}}, old.ManagedPolicy
 	p.Versions = slices.Clone(p.Versions)
 	if err := edit(c, &p); err != nil {
 		return nil, err
@@ -348,7 +340,7 @@ func deleteVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, 
 func attachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.AttachPolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_attached", func(c *gate.Change, i *kms.Identity) error {
-			if err := requirePolicyExists(r, c, q.PolicyARN); err != nil {
+			if err := requirePolicyExists(r, q.PolicyARN); err != nil {
 				return err
 			}
 			if !slices.Contains(i.Attached, q.PolicyARN) {
@@ -466,7 +458,7 @@ func putBoundary(s *identityType) func(*gate.Request, *kms.PutBoundaryRequest) (
 	return func(r *gate.Request, q *kms.PutBoundaryRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".boundary_put", func(c *gate.Change, i *kms.Identity) error {
 			i.Boundary = q.PermissionsBoundary
-			return requirePolicyExists(r, c, q.PermissionsBoundary)
+			return requirePolicyExists(r, q.PermissionsBoundary)
 		})
 	}
 }

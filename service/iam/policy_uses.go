@@ -12,10 +12,10 @@ type policyUsage struct{ attached, asBoundary int }
 
 // forEachPolicyUse calls the given function once for each pair of an identity of the account and a managed policy that
 // it uses. The policy is attached to the identity, is its permissions boundary, or both.
-func forEachPolicyUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, arn string, attached,
-	bounds bool)) {
+func forEachPolicyUse(v *catalog.View, account string,
+	found func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool)) {
 	for _, s := range []*identityType{user, group, role} {
-		for _, i := range r.View.Identities(r.Scope.Account, s.kind, "", int(s.maxPerAccount)) {
+		for _, i := range v.Identities(account, s.kind, "", int(s.maxPerAccount)) {
 			bounded := i.Boundary == ""
 			for _, arn := range i.Attached {
 				found(s, i, arn, true, arn == i.Boundary)
@@ -29,9 +29,9 @@ func forEachPolicyUse(r *gate.Request, found func(s *identityType, i *catalog.Id
 }
 
 // policyUsages returns the usage counts of the account's managed policies, by ARN.
-func policyUsages(r *gate.Request) map[string]policyUsage {
+func policyUsages(v *catalog.View, account string) map[string]policyUsage {
 	all := map[string]policyUsage{}
-	forEachPolicyUse(r, func(_ *identityType, _ *catalog.Identity, arn string, attached, bounds bool) {
+	forEachPolicyUse(v, account, func(_ *identityType, _ *catalog.Identity, arn string, attached, bounds bool) {
 		n := all[arn]
 		if attached {
 			n.attached++
@@ -51,7 +51,8 @@ func listPolicyEntities(r *gate.Request, q *kms.PolicyRequest) (any, error) {
 	}
 	answer := &kms.ListEntitiesForPolicyAnswer{Users: []kms.PolicyEntity{}, Groups: []kms.PolicyEntity{}, Roles: []kms.PolicyEntity{}}
 	into := map[*identityType]*[]kms.PolicyEntity{user: &answer.Users, group: &answer.Groups, role: &answer.Roles}
-	forEachPolicyUse(r, func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool) {
+	account := r.Scope.Account
+	forEachPolicyUse(r.View, account, func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool) {
 		if arn == q.PolicyARN {
 			*into[s] = append(*into[s], kms.PolicyEntity{Name: i.Name, ID: i.ID, Path: i.Path, Attached: attached, Bounds: bounds})
 		}

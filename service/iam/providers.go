@@ -127,10 +127,10 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	ref, scope := ids.Provider(p.Account, p.Type, p.Name), ids.ProvidersOf(p.Account)
 	c := &gate.Change{Event: "provider.created"}
 	_, err := r.View.Provider(p.Account, p.Type, p.Name)
-	if err := c.RequireAbsent(err, ref, "The %s %s exists already.", p.Type, p.Name); err != nil {
+	if err := gate.RequireAbsent(err, "The %s %s exists already.", p.Type, p.Name); err != nil {
 		return nil, err
 	}
-	if err := c.RequireBelow(r, scope, maxProviders, "The account", "identity providers"); err != nil {
+	if err := r.RequireBelow(scope, maxProviders, "The account", "identity providers"); err != nil {
 		return nil, err
 	}
 	c.Answer = providerAnswer(r, p)
@@ -173,7 +173,7 @@ func deleteProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (*gat
 		if err != nil {
 			return nil, err
 		}
-		c := &gate.Change{Event: "provider.deleted", Guards: []fsm.Guard{p.Guard()}, Answer: &kms.Empty{}}
+		c := &gate.Change{Event: "provider.deleted", Answer: &kms.Empty{}}
 		last := p.Provider
 		last.ClientSecret = nil // The tombstone keeps this body.
 		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindProvider, ID: p.Record}, &last)
@@ -276,7 +276,7 @@ func editProvider(r *gate.Request, kind, given string, edit func(*kms.Provider) 
 	if err := edit(&p); err != nil {
 		return nil, err
 	}
-	c := &gate.Change{Event: "provider.changed", Guards: []fsm.Guard{old.Guard()}, Answer: providerAnswer(r, &p)}
+	c := &gate.Change{Event: "provider.changed", Answer: providerAnswer(r, &p)}
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindProvider, ID: old.Record}, &p, r.View.IDs().ProvidersOf(p.Account))
 }
 

@@ -33,9 +33,9 @@ func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares 
 }
 
 // replaceRootKeys returns the change that replaces the root's access keys. It verifies that shares are current key
-// shares of the cluster. The change fails if the key shares are replaced before it commits.
+// shares of the cluster.
 func replaceRootKeys(r *gate.Request, account string, shares []string, id string, sec secret.Bytes) (*gate.Change, error) {
-	config, guard, err := r.View.SealConfig()
+	config, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +48,7 @@ func replaceRootKeys(r *gate.Request, account string, shares []string, id string
 	}
 	ids := r.View.IDs()
 	scope := ids.CredentialsOf(root.Account, root.ID)
-	c := &gate.Change{Event: "access_key.recovered", Guards: []fsm.Guard{guard, root.Guard()},
-		ScopeGuards: []fsm.ScopeGuard{r.View.Unchanged(scope)}}
+	c := &gate.Change{Event: "access_key.recovered"}
 	for _, old := range r.View.Credentials(root.Account, root.ID) {
 		if err := dropAccessKey(r, c, old); err != nil {
 			return nil, err
@@ -63,7 +62,6 @@ func dropAccessKey(r *gate.Request, c *gate.Change, old *catalog.Credential) err
 	body := old.Credential
 	body.Secret = nil
 	use := r.View.IDs().AccessKeyUsage(old.Account, old.AccessKeyID)
-	c.Guard(old.Guard(), r.View.Guard(use))
 	if r.View.Has(use) {
 		if err := c.Delete(r, use, catalog.AccessKeyUse{}.Usage(old)); err != nil {
 			return err

@@ -37,7 +37,7 @@ func revokeOwnSession(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 		return nil, kms.Errorf(kms.CodeLimitExceeded, "the token was not revoked: too many revoked sessions like it "+
 			"have not expired yet; %s", remedy)
 	}
-	c := &gate.Change{Event: "session.revoked", Guards: []fsm.Guard{r.View.Guard(ref)}, Answer: &kms.Empty{}}
+	c := &gate.Change{Event: "session.revoked", Answer: &kms.Empty{}}
 	return c, c.Put(r, ref, &kms.Revocations{Schema: 1, Entries: list})
 }
 
@@ -80,13 +80,13 @@ func (s *Sweeper) Sweep(ctx context.Context, g *gate.Gate) error {
 // planSweep returns the change that deletes the next expired lists, or nil if there are none, and the id of the last.
 func planSweep(r *gate.Request, from fsm.ID, now int64) (c *gate.Change, last fsm.ID, err error) {
 	c = &gate.Change{Event: "session.revocations_expired"}
-	r.View.State().Ascend(fsm.KindRevocations, from, func(id fsm.ID, record fsm.Record) bool {
+	all := r.View.Peek("a list that stays is left to the next sweep")
+	all.State().Ascend(fsm.KindRevocations, from, func(id fsm.ID, record fsm.Record) bool {
 		ref := fsm.Ref{Kind: fsm.KindRevocations, ID: id}
-		list, unreadable := r.View.Revoked(ref)
+		list, unreadable := all.Revoked(ref)
 		// A list that cannot be decrypted ends every session that it might hold, until all of those have expired.
 		outlived := now-record.Stamp > 2*maxUserSessionSeconds*1000
 		if unreadable == nil && len(list.Unexpired(now)) == 0 || unreadable != nil && outlived {
-			c.Guard(r.View.Guard(ref))
 			last, err = id, c.Delete(r, ref, &kms.Revocations{Schema: 1})
 		}
 		return err == nil && len(c.Writes) < sweepBatch

@@ -304,7 +304,7 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 			return nil, kms.Errorf(kms.CodeNoLease, "The session would outlast the lease of a node that was cut off.").
 				RetryIn(time.Second)
 		}
-		if level.Taken(r.View.State(), level.Sites) {
+		if r.View.Taken(level.Sites) {
 			s.NotAfter = leaseEnd
 		}
 	}

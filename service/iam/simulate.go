@@ -116,7 +116,7 @@ func simulateDecision(r *gate.Request, p *auth.Principal, arn, action string, k 
 	q := auth.Query{Principal: p, Operation: op, Action: op.Action, Resource: resource, ResourceAccount: p.Account}
 	if k != nil {
 		f.Owner, q.ResourceAccount = k.Scope.Account, k.Scope.Account
-		q.Key, q.Policy, q.PolicyRef = true, k.Policy.Document.Policy(), k.Policy.Ref()
+		q.Key, q.Policy = true, k.Policy.Document.Policy()
 	} else if parts := strings.SplitN(resource, ":", 6); len(parts) == 6 && parts[4] != "" {
 		q.ResourceAccount = parts[4]
 	}

@@ -54,7 +54,6 @@ func planAccessKeyUse(r *gate.Request, ids []string) (*gate.Change, error) {
 			continue
 		}
 		ref := r.View.IDs().AccessKeyUsage(k.Account, id)
-		c.Guard(k.Guard(), r.View.Guard(ref))
 		if err := c.Put(r, ref, last.Usage(k)); err != nil {
 			return nil, err
 		}

@@ -99,7 +99,7 @@ func addUserToGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, e
 	if err != nil {
 		return nil, err
 	}
-	return setGroups(r, g, q.UserName, "user.joined_group", func(i *kms.Identity) error {
+	return setGroups(r, q.UserName, "user.joined_group", func(i *kms.Identity) error {
 		if slices.Contains(i.Groups, g.Name) {
 			return nil
 		}
@@ -117,7 +117,7 @@ func removeUserFromGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Chan
 	if err != nil {
 		return nil, err
 	}
-	return setGroups(r, g, q.UserName, "user.left_group", func(i *kms.Identity) error {
+	return setGroups(r, q.UserName, "user.left_group", func(i *kms.Identity) error {
 		if !slices.Contains(i.Groups, g.Name) {
 			return kms.Errorf(kms.CodeNotFound, "The user %s is not in the group %s.", i.Name, g.Name)
 		}
@@ -127,13 +127,12 @@ func removeUserFromGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Chan
 }
 
 // setGroups edits a user's list of groups. The request must already have been authorized against the group.
-func setGroups(r *gate.Request, group *catalog.Identity, name, event string, edit func(*kms.Identity) error) (*gate.Change, error) {
+func setGroups(r *gate.Request, name, event string, edit func(*kms.Identity) error) (*gate.Change, error) {
 	old, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeUser, name))
 	if err != nil {
 		return nil, gate.NotFound(err, "The user with name %s cannot be found.", kms.Printable(name))
 	}
-	return editAuthorizedIdentity(r, old, event, func(c *gate.Change, i *kms.Identity) error {
-		c.Guard(group.Guard())
+	return editAuthorizedIdentity(r, old, event, func(_ *gate.Change, i *kms.Identity) error {
 		return edit(i)
 	})
 }

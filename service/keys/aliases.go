@@ -11,7 +11,6 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -74,18 +73,15 @@ func writeNewAlias(r *gate.Request, c *gate.Change, name string, k *catalog.Key)
 	if path, _ := kms.SplitMountedAlias(name); path != kms.TransitMount {
 		m, err := r.View.Mount(r.Scope, path)
 		if errors.Is(err, catalog.ErrNotFound) || err == nil && m.Type != kms.MountTransit {
-			err = cmp.Or[error](r.RequireFresh(), kms.Errorf(kms.CodeInvalidAliasName,
-				"The alias needs a transit mount at %s: see 'lockstep mount enable'.", path))
+			err = kms.Errorf(kms.CodeInvalidAliasName,
+				"The alias needs a transit mount at %s: see 'lockstep mount enable'.", path)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if level.Taken(r.View.State(), level.Mounts) { // Earlier releases do not know the guarded record.
-			c.Guard(r.View.Guard(r.View.IDs().Mount(m.Account, path)))
-		}
 	}
 	_, err := r.View.Alias(r.Scope, name)
-	if err := c.RequireAbsent(err, r.View.IDs().Alias(r.Scope, name), "An alias with the name %s already exists",
+	if err := gate.RequireAbsent(err, "An alias with the name %s already exists",
 		arn); err != nil {
 		return nil, err
 	}
@@ -122,12 +118,11 @@ func aliasNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name str
 
 // resolveAliasName returns the name of the alias that a request refers to, after checking that the caller may change
 // it. A REST path can mean either the given name or r.Call.FallbackAlias. In that case the alias that exists is chosen,
-// and the request is rejected if both exist. The returned guards fail the transaction if the other alias is created
-// concurrently.
-func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error) {
+// and the request is rejected if both exist.
+func resolveAliasName(r *gate.Request, name string) (string, error) {
 	other := r.Call.FallbackAlias
 	if other == "" {
-		return name, nil, r.AllowAlias(name)
+		return name, r.AllowAlias(name)
 	}
 	exists := func(name string) bool {
 		_, err := r.View.Alias(r.Scope, name)
@@ -136,7 +131,7 @@ func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error)
 	if !exists(name) {
 		name, other = other, name
 		if err := kms.ValidateAliasName(name); err != nil {
-			return "", nil, err
+			return "", err
 		}
 	}
 	err := r.AllowAlias(name)
@@ -145,11 +140,11 @@ func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error)
 		err = kms.Errorf(kms.CodeValidation, "There are both %s and %s, and the path can mean either. It ends in %s for the first and in %s for the second.",
 			r.Call.FallbackAlias, long, url.PathEscape(short), url.PathEscape(long))
 	}
-	return name, []fsm.Guard{catalog.Absent(r.View.IDs().Alias(r.Scope, other))}, err
+	return name, err
 }
 
 func updateAlias(r *gate.Request, q *kms.UpdateAliasRequest) (*gate.Change, error) {
-	name, others, err := resolveAliasName(r, q.AliasName)
+	name, err := resolveAliasName(r, q.AliasName)
 	if err != nil {
 		return nil, err
 	}
@@ -157,8 +152,7 @@ func updateAlias(r *gate.Request, q *kms.UpdateAliasRequest) (*gate.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	c.Guard(others...)
-	old, err := findAlias(r, c, name)
+	old, err := findAlias(r, name)
 	if err != nil {
 		return nil, err
 	}
@@ -191,23 +185,20 @@ func checkSameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error
 	return nil
 }
 
-// findAlias returns an alias, and makes c fail if the alias or its target key changes concurrently. If the target key
-// still exists, findAlias also checks that the caller may perform the operation on that key.
-func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, error) {
+// findAlias returns an alias. If the target key still exists, it also checks that the caller may perform the operation
+// on that key.
+func findAlias(r *gate.Request, name string) (*catalog.Alias, error) {
 	arn := noteAliasResource(r, name)
 	old, err := r.View.Alias(r.Scope, name)
 	if err != nil {
 		return nil, gate.NotFound(err, "Alias %s is not found.", arn)
 	}
-	c.Guard(old.Guard())
 	from, err := r.View.Key(r.Scope, old.Target)
 	switch {
 	case err == nil:
-		c.Guard(from.Guard())
 		r.NoteResource(from.ARN, gate.TypeKey)
 		err = r.AllowKey(from, r.Op.Action, name, nil)
 	case errors.Is(err, catalog.ErrNotFound):
-		c.Guard(catalog.Absent(r.View.IDs().Key(r.Scope, old.KeyID)))
 		err = nil
 	}
 	return old, err
@@ -226,7 +217,7 @@ func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Ke
 	ids := r.View.IDs()
 	scope := ids.AliasesOf(k.Scope, k.ID)
 	if isNew {
-		if err := c.RequireBelow(r, scope, gate.MaxAliasesOfKey, "The key "+k.ARN, "aliases"); err != nil {
+		if err := r.RequireBelow(scope, gate.MaxAliasesOfKey, "The key "+k.ARN, "aliases"); err != nil {
 			return nil, err
 		}
 	}
@@ -246,13 +237,12 @@ func replayedAlias(r *gate.Request, rs *gate.Records) (*kms.Alias, error) {
 }
 
 func deleteAlias(r *gate.Request, q *kms.DeleteAliasRequest) (*gate.Change, error) {
-	name, others, err := resolveAliasName(r, q.AliasName)
+	name, err := resolveAliasName(r, q.AliasName)
 	if err != nil {
 		return nil, err
 	}
 	c := &gate.Change{Event: "alias.deleted", Answer: &kms.Empty{}}
-	c.Guard(others...)
-	old, err := findAlias(r, c, name)
+	old, err := findAlias(r, name)
 	if err != nil {
 		return nil, err
 	}

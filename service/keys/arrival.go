@@ -48,21 +48,32 @@ func (s survey) hasArrived(excused bool) bool {
 }
 
 // askSites asks which sites have all of r's view. It stops waiting when enough of them have; 0 means all.
-func askSites(r *gate.Request, enough int, wait time.Duration) (s survey, err error) {
+func askSites(r *gate.Request, enough int, wait time.Duration) ([]gate.Arrival, error) {
+	return r.Sites().Arrivals(r.Ctx, r.View.Index(), enough, wait)
+}
+
+// arrivedMaterials returns the ids of k's waiting versions that may be used, by the settings in r's view.
+func arrivedMaterials(r *gate.Request, k *catalog.Key, sites []gate.Arrival) (ids []string, err error) {
 	value := kms.Settings[kms.SettingSiteAwayAfter].Default
 	if set, err := r.View.Setting(kms.SettingSiteAwayAfter); err == nil {
 		value = set.Value
 	} else if !errors.Is(err, catalog.ErrNotFound) {
 		value = kms.MaxSiteBound.String() // An unreadable setting may have had any value.
 	}
+	s := survey{sites: sites}
 	if s.awayAfter, err = time.ParseDuration(value); err != nil {
-		return s, err
+		return nil, err
 	}
 	if r.NeedsTwoSites() {
 		s.needed = 2
 	}
-	s.sites, err = r.Sites().Arrivals(r.Ctx, r.View.Index(), enough, wait)
-	return s, err
+	for i, m := range k.Materials {
+		// A key's first version has no older one to stand in for it, so it waits only for acknowledge_sites.
+		if m.Waits() && s.hasArrived(i == 0 || s.waitedOut(r, m)) {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids, nil
 }
 
 // waitedOut reports whether m has waited for site_away_after. A site that still lacks it has been away that long. This
@@ -90,13 +101,13 @@ func ActivateArrived(ctx context.Context, g *gate.Gate) error {
 		return err
 	}
 	defer r.Release()
-	s, err := askSites(r, 0, leaderWait)
+	sites, err := askSites(r, 0, leaderWait)
 	if err != nil {
 		return err
 	}
 	var first error
 	for k := range r.View.Waiting() {
-		err := cmp.Or(ctx.Err(), r.CheckSealing(), activate(r, k, s))
+		err := cmp.Or(ctx.Err(), r.CheckSealing(), activate(r, k, sites))
 		if ctx.Err() != nil || affectsAllKeys(err) {
 			return err
 		}
@@ -105,30 +116,25 @@ func ActivateArrived(ctx context.Context, g *gate.Gate) error {
 	return first
 }
 
-// activate puts the waiting versions of k to use that have arrived. k must be no newer than the view that s is about.
-func activate(r *gate.Request, k *catalog.Key, s survey) error {
-	var arrived []string
-	for i, m := range k.Materials {
-		// A key's first version has no older one to stand in for it, so it waits only for acknowledge_sites.
-		if m.Waits() && s.hasArrived(i == 0 || s.waitedOut(r, m)) {
-			arrived = append(arrived, m.ID)
-		}
-	}
-	if len(arrived) == 0 {
-		return nil
-	}
-	if err := r.CheckAudit(); err != nil {
-		return err
-	}
+// activate puts the waiting versions of k to use that have arrived. k must be no newer than the view that the sites
+// were asked about.
+func activate(r *gate.Request, k *catalog.Key, sites []gate.Arrival) error {
 	var activated []kms.Material
 	done, err := r.Commit(r.Ctx, func() (c *gate.Change, err error) {
+		arrived, err := arrivedMaterials(r, k, sites)
+		if err != nil || len(arrived) == 0 {
+			return nil, err
+		}
+		if err := r.CheckAudit(); err != nil {
+			return nil, err
+		}
 		c, activated, err = planActivation(r, k, arrived)
 		return c, err
 	})
 	if !done && kms.CodeOf(err) != kms.CodeOutcomeUnknown { // What may have happened is audited too.
 		return err
 	}
-	outcome, lacking := err, strings.Join(gate.Lacking(s.sites), ",")
+	outcome, lacking := err, strings.Join(gate.Lacking(sites), ",")
 	for _, m := range activated {
 		details := append(audit.Texts("keyMaterialId", m.ID), audit.Int("keyVersion", int64(m.Version)))
 		if lacking != "" && m.ID != k.Materials[0].ID {
@@ -157,8 +163,7 @@ func planActivation(r *gate.Request, was *catalog.Key, ids []string) (*gate.Chan
 		return nil, nil, nil
 	}
 	c := &gate.Change{Event: "key.material_activated"}
-	c.Guard(k.Guard())
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -184,11 +189,11 @@ func activateNow(r *gate.Request, k *catalog.Key) *catalog.Key {
 		enough = 2
 	}
 	err := r.Aside(func(b *gate.Request) error {
-		s, err := askSites(b, enough, callerWait)
+		sites, err := askSites(b, enough, callerWait)
 		if err != nil {
 			return err
 		}
-		return activate(b, k, s)
+		return activate(b, k, sites)
 	})
 	if err != nil {
 		r.Logger.DebugContext(r.Ctx, "a key version is left for the leader to activate", "key", k.ARN, "error", err)

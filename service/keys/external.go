@@ -3,7 +3,6 @@ package keys
 import (
 	"cmp"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -31,12 +30,9 @@ func checkKeyStoreFields(q *kms.CreateKeyRequest) error {
 	return validate.Named("XksKey").CheckText("xksKeyId", q.XksKeyID)
 }
 
-// claimExternalKey checks that a new key can use the external key, and lets c fail if that changes in the cluster.
-func claimExternalKey(r *gate.Request, c *gate.Change, key kms.ExternalKey) error {
-	if err := r.RequireFresh(); err != nil { // No guard takes back a call to the proxy.
-		return err
-	}
-	s, err := openStore(r, c, key.Store)
+// checkExternalKey checks that a new key can use the external key.
+func checkExternalKey(r *gate.Request, key kms.ExternalKey) error {
+	s, err := openStore(r, key.Store)
 	if err != nil {
 		return err
 	}
@@ -48,7 +44,6 @@ func claimExternalKey(r *gate.Request, c *gate.Change, key kms.ExternalKey) erro
 	if r.View.Members(users) > 0 {
 		return kms.Errorf(kms.CodeXksKeyInUse, "Another key in %s uses the external key %s.", s.ID, key.ID)
 	}
-	c.ScopeGuards = append(c.ScopeGuards, fsm.ScopeGuard{Scope: users, Below: 1})
 	err = r.CallProxy(s, func(proxy *keystore.Client, call keystore.Call) error {
 		call.KeyID = key.ID
 		return proxy.CheckKey(call)

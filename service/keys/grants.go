@@ -161,12 +161,10 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 		return nil, err
 	} else if body != nil {
 		g = body // A grant with this name and these parameters already exists.
-		c.Guard(r.View.Guard(ref))
 	} else {
-		if err := c.RequireBelow(r, scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
+		if err := r.RequireBelow(scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
 			return nil, err
 		}
-		c.Guard(catalog.Absent(ref))
 	}
 	if q.DryRun {
 		return nil, gate.ErrDryRun()
@@ -343,15 +341,15 @@ func revokeGrant(r *gate.Request, q *kms.RevokeGrantRequest) (*gate.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	return deleteGrant(r, "grant.revoked", k, g, q.DryRun)
+	return deleteGrant(r, "grant.revoked", g, q.DryRun)
 }
 
 // deleteGrant deletes a grant of the request's key.
-func deleteGrant(r *gate.Request, event string, k *catalog.Key, g *catalog.Grant, dryRun bool) (*gate.Change, error) {
+func deleteGrant(r *gate.Request, event string, g *catalog.Grant, dryRun bool) (*gate.Change, error) {
 	if dryRun {
 		return nil, gate.ErrDryRun()
 	}
-	c := &gate.Change{Event: event, Guards: append(guardKey(r, k, r.Key), g.Guard()), Answer: &kms.Empty{}}
+	c := &gate.Change{Event: event, Answer: &kms.Empty{}}
 	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}, &g.Grant)
 }
 
@@ -428,7 +426,7 @@ func retire(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
 	if err := r.AllowRetire(k, g); err != nil {
 		return nil, err
 	}
-	return deleteGrant(r, "grant.retired", k, g, q.DryRun)
+	return deleteGrant(r, "grant.retired", g, q.DryRun)
 }
 
 // isNarrowerGrant reports whether the requested grant allows nothing beyond its parent grant. The parent must allow

@@ -48,7 +48,7 @@ func (w waitPeriod) isOver(r *gate.Request) bool {
 // time that the cluster has recorded. The period then counts from the recorded time, so that slow clocks do not shorten
 // it. If the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
 func waitPeriodEnd(r *gate.Request, days int32) int64 {
-	return max(r.LogNow(), cmp.Or(r.View.State().Clock().Seen, r.View.LogTime())) + int64(days)*dayMillis
+	return max(r.LogNow(), cmp.Or(r.View.Clock().Seen, r.View.LogTime())) + int64(days)*dayMillis
 }
 
 // HeldDeletions returns the destructions of keys and of imported material that need an operator's approval at the given
@@ -84,20 +84,19 @@ func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremon
 	return all
 }
 
-// guardMaterial checks that k still has all its material, so that its deletion can be canceled. It returns an error if
-// the scheduler has already destroyed some of the material. If not, it makes c fail if material is destroyed
-// concurrently.
-func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+// checkMaterialLeft returns an error if the scheduler has already destroyed some of k's material, so that its deletion
+// cannot be canceled.
+func checkMaterialLeft(r *gate.Request, k *catalog.Key) error {
 	if !k.Destroying {
-		return nil // Destruction starts by writing the key's record, which already makes c fail.
+		return nil
 	}
-	ids := r.View.IDs()
-	gone := func(m kms.Material) bool { return !m.Missing && !r.View.Has(ids.Material(m.ID)) }
-	if slices.ContainsFunc(k.AllMaterials(), gone) {
-		return kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: some of its key material is gone.", k.ARN)
-	}
-	if live := liveMaterials(r, k); len(live) > 0 {
-		c.Guard(r.View.Guard(ids.Material(live[0].ID))) // The scheduler destroys live[0] first.
+	view := r.View
+	for _, m := range k.AllMaterials() {
+		if view.Has(view.IDs().Material(m.ID)) {
+			view = view.Peek("the scheduler destroys the first material before the others")
+		} else if !m.Missing {
+			return kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: some of its key material is gone.", k.ARN)
+		}
 	}
 	return nil
 }

@@ -335,7 +335,7 @@ func addNewMaterial(k *kms.Key, m kms.Material) {
 // addMaterialToOtherRegions adds an entry for the new material m to the counterparts of multi-Region key k in the other
 // regions. Each entry is marked as missing until the material is imported in that region too.
 func addMaterialToOtherRegions(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) error {
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return err
 	}
@@ -414,7 +414,7 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	if at < 0 && merged < 0 && !announced {
 		return kms.Errorf(kms.CodeNotFound, "%s has no key material %s.", k.ARN, id)
 	}
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return err
 	}

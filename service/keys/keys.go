@@ -265,7 +265,7 @@ func createKeyWith(r *gate.Request, q *kms.CreateKeyRequest, transit *kms.Transi
 	c := &gate.Change{Event: "key.created"}
 	if k.Origin == kms.OriginExternalKeyStore {
 		k.External = &kms.ExternalKey{Store: q.CustomKeyStoreID, ID: q.XksKeyID}
-		if err := claimExternalKey(r, c, *k.External); err != nil {
+		if err := checkExternalKey(r, *k.External); err != nil {
 			return nil, err
 		}
 	}
@@ -338,7 +338,7 @@ func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
 	if k.Managed != SecretsAlias { // Other managed keys, which nobody can delete, may have filled the account.
-		if err := c.RequireBelow(r, keys, r.MaxKeys(), "The account", "keys"); err != nil {
+		if err := r.RequireBelow(keys, r.MaxKeys(), "The account", "keys"); err != nil {
 			return err
 		}
 	}
@@ -429,8 +429,7 @@ func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
 }
 
 // beginKeyChange finds the request's key, authorizes the operation, and checks that the key's state allows it. It
-// returns the key and an empty change. The change fails if the key, or the alias that named it, is modified
-// concurrently. beginKeyChange rejects managed keys (alias/aws/NAME), which no caller may change.
+// returns the key and an empty change. It rejects managed keys (alias/aws/NAME), which no caller may change.
 func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
@@ -443,7 +442,7 @@ func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, 
 	if err := kms.CheckState(r.Op.States, k.State, k.ARN); err != nil {
 		return nil, nil, err
 	}
-	return k, &gate.Change{Event: event, Guards: guardKey(r, k, r.Key)}, nil
+	return k, &gate.Change{Event: event}, nil
 }
 
 // finishKeyChange writes the modified key. The response defaults to the key's metadata.
@@ -466,18 +465,6 @@ func setState(to kms.KeyState, event string) func(*gate.Request, *kms.KeyRequest
 		changed.State = to
 		return finishKeyChange(r, c, &changed)
 	}
-}
-
-// guardKey returns the preconditions that make a transaction fail if key k is modified concurrently. If ref names the
-// key by an alias, they cover that alias too.
-func guardKey(r *gate.Request, k *catalog.Key, ref kms.KeyRef) []fsm.Guard {
-	guards := []fsm.Guard{k.Guard()}
-	if ref.Alias != "" {
-		if alias, err := r.View.Alias(k.Scope, ref.Alias); err == nil {
-			guards = append(guards, alias.Guard())
-		}
-	}
-	return guards
 }
 
 func updateDescription(r *gate.Request, q *kms.UpdateKeyDescriptionRequest) (*gate.Change, error) {
@@ -503,7 +490,7 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	if err != nil {
 		return nil, err
 	}
-	if err := checkNoSecrets(r, c, k); err != nil {
+	if err := checkNoSecrets(r, k); err != nil {
 		return nil, err
 	}
 	window := gate.OrElse(q.PendingWindowInDays, defaultWindowDays)
@@ -527,13 +514,12 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 // checkNoSecrets rejects the deletion of a key under which secrets are encrypted. Normally, failing requests during the
 // waiting period reveal that a key is still needed. But a secret might go unread for that whole period. A database, for
 // example, reads its secret only at startup.
-func checkNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+func checkNoSecrets(r *gate.Request, k *catalog.Key) error {
 	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)
 	if r.View.Members(values) > 0 {
 		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; 'lockstep secret list --key %s' names them. "+
 			"Disabling the key stops their use and loses nothing.", k.ARN, k.ID)
 	}
-	c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(values))
 	return nil
 }
 
@@ -568,7 +554,7 @@ func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := guardMaterial(r, c, k); err != nil {
+	if err := checkMaterialLeft(r, k); err != nil {
 		return nil, err
 	}
 	changed := k.Key

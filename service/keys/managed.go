@@ -71,12 +71,11 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 	managed := ids.ManagedAliasesOf(k.Scope)
 	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k)}
 	if alias != SecretsAlias {
-		err := c.RequireBelow(r, managed, maxManagedKeys, "The account", "managed keys in this region")
+		err := r.RequireBelow(managed, maxManagedKeys, "The account", "managed keys in this region")
 		if err != nil {
 			return nil, err
 		}
 	}
-	c.Guard(catalog.Absent(ids.Alias(k.Scope, alias)))
 	if r.DryRun {
 		return nil, gate.ErrDryRun()
 	}

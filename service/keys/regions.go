@@ -54,9 +54,8 @@ func multiRegion(r *gate.Request, k *kms.Key) *kms.MultiRegionConfiguration {
 	return m
 }
 
-// keysInOtherRegions returns a multi-Region key's counterparts in the other regions. If c is not nil, it also makes c
-// fail if one of them is modified concurrently.
-func keysInOtherRegions(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, error) {
+// keysInOtherRegions returns a multi-Region key's counterparts in the other regions.
+func keysInOtherRegions(r *gate.Request, k *catalog.Key) ([]*catalog.Key, error) {
 	if k.MultiRegion == nil {
 		return nil, nil
 	}
@@ -70,9 +69,6 @@ func keysInOtherRegions(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*cat
 			return nil, gate.NotFound(err, "The key of region %s is not there.", region)
 		}
 		all = append(all, other)
-		if c != nil {
-			c.Guard(other.Guard())
-		}
 	}
 	return all, nil
 }
@@ -116,7 +112,7 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	if err := r.AllowIn(s.Region, "kms:CreateKey"); err != nil {
 		return nil, err
 	}
-	if slices.Contains(k.MultiRegion.Regions, q.ReplicaRegion) {
+	if slices.Contains(k.MultiRegion.Regions, q.ReplicaRegion) || r.View.Has(r.View.IDs().Key(s, k.ID)) {
 		return nil, kms.Errorf(kms.CodeAlreadyExists, "The region %s has a key %s already.", q.ReplicaRegion, k.ID)
 	}
 	if len(k.MultiRegion.Regions) >= maxKeyRegions {
@@ -145,7 +141,6 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	slices.Sort(regions)
 	together := &kms.MultiRegion{Primary: k.Scope.Region, Regions: regions}
 	replica.MultiRegion = together
-	c.Guard(catalog.Absent(r.View.IDs().Key(s, k.ID)))
 	if err := allowTagNewKey(r, &replica, q.Tags); err != nil {
 		return nil, err
 	}
@@ -172,7 +167,7 @@ func markNotImported(m *kms.Material) { m.Missing, m.Expires = true, 0 }
 
 // writeMultiRegion stores a new multi-Region configuration in k and in all of k's existing counterparts.
 func writeMultiRegion(r *gate.Request, c *gate.Change, k *catalog.Key, together *kms.MultiRegion) error {
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return err
 	}
@@ -213,7 +208,7 @@ func updatePrimaryRegion(r *gate.Request, q *kms.UpdatePrimaryRegionRequest) (*g
 	if q.PrimaryRegion == k.Scope.Region || !slices.Contains(k.MultiRegion.Regions, q.PrimaryRegion) {
 		return nil, kms.Errorf(kms.CodeUnsupported, "%s has no replica key in region %s.", k.ARN, q.PrimaryRegion)
 	}
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return nil, err
 	}

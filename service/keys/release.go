@@ -83,7 +83,7 @@ func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 		a.List = hex.EncodeToString(list.Sum(nil)[:16])
 	}
 	if ahead := r.View.LogTime() - now; ahead > fsm.TimeAhead {
-		a.AheadSeconds, a.SetBack = ahead/1000, level.Taken(r.View.State(), level.SeenTime)
+		a.AheadSeconds, a.SetBack = ahead/1000, r.View.Taken(level.SeenTime)
 	}
 	return a
 }
@@ -91,7 +91,6 @@ func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 // planRelease returns the change that releases the held deletions that the response describes. It returns nil if there
 // is nothing to write.
 func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
-	restored, _ := v.Revision(fsm.KindRestore, fsm.SwitchID)
 	c := &gate.Change{Event: "hold.released"}
 	mark := func(id fsm.ID) {
 		c.Writes = append(c.Writes,
@@ -100,7 +99,6 @@ func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change
 	if v.Held() {
 		c.Event = "restore.released"
 		mark(fsm.ReleasedID)
-		c.Guard(fsm.Guard{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: restored})
 	} else if a.Held > 0 && v.Clock().Seen == 0 {
 		// The cluster stores no fsm.Clock yet. The timestamp of the ReleasedID record then stands in for Clock.Agreed:
 		// the operator has approved everything that was due up to that time.
@@ -110,9 +108,8 @@ func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change
 		mark(fsm.SetBackID)
 	}
 	if clock := v.Clock(); clock.Seen > 0 {
-		write, guard := v.PutClock(clock.Released(now))
+		write, _ := v.PutClock(clock.Released(now))
 		c.Writes = append(c.Writes, write)
-		c.Guard(guard)
 	}
 	if len(c.Writes) == 0 {
 		return nil

@@ -26,11 +26,10 @@ func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change
 	if err != nil {
 		return nil, err
 	}
-	proven, err := r.ProveShares(shares)
-	if err != nil {
+	if err := r.ProveShares(shares); err != nil {
 		return nil, err
 	}
-	c := &gate.Change{Event: "policy.changed", Guards: append(guardKey(r, k, r.Key), proven)}
+	c := &gate.Change{Event: "policy.changed"}
 	changed, answer := k.Key, resetAnswer(r, &k.Key)
 	if !k.DefaultPolicy {
 		answer.PreviousPolicy = k.Policy.Document.Text

@@ -135,7 +135,7 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 func rotateNow(r *gate.Request, c *gate.Change, k *catalog.Key) (*gate.Change, error) {
 	changed := k.Key
 	changed.OnDemand = min(k.OnDemand+1, maxOnDemandRotations)
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +270,7 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 // announcedState returns the KeyMaterialState of the imported material that is waiting for the key's next rotation. The
 // state tells whether the material still has to be imported in some region.
 func announcedState(r *gate.Request, k *catalog.Key) (string, error) {
-	related, err := keysInOtherRegions(r, k, nil)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return "", err
 	}

@@ -121,7 +121,7 @@ func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err
 		if next, err = nextStep(r, raw); err != nil || next.plan == nil {
 			return nil, err
 		}
-		c := &gate.Change{Event: next.Change, Guards: []fsm.Guard{next.key.Guard()}}
+		c := &gate.Change{Event: next.Change}
 		return c, next.plan(r, c, next.key)
 	})
 	r.WipeGenerated()
@@ -212,7 +212,7 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		schedule.Next = r.LogNow() + period
 	}
 	changed.Rotation = &schedule
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,8 @@ func sharesMaterial(r *gate.Request, k *catalog.Key) bool {
 // liveMaterials returns the materials of k whose secret bytes are currently stored.
 func liveMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
 	all := k.AllMaterials()
-	return slices.DeleteFunc(all, func(m kms.Material) bool { return !r.View.Has(r.View.IDs().Material(m.ID)) })
+	view := r.View.Peek("the key's record stands for its materials, which can be too many to guard")
+	return slices.DeleteFunc(all, func(m kms.Material) bool { return !view.Has(view.IDs().Material(m.ID)) })
 }
 
 func destroyGrants(r *gate.Request, c *gate.Change, k *catalog.Key) error {
@@ -291,9 +292,6 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 			return err
 		}
 	}
-	// Fail the transaction if an alias or a usage record is created concurrently, because it would outlive the key.
-	c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(ids.AliasesOf(k.Scope, k.ID)))
-	c.Guard(r.View.Guard(ids.Usage(k.Scope, k.ID)))
 	for _, a := range r.View.AliasesOf(k.Scope, k.Raw, "", gate.MaxAliasesOfKey) {
 		if err := c.Delete(r, fsm.Ref{Kind: fsm.KindAlias, ID: a.Record}, &a.Alias); err != nil {
 			return err
@@ -311,7 +309,7 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 // k's region. It deletes the material of k that no counterpart uses. A primary key that is scheduled for deletion waits
 // for its replica keys. If k was the last of them, the primary key's waiting period starts now.
 func detachFromOtherRegions(r *gate.Request, c *gate.Change, k *catalog.Key) error {
-	related, err := keysInOtherRegions(r, k, c)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return err
 	}

@@ -26,10 +26,10 @@ func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateCustomKeyStore] = gate.Write(checkCreateStore, createStore, gate.Replay(replayedStore, storeAnswer),
 		gate.AuditResponse(func(_ *gate.Request, a *kms.CreateCustomKeyStoreAnswer) []audit.Pair {
 			return audit.Texts("customKeyStoreId", a.CustomKeyStoreID)
-		}), gate.Fresh)
-	all[kms.OpUpdateCustomKeyStore] = gate.Write(checkStoreSettings, updateStore, replay, gate.Fresh)
+		}))
+	all[kms.OpUpdateCustomKeyStore] = gate.Write(checkStoreSettings, updateStore, replay)
 	all[kms.OpDeleteCustomKeyStore] = gate.Write(nil, deleteStore, replay)
-	all[kms.OpConnectCustomKeyStore] = gate.Write(nil, connectStore, replay, gate.Fresh)
+	all[kms.OpConnectCustomKeyStore] = gate.Write(nil, connectStore, replay)
 	all[kms.OpDisconnectCustomKeyStore] = gate.Write(nil, disconnectStore, replay)
 	all[kms.OpDescribeCustomKeyStores] = gate.Read(checkDescribeStores, describeStores)
 }
@@ -99,14 +99,14 @@ func createStore(r *gate.Request, q *kms.CreateCustomKeyStoreRequest) (*gate.Cha
 	if err := cmp.Or(r.AllowOperation(), r.View.Allow(level.KeyStores)); err != nil {
 		return nil, err
 	}
-	err := c.RequireBelow(r, ids.KeyStoresOf(r.Scope), maxStores, "The account", "key stores in this region")
+	err := r.RequireBelow(ids.KeyStoresOf(r.Scope), maxStores, "The account", "key stores in this region")
 	if err != nil {
 		return nil, err
 	}
 	s := &kms.KeyStore{Schema: 1, Scope: r.Scope, ID: "cks-" + newMaterialID()[:17], Created: r.LogNow(),
 		State: kms.StoreDisconnected}
 	defer func() { secret.Wipe(s.Secret) }()
-	if err := applySettings(r, c, s, settingsOf(q)); err != nil {
+	if err := applySettings(r, s, settingsOf(q)); err != nil {
 		return nil, err
 	}
 	c.Answer = storeAnswer(r, s)
@@ -128,7 +128,7 @@ func proxyURI(s *kms.KeyStore) string {
 }
 
 // applySettings changes s as q asks. It tries new settings at the proxy, so that a slip replaces none that work.
-func applySettings(r *gate.Request, c *gate.Change, s *kms.KeyStore, q *kms.UpdateCustomKeyStoreRequest) error {
+func applySettings(r *gate.Request, s *kms.KeyStore, q *kms.UpdateCustomKeyStoreRequest) error {
 	before := proxyURI(s)
 	s.Name = cmp.Or(q.NewCustomKeyStoreName, s.Name)
 	s.Endpoint, s.Path = cmp.Or(q.XksProxyUriEndpoint, s.Endpoint), cmp.Or(q.XksProxyUriPath, s.Path)
@@ -141,7 +141,6 @@ func applySettings(r *gate.Request, c *gate.Change, s *kms.KeyStore, q *kms.Upda
 			return kms.Errorf(kms.CodeXksURIInUse, "The key store %s has this endpoint and path already.", other.ID)
 		}
 	}
-	c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(r.View.IDs().KeyStoresOf(r.Scope)))
 	if given := q.XksProxyAuthenticationCredential; given != nil {
 		old := s.Secret
 		defer secret.Wipe(old)
@@ -180,8 +179,8 @@ func checkProxy(r *gate.Request, s *kms.KeyStore) (connectionErrorCode string, e
 	return as.connection, keystore.Explain(err, as.code)
 }
 
-// openStore returns a key store of the caller, whose secret must be wiped, and lets c fail if the store changes.
-func openStore(r *gate.Request, c *gate.Change, id string) (*kms.KeyStore, error) {
+// openStore returns a key store of the caller, whose secret must be wiped.
+func openStore(r *gate.Request, id string) (*kms.KeyStore, error) {
 	s, err := r.View.OpenKeyStore(r.Scope, id)
 	if errors.Is(err, catalog.ErrNotFound) {
 		for named := range r.View.KeyStores(r.Scope) {
@@ -191,7 +190,6 @@ func openStore(r *gate.Request, c *gate.Change, id string) (*kms.KeyStore, error
 		}
 		return nil, errNoStore(id)
 	}
-	c.Guard(r.View.Guard(r.View.IDs().KeyStore(r.Scope, id)))
 	return s, err
 }
 
@@ -202,7 +200,7 @@ func changeStore(r *gate.Request, id, event string, plan func(*gate.Change, *kms
 		return nil, err
 	}
 	c := &gate.Change{Event: event, Answer: &kms.Empty{}}
-	s, err := openStore(r, c, id)
+	s, err := openStore(r, id)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +216,7 @@ func updateStore(r *gate.Request, q *kms.UpdateCustomKeyStoreRequest) (*gate.Cha
 		if s.State == kms.StoreConnected && cmp.Or(q.XksProxyUriEndpoint, s.Endpoint) != s.Endpoint {
 			return errStoreState(s, "disconnect it to change its endpoint")
 		}
-		if err := applySettings(r, c, s, q); err != nil {
+		if err := applySettings(r, s, q); err != nil {
 			return err
 		}
 		return writeStore(r, c, s)
@@ -267,7 +265,6 @@ func deleteStore(r *gate.Request, q *kms.CustomKeyStoreRequest) (*gate.Change, e
 		if s.State != kms.StoreDisconnected {
 			return errStoreState(s, "disconnect it first")
 		}
-		c.ScopeGuards = append(c.ScopeGuards, fsm.ScopeGuard{Scope: keys, Below: 1})
 		tombstone := *s
 		tombstone.Secret = nil
 		return c.Delete(r, ids.KeyStore(s.Scope, s.ID), &tombstone)

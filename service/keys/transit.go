@@ -123,7 +123,7 @@ func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	related, err := keysInOtherRegions(r, k, nil)
+	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return nil, err
 	}

@@ -94,7 +94,6 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 		u.Days = nil // The cluster's level cannot store daily counts yet, so they stay in the nodes' memory.
 	}
 	ref := r.View.IDs().Usage(k.Scope, k.ID)
-	c.Guard(r.View.Guard(ref))
 	u.Schema, u.Scope, u.KeyID = 1, k.Scope, k.ID
 	return c.Put(r, ref, &u)
 }
@@ -225,7 +224,6 @@ func planUsage(r *gate.Request, keys []*catalog.Key) (*gate.Change, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Guard(k.Guard()) // Fail if the key is destroyed concurrently, so that no usage record outlives it.
 		if err := writeUsage(r, c, k, u); err != nil {
 			return nil, err
 		}

@@ -80,7 +80,6 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	}
 	defer offer.wipe()
 	for _, k := range ours {
-		p.Guard(r.View.Guard(ids.Key(k.Scope, k.ID)))
 		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
 		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
 			p.noteSkipped("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
@@ -95,7 +94,6 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 		if r.View.Has(ref) || !slices.Contains(regions, k.Scope.Region) || !m.canRestoreKey(r.View, p, k, ours, offer) {
 			continue
 		}
-		p.Guard(catalog.Absent(ref))
 		if err := m.restoreKey(r, p, k, ours, offer); err != nil {
 			return nil, err
 		}
@@ -174,7 +172,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	for _, a := range m.backup.AliasesOf(k.Scope, raw, "", gate.MaxAliasesOfKey) {
 		ref := r.View.IDs().Alias(a.Scope, a.Name)
 		switch {
-		case r.View.Has(ref):
+		case r.View.Peek("an alias that is skipped is only reported").Has(ref):
 			p.noteSkipped("alias", a.Name, "names another key now, and no longer %s", k.ID)
 		case len(p.Writes) >= maxAliases:
 			p.noteSkipped("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
@@ -208,7 +206,7 @@ func linkRegions(group []*kms.Key) {
 // writeKeys plans the writes of p.keys, and of any of their material that the cluster lacks. If the material does not
 // fit into one transaction, p writes only some of the material and is marked as partial.
 func (m *merger) writeKeys(r *gate.Request, p *plan, offer *backupMaterial) error {
-	materials := &gate.Change{Event: p.Event, Guards: p.Guards}
+	materials := &gate.Change{Event: p.Event}
 	more, err := offer.write(r, materials, p.keys)
 	if err != nil {
 		return err

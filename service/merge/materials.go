@@ -240,13 +240,18 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 	return nil
 }
 
+// materialsOf returns the view from which to read the cluster's material records.
+func materialsOf(r *gate.Request) *catalog.View {
+	return r.View.Peek("the key's record stands for its materials, which can be too many to guard")
+}
+
 // addsHMACKey reports whether a record from the backup has an HMAC key from Vault that the cluster's record of the same
 // material lacks.
 func addsHMACKey(r *gate.Request, id string, theirs *catalog.Material) bool {
 	if len(theirs.HMAC) == 0 {
 		return false
 	}
-	ours, _ := openLive[catalog.Material](r.View, r.View.IDs().Material(id))
+	ours, _ := openLive[catalog.Material](materialsOf(r), r.View.IDs().Material(id))
 	if ours == nil {
 		return false
 	}
@@ -261,7 +266,8 @@ func (o *backupMaterial) write(r *gate.Request, c *gate.Change, keys []*kms.Key)
 	for _, k := range keys {
 		for _, m := range k.AllMaterials() {
 			ref, record := o.ids.Material(m.ID), o.records[m.ID]
-			if m.Missing || written[m.ID] || !o.canSupply(m) || r.View.Has(ref) && !addsHMACKey(r, m.ID, record) {
+			if m.Missing || written[m.ID] || !o.canSupply(m) ||
+				materialsOf(r).Has(ref) && !addsHMACKey(r, m.ID, record) {
 				continue
 			}
 			if len(written) == maxMaterialsPerTxn || size >= maxMaterialBytesPerTxn {

@@ -124,9 +124,12 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 		return a, nil
 	}
 	m.previewedKeys, m.previewedStores = nil, nil
-	for _, steps := range stages {
+	for stage, steps := range stages {
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(maxConcurrentCommits)
+		if stage == mountStage {
+			group.SetLimit(1) // Each mount is checked against all others, so parallel steps would conflict.
+		}
 		for _, s := range steps {
 			group.Go(func() error { return m.commit(ctx, s, done) })
 		}
@@ -138,8 +141,15 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 	return done.response(), nil
 }
 
-// steps finds the objects that the backup has and the cluster may lack. It returns three stages, for accounts, keys and
-// secrets, because each stage depends on the previous stage.
+// These are the stages of a merge. Each depends on those before it.
+const (
+	accountStage = iota
+	keyStage
+	mountStage
+	secretStage
+)
+
+// steps finds the objects that the backup has and the cluster may lack, and returns their steps by stage.
 func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([][]step, error) {
 	r, err := m.request.Background(ctx)
 	if err != nil {
@@ -153,7 +163,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 		return nil, err
 	}
 	keys, accounts := m.keySteps(r.View)
-	return [][]step{m.accountSteps(accounts), keys, m.mountSteps(r.View), m.secretSteps(r.View)}, nil
+	return [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
+		secretStage: m.secretSteps(r.View)}, nil
 }
 
 // checkOrigin rejects a backup that comes from another cluster or has a level that this cluster has not taken. It

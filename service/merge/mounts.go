@@ -68,6 +68,5 @@ func planMount(r *gate.Request, mount kms.Mount, named bool) (*plan, error) {
 	} else {
 		p.noteAdded("mount", mount.Path, "of account %s comes back", mount.Account)
 	}
-	p.Guard(catalog.Absent(ref))
 	return p, p.Put(r, ref, &mount, ids.MountsOf(mount.Account))
 }

@@ -58,7 +58,6 @@ func (m *merger) copyRecord(r *gate.Request, p *plan, ref fsm.Ref) error {
 		defer secret.Wipe(c.Secret)
 	}
 	record, _ := m.backup.State().Get(ref.Kind, ref.ID)
-	p.Guard(catalog.Absent(ref))
 	return p.Put(r, ref, body, record.Scopes...)
 }
 

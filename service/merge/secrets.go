@@ -87,7 +87,6 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
 		s.ours.Versions = slices.Delete(s.ours.Versions, at, at+1)
 	}
-	p.Guard(r.View.Guard(ref))
 	s.ours.Updated = r.LogNow()
 	return p, p.Put(r, ref, s.ours, ids.SecretsOf(theirs.Scope.Account))
 }
@@ -301,7 +300,6 @@ func (s *secretMerge) checkKey(opened decryptedValue, ciphertext []byte, context
 	case s.previewedKeys[opened.key.ARN]:
 		return ""
 	case err == nil:
-		s.p.Guard(k.Guard())
 		var plaintext []byte
 		plaintext, _, err = s.r.View.Decrypt(k, opened.version, func(m *material.Key) ([]byte, error) {
 			return m.Decrypt(nil, ciphertext, context)

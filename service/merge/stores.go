@@ -14,7 +14,7 @@ func (m *merger) restoreKeyStore(r *gate.Request, p *plan, k *kms.Key) error {
 	}
 	ids := r.View.IDs()
 	ref, all := ids.KeyStore(k.Scope, k.External.Store), ids.KeyStoresOf(k.Scope)
-	if p.Guard(r.View.Guard(ref)); r.View.Has(ref) || m.previewedStores[ref] {
+	if r.View.Has(ref) || m.previewedStores[ref] {
 		return nil
 	}
 	if m.previewing() {

@@ -23,10 +23,9 @@ import (
 // Bind registers the handlers for the operations on mounts.
 func Bind(t *gate.Table) {
 	t.Parsers["MountPath"] = gate.StringParser(parsePath)
-	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, answer), gate.Grows,
-		gate.Fresh)
+	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, answer), gate.Grows)
 	t.Handlers[kms.OpUpdateMount] = gate.Write(checkUpdate, update, gate.Replay(replayed, answer))
-	t.Handlers[kms.OpDeleteMount] = gate.Write(nil, remove, replayRemoval, gate.Fresh)
+	t.Handlers[kms.OpDeleteMount] = gate.Write(nil, remove, replayRemoval)
 	t.Handlers[kms.OpDescribeMount] = gate.Read(nil, describe)
 	t.Handlers[kms.OpDescribeMount].AddAlternate(gate.Read(nil, find))
 	t.Handlers[kms.OpListMounts] = gate.Read(nil, list)
@@ -176,7 +175,6 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 	if hasSecrets { // Their owners rely on every version being kept.
 		settings.DropOldest = nil
 	}
-	c.ScopeGuards = append(c.ScopeGuards, r.View.Unchanged(r.View.IDs().MountsOf(m.Account)))
 	return write(r, c, m, settings, hasSecrets)
 }
 
@@ -219,8 +217,8 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 		}
 	}
 	ref, all := r.View.IDs().Mount(m.Account, m.Path), r.View.IDs().MountsOf(m.Account)
-	if c.Guard(r.View.Guard(ref)); !r.View.Has(ref) {
-		if err := c.RequireBelow(r, all, maxMounts, "The account", "mounts"); err != nil {
+	if !r.View.Has(ref) {
+		if err := r.RequireBelow(all, maxMounts, "The account", "mounts"); err != nil {
 			return nil, err
 		}
 	}
@@ -256,13 +254,10 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 	if err := r.View.Allow(level.Mounts); err != nil {
 		return nil, err
 	}
-	ref, stored := ids.Mount(m.Account, m.Path), ids.SecretsOf(m.Account)
-	c.Guard(r.View.Guard(ref))
+	ref := ids.Mount(m.Account, m.Path)
 	if !r.View.Has(ref) {
 		return c, nil
 	}
-	// Look again if a secret is created meanwhile. Requiring that none is written would starve in a busy account.
-	c.ScopeGuards = []fsm.ScopeGuard{{Scope: stored, Below: r.View.Members(stored) + 1}}
 	return c, c.Delete(r, ref, m)
 }
 

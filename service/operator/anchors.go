@@ -45,6 +45,9 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 		return nil, err
 	}
 	defer r.Release()
+	if a, err := r.View.AuditAnchor(s.NodeName); a != nil || err != nil {
+		return a, err // A node signs its trail even without a leader.
+	}
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
 		a, err := r.View.AuditAnchor(s.NodeName)
 		if err != nil || a != nil {
@@ -94,6 +97,5 @@ func AnchorAudit(ctx context.Context, s *gate.Gate, head chain.Head) error {
 func anchorChange(r *gate.Request, event string, a *kms.AuditAnchor) (*gate.Change, error) {
 	ref := r.View.IDs().AuditAnchor(a.Node)
 	c := &gate.Change{Event: event}
-	c.Guard(r.View.Guard(ref))
 	return c, c.Put(r, ref, a)
 }

@@ -43,7 +43,7 @@ func getAutoUnseal(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	c, _, err := r.View.SealConfig()
+	c, err := r.View.SealConfig()
 	return autoUnsealAnswer(r, c), err
 }
 
@@ -97,7 +97,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	if err != nil {
 		return nil, err
 	}
-	present, _, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*ga
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	present, _, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*ga
 }
 
 func putAutoUnsealKeys(r *gate.Request, event string, all []seal.Wrapper) (*gate.Change, error) {
-	present, guard, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +162,6 @@ func putAutoUnsealKeys(r *gate.Request, event string, all []seal.Wrapper) (*gate
 		return nil, err
 	}
 	c := &gate.Change{Event: event, Answer: autoUnsealAnswer(r, next)}
-	c.Guard(guard)
 	c.Writes = append(c.Writes, r.View.PutSealConfig(body))
 	return c, nil
 }

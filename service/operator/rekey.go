@@ -49,10 +49,10 @@ func bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 			return audit.Texts("rekeyId", a.RekeyID)
 		}))
 	all[kms.OpRekeyStatus] = gate.Read(nil, rekeyStatus)
-	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(proveSharesAudit))
+	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.AuditResponse(proveSharesAudit))
 	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
 		gate.Fresh, gate.AuditResponse(finishRekeyAudit))
-	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
+	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.AuditResponse(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 
@@ -132,7 +132,7 @@ func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	present, guard, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,6 @@ func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	}
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: "rekey.begun", Answer: answer}
-	c.Guard(guard, catalog.Absent(ref))
 	if err := c.Put(r, ref, pending); err != nil {
 		return nil, err
 	}
@@ -257,7 +256,7 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 }
 
 func rekeyStatusAnswer(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
-	present, _, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -317,14 +316,13 @@ func proveShares(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if err := markProven(pending, next, q.KeyShares); err != nil {
 		return nil, err
 	}
-	present, _, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: "rekey.proven", Answer: &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold),
 		Shares: int(present.Shares), Pending: describePendingRekey(pending, next), OldKeys: oldKeysStatus(r.View)}}
-	c.Guard(r.View.Guard(ref))
 	return c, c.Put(r, ref, pending)
 }
 
@@ -363,7 +361,6 @@ func replayCancel(r *gate.Request, _ *gate.Records) (any, error) {
 func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64, answer any) (*gate.Change, error) {
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: event, Answer: answer}
-	c.Guard(r.View.Guard(ref))
 	return c, c.Delete(r, ref, &kms.Rekey{Schema: 1, ID: pending.ID, Proven: pending.Proven, AutoUnseal: pending.AutoUnseal, Terms: r.View.EndedTerms(tookOver)})
 }
 
@@ -389,7 +386,7 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if given.rekeyID != pending.ID {
 		return nil, kms.Errorf(kms.CodeConflict, "Another rekey has begun meanwhile; nothing was changed.")
 	}
-	present, guard, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -399,7 +396,6 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 		Missed:          given.unreachable,
 		AutoUnsealEnded: pending.AutoUnseal})
 	if err == nil {
-		c.Guard(guard)
 		c.Writes = append(c.Writes, r.View.PutSealConfig(pending.Config))
 	}
 	return c, err
@@ -409,7 +405,7 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 // configuration.
 func finishedRekeyAnswer(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinishAnswer {
 	answer := &ceremony.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal}
-	if present, _, err := r.View.SealConfig(); err == nil {
+	if present, err := r.View.SealConfig(); err == nil {
 		answer.Threshold, answer.Shares, answer.Missing = int(present.Threshold), int(present.Shares),
 			unprovenShares(ended, present)
 	}

@@ -78,7 +78,7 @@ func resealBatch(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.
 		if part, err = r.View.Reseal(from, maxResealRecords, maxResealBytes); err != nil || len(part.Writes) == 0 {
 			return nil, err
 		}
-		return &gate.Change{Event: "records.resealed", Writes: part.Writes, Guards: part.Guards}, nil
+		return &gate.Change{Event: "records.resealed", Writes: part.Writes}, nil
 	})
 	return part, err
 }
@@ -110,7 +110,7 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 			return nil, err
 		}
 		c := &gate.Change{Event: "terms.retired"}
-		c.Writes, c.Guards, err = r.View.RetireTerms()
+		c.Writes, err = r.View.RetireTerms()
 		return c, err
 	})
 	if err != nil || !done {

@@ -75,12 +75,6 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 	}
 	ref := r.View.IDs().Setting(q.Name)
 	c := &gate.Change{Event: "setting.changed"}
-	switch old, err := r.View.Setting(q.Name); {
-	case err == nil:
-		c.Guards = []fsm.Guard{{Kind: ref.Kind, ID: ref.ID, Revision: old.Revision}}
-	case errors.Is(err, catalog.ErrNotFound):
-		c.Guards = []fsm.Guard{catalog.Absent(ref)}
-	}
 	s := &kms.Setting{Schema: 1, Name: q.Name, Value: value}
 	if s.Name == kms.SettingRevocationBound {
 		s.Changed = r.LogNow()

@@ -18,7 +18,7 @@ func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, erro
 	if err := checkCanRekey(r); err != nil {
 		return ceremony.Terms{}, err
 	}
-	present, _, err := r.View.SealConfig()
+	present, err := r.View.SealConfig()
 	if err == nil {
 		err = seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: present.Threshold == 1}.Check()
 	}

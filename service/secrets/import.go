@@ -51,8 +51,8 @@ func importedSettings(q *kms.ImportSecretRequest) *kms.UpdateSecretRequest {
 }
 
 func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, error) {
-	c := beginChange(r, "secret.imported", q.Name)
-	s, err := findOrCreate(r, c, q.Name)
+	c := beginChange("secret.imported")
+	s, err := findOrCreate(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 	if !exists && q.CreatedAt != nil {
 		s.Created = q.CreatedAt.UnixMilli()
 	}
-	m, err := mountOf(r, c, s)
+	m, err := mountOf(r, s)
 	if err == nil && !exists { // The settings of a secret that exists may have been changed here on purpose.
 		err = applySettings(r, s, m, importedSettings(q))
 	}
@@ -99,7 +99,7 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 
 // importVersions appends versions to a secret. It destroys none, whatever the secret's settings are.
 func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []kms.ImportedSecretVersion) error {
-	k, err := keyFor(r, c, s)
+	k, err := keyFor(r, s)
 	if err != nil {
 		return err
 	}
@@ -122,13 +122,11 @@ func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []k
 		}
 		s.Versions = append(s.Versions, v)
 	}
-	left := bytesLeft(r) - int64(size+len(s.Name)+recordOverhead)
-	if left < 0 {
+	if !fits(r, int64(size+len(s.Name)+recordOverhead)) {
 		return errAccountFull(r, destroyOthers)
 	}
-	guardRoom(r, c, left)
 	stored := r.View.IDs().SecretValuesOf(s.Scope.Account)
-	if r.View.Members(stored)+values > r.MaxKeys() {
+	if values > r.MaxKeys() || !r.View.HasFewer(stored, r.MaxKeys()-values+1) {
 		return kms.Errorf(kms.CodeLimitExceeded, "The account would have more than %d versions of secrets, "+
 			"which is the limit.", r.MaxKeys())
 	}

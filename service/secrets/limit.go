@@ -3,7 +3,6 @@ package secrets
 import (
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/validate"
@@ -19,9 +18,10 @@ const recordOverhead = 256
 // reserveDivisor gives the reserve above the limit, a quarter of it, which only new versions of stored secrets may use.
 const reserveDivisor = 4
 
-// bytesLeft returns how many bytes the account is below its limit, which is negative above the limit.
-func bytesLeft(r *gate.Request) int64 {
-	return r.MaxSecretBytes() - r.View.SecretBytes(r.Scope.Account)
+// fits reports whether the account stays within its limit if it grows by so many bytes.
+func fits(r *gate.Request, growth int64) bool {
+	largestWrite := int64(r.MaxSecretValue() + validate.Named("SecretName").Max + 2*recordOverhead)
+	return r.View.SecretsFit(r.Scope.Account, r.MaxSecretBytes()-growth, largestWrite)
 }
 
 func errAccountFull(r *gate.Request, remedy string) error {
@@ -34,26 +34,12 @@ const destroyOthers = "Destroy secrets or versions that are no longer needed"
 
 // checkValueFits checks that the account has room for the next version of s, whose ciphertext has the given size.
 // destroyed lists the versions that the same write destroys. full reports that the account is at its limit.
-func checkValueFits(r *gate.Request, c *gate.Change, s *kms.Secret, size int, destroyed []int) (full bool, err error) {
-	left := bytesLeft(r) - int64(size+len(s.Name)+recordOverhead)
-	full = left < 0
-	if full {
-		left += r.MaxSecretBytes() / reserveDivisor
-		if err := checkRewrite(r, s, size, destroyed, left >= 0); err != nil || left < 0 {
-			return true, err
-		}
+func checkValueFits(r *gate.Request, s *kms.Secret, size int, destroyed []int) (full bool, err error) {
+	growth := int64(size + len(s.Name) + recordOverhead)
+	if fits(r, growth) {
+		return false, nil
 	}
-	guardRoom(r, c, left)
-	return full, nil
-}
-
-// guardRoom keeps concurrent writes, which have seen the same room, from taking more than the bytes that are left. The
-// state machine counts records and not bytes, so it lets only as many come first as would fit at the largest size.
-func guardRoom(r *gate.Request, c *gate.Change, left int64) {
-	largestWrite := int64(r.MaxSecretValue() + validate.Named("SecretName").Max + 2*recordOverhead)
-	values := r.View.IDs().SecretValuesOf(r.Scope.Account)
-	c.ScopeGuards = append(c.ScopeGuards,
-		fsm.ScopeGuard{Scope: values, Below: r.View.Members(values) + 1 + uint64(left/largestWrite)})
+	return true, checkRewrite(r, s, size, destroyed, fits(r, growth-r.MaxSecretBytes()/reserveDivisor))
 }
 
 // checkRewrite decides on a write of an account that is at its limit. A stored secret can get a new version that is no
@@ -107,7 +93,7 @@ func checkSettingsFit(r *gate.Request, s *kms.Secret, metadata map[string]string
 	if !r.View.Has(r.View.IDs().Secret(s.Scope, s.Name)) {
 		growth += len(s.Name) + recordOverhead
 	}
-	if growth > 0 && int64(growth) > bytesLeft(r) {
+	if growth > 0 && !fits(r, int64(growth)) {
 		return errAccountFull(r, destroyOthers)
 	}
 	return nil

@@ -3,14 +3,12 @@ package secrets
 import (
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// mountOf returns the mount whose settings apply to a secret. c fails if those settings change, or if a mount
-// further inside is enabled.
-func mountOf(r *gate.Request, c *gate.Change, s *kms.Secret) (*kms.Mount, error) {
+// mountOf returns the mount whose settings apply to a secret.
+func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	m, err := r.View.MountOf(s.Scope, s.Name[:strings.LastIndexByte(s.Name, '/')])
 	if err != nil {
 		return nil, err
@@ -19,13 +17,6 @@ func mountOf(r *gate.Request, c *gate.Change, s *kms.Secret) (*kms.Mount, error)
 	if m.Type != kms.MountKV && !r.View.Has(ids.Secret(s.Scope, s.Name)) {
 		return nil, kms.Errorf(kms.CodeValidation, "%s/ is a transit mount: use another for secrets, such as kv/.",
 			m.Path)
-	}
-	if !level.Taken(r.View.State(), level.Mounts) { // Earlier releases do not know the guarded records.
-		return m, nil
-	}
-	segments := strings.SplitN(s.Name, "/", kms.MaxMountDepth+1)
-	for n := strings.Count(m.Path, "/") + 1; n < len(segments); n++ {
-		c.Guard(r.View.Guard(ids.Mount(m.Account, strings.Join(segments[:n], "/"))))
 	}
 	return m, nil
 }

@@ -33,12 +33,12 @@ func checkPatch(r *gate.Request, q *PatchRequest) error {
 }
 
 func patch(r *gate.Request, q *PatchRequest) (*gate.Change, error) {
-	c := beginChange(r, "secret.written", q.Name)
+	c := beginChange("secret.written")
 	s, err := find(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
-	m, err := checkWrite(r, c, s, q.CAS)
+	m, err := checkWrite(r, s, q.CAS)
 	if err != nil {
 		return nil, err
 	}

@@ -114,16 +114,11 @@ func find(r *gate.Request, name string) (*kms.Secret, error) {
 	return s, gate.NotFound(err, "There is no secret %s.", name)
 }
 
-// beginChange returns a change that fails if the secret's record is modified concurrently. This check covers the
-// secret's values too, because every change to a value also writes the secret's record.
-func beginChange(r *gate.Request, event, name string) *gate.Change {
-	c := &gate.Change{Event: event, Answer: &kms.Empty{}}
-	c.Guard(r.View.Guard(r.View.IDs().Secret(r.Scope, name)))
-	return c
-}
+// beginChange returns a change with an empty response.
+func beginChange(event string) *gate.Change { return &gate.Change{Event: event, Answer: &kms.Empty{}} }
 
 // findOrCreate is like find, but returns a new secret if the name does not exist yet.
-func findOrCreate(r *gate.Request, c *gate.Change, name string) (*kms.Secret, error) {
+func findOrCreate(r *gate.Request, name string) (*kms.Secret, error) {
 	if err := authorize(r, name); err != nil {
 		return nil, err
 	}
@@ -135,7 +130,7 @@ func findOrCreate(r *gate.Request, c *gate.Change, name string) (*kms.Secret, er
 		return s, err
 	}
 	return &kms.Secret{Schema: 1, Scope: r.Scope, Name: name, Created: r.LogNow()},
-		c.RequireBelow(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
+		r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
 }
 
 // finishChange adds the write of the secret's record to c. It puts that write first, because the gate queues
@@ -243,12 +238,12 @@ func checkUpdate(r *gate.Request, q *kms.UpdateSecretRequest) error {
 }
 
 func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
-	c := beginChange(r, "secret.updated", q.Name)
-	s, err := findOrCreate(r, c, q.Name)
+	c := beginChange("secret.updated")
+	s, err := findOrCreate(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
-	m, err := mountOf(r, c, s)
+	m, err := mountOf(r, s)
 	if err != nil {
 		return nil, err
 	}

@@ -70,14 +70,10 @@ func allowKey(r *gate.Request, k *catalog.Key, action, alias string, context map
 
 // keyFor chooses the key for a secret's next version. Naming a key in the request requires the UpdateSecret permission,
 // so that a caller who may only write cannot move a value away from the key that the owner chose.
-func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error) {
-	ids := r.View.IDs()
+func keyFor(r *gate.Request, s *kms.Secret) (*catalog.Key, error) {
 	if r.Key != (kms.KeyRef{}) {
 		if err := allow(r, kms.OpUpdateSecret, s.Name); err != nil {
 			return nil, err
-		}
-		if r.Key.Alias != "" {
-			c.Guard(r.View.Guard(ids.Alias(r.Scope, r.Key.Alias)))
 		}
 		if r.Key == (kms.KeyRef{Alias: defaultAlias}) {
 			return keys.ManagedKey(r, defaultAlias)
@@ -92,7 +88,6 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 		return k, err
 	}
 	mount, _, _ := strings.Cut(s.Name, "/")
-	c.Guard(r.View.Guard(ids.Alias(r.Scope, mountAliasPrefix+mount)))
 	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: mountAliasPrefix + mount})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return keys.ManagedKey(r, defaultAlias)
@@ -134,12 +129,12 @@ func checkValue(r *gate.Request, value []byte) error {
 }
 
 func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
-	c := beginChange(r, "secret.written", q.Name)
-	s, err := findOrCreate(r, c, q.Name)
+	c := beginChange("secret.written")
+	s, err := findOrCreate(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
-	m, err := checkWrite(r, c, s, q.CAS)
+	m, err := checkWrite(r, s, q.CAS)
 	if err != nil {
 		return nil, err
 	}
@@ -147,8 +142,8 @@ func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
 }
 
 // checkWrite checks the check-and-set parameter of a write, and returns the secret's mount.
-func checkWrite(r *gate.Request, c *gate.Change, s *kms.Secret, cas *int) (*kms.Mount, error) {
-	m, err := mountOf(r, c, s)
+func checkWrite(r *gate.Request, s *kms.Secret, cas *int) (*kms.Mount, error) {
+	m, err := mountOf(r, s)
 	switch current := s.Current().Version; {
 	case err != nil:
 		return nil, err
@@ -163,7 +158,7 @@ func checkWrite(r *gate.Request, c *gate.Change, s *kms.Secret, cas *int) (*kms.
 }
 
 func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, value []byte) (*gate.Change, error) {
-	k, err := keyFor(r, c, s)
+	k, err := keyFor(r, s)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +171,7 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 	if err != nil {
 		return nil, err
 	}
-	full, err := checkValueFits(r, c, s, size, destroyed)
+	full, err := checkValueFits(r, s, size, destroyed)
 	if err != nil {
 		return nil, err
 	}
@@ -188,8 +183,7 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 	return finishChange(r, c, s)
 }
 
-// writeValue encrypts a value, writes its record and returns the size of the ciphertext. The write fails if the key
-// changes in the meantime, for example because it is scheduled for deletion.
+// writeValue encrypts a value, writes its record and returns the size of the ciphertext.
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) (
 	size int, err error) {
 	if len(value) > kms.DefaultMaxSecretValue {
@@ -201,7 +195,6 @@ func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *
 	if err := checkKeyUse(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
 		return 0, err
 	}
-	c.Guard(k.Guard())
 	m, err := r.View.Material(k, k.Current().Version)
 	if err != nil {
 		return 0, err

@@ -38,7 +38,7 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 		if len(numbers) == 0 {
 			numbers = []int{s.Current().Version}
 		}
-		c, some := beginChange(r, event, q.Name), false
+		c, some := beginChange(event), false
 		for _, n := range numbers {
 			v := s.Version(n)
 			if v == nil && n > 0 && n < s.Current().Version { // Old destroyed versions are not listed.
@@ -89,7 +89,7 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := beginChange(r, "secret.destroyed", q.Name)
+	c := beginChange("secret.destroyed")
 	if err := c.Delete(r, r.View.IDs().Secret(s.Scope, s.Name), &kms.Secret{Schema: 1, Scope: s.Scope, Name: s.Name}); err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next, keep int) (d
 	if len(destroyed) > 0 {
 		return destroyed, nil
 	}
-	return nil, c.RequireBelow(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account",
+	return nil, r.RequireBelow(r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account",
 		"versions of secrets")
 }
 

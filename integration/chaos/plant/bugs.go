@@ -42,7 +42,8 @@ var productBugs = []Bug{
 	}},
 	// A name is checked to be free, but the transaction has no guard for that, and may overwrite an existing revision.
 	{Name: "dropped-guard", Rules: []check.Rule{check.Linearizable}, edits: []edit{
-		{"service/gate/change.go", "c.Guard(catalog.Absent(ref))", "if !BUG { OLD }"},
+		{"service/catalog/reads.go", "v.widen()", `OLD; v.reads.records = slices.DeleteFunc(v.reads.records,
+			func(r fsm.Ref) bool { _, live := v.state.Revision(r.Kind, r.ID); return BUG && !live })`},
 		{"fsm/apply.go", "w.Revision <= e.revision", "OLD && !(BUG && w.Revision == e.revision)"},
 	}},
 	// Transaction ids are forgotten at the next command, so a later retry is applied again.

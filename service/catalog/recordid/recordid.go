@@ -184,6 +184,16 @@ func (i IDs) Mount(account, path string) fsm.Ref { return i.ref(fsm.KindMount, "
 // MountsOf returns the ID of the set of an account's mounts.
 func (i IDs) MountsOf(account string) fsm.ScopeID { return i.scope("mounts", account) }
 
+// SecretsIn returns the ID of the set of an account's secrets below a folder that were written from level 4.
+func (i IDs) SecretsIn(account, folder string) fsm.ScopeID {
+	return i.scope("secrets in", account, folder)
+}
+
+// AliasesIn returns the ID of the set of an account's aliases in a transit mount that were written from level 4.
+func (i IDs) AliasesIn(account, mount string) fsm.ScopeID {
+	return i.scope("aliases in", account, mount)
+}
+
 // KeyStore returns the reference to a key store's record.
 func (i IDs) KeyStore(s kms.Scope, id string) fsm.Ref {
 	return i.ref(fsm.KindKeyStore, "key store", s.Account, s.Region, id)
