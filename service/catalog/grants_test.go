@@ -95,7 +95,7 @@ func TestGrant(t *testing.T) {
 	l.commit(l.write(l.ids.Grant(scopeA, k.ID, "digest"), named), l.write(l.ids.Grant(scopeA, k.ID, "b2"), plain))
 	v := l.view()
 	g, err := v.Grant(scopeA, raw(k), "a1")
-	if err != nil || g.GranteePrincipal != "alice" || g.Guard() != (fsm.Guard{Kind: fsm.KindGrant, ID: l.ids.Grant(scopeA, k.ID, "digest").ID, Revision: g.Revision}) {
+	if err != nil || g.GranteePrincipal != "alice" || g.Record != l.ids.Grant(scopeA, k.ID, "digest").ID {
 		t.Errorf("%+v, %v", g, err)
 	}
 	if _, err := v.Grant(scopeA, raw(k), "c3"); !errors.Is(err, ErrNotFound) {
@@ -213,23 +213,20 @@ func TestDefaultPolicy(t *testing.T) {
 		}
 		return e, e.Policy
 	}
-	keyRef := func(e *Key) auth.Ref {
-		return auth.Ref{Kind: uint8(fsm.KindKey), ID: string(e.Record), Revision: e.Revision}
+	_, p := read(k)
+	if p.Document.String() != auth.DefaultKeyPolicy("aws", scopeA.Account) || p.Record != "" || p.Revision != 0 {
+		t.Errorf("%+v", p)
 	}
-	e, p := read(k)
-	if p.Document.String() != auth.DefaultKeyPolicy("aws", scopeA.Account) || p.Record != "" || p.Revision != 0 || p.Ref() != keyRef(e) {
-		t.Errorf("%+v, %+v", p, p.Ref())
-	}
-	policyRef := auth.Ref{Kind: uint8(fsm.KindPolicy), ID: string(l.ids.Policy(scopeA, own.ID).ID), Revision: 2}
-	if _, p = read(own); p.Document.String() != "{}" || p.Ref() != policyRef {
-		t.Errorf("%+v, %+v", p, p.Ref())
+	record := l.ids.Policy(scopeA, own.ID).ID
+	if _, p = read(own); p.Document.String() != "{}" || p.Record != record || p.Revision != 2 {
+		t.Errorf("%+v", p)
 	}
 	// Switch to the default policy and back.
 	changed := *own
 	changed.DefaultPolicy = true
 	l.commit(deleted(l.write(l.ids.Policy(scopeA, own.ID), policy)), l.write(l.ids.Key(scopeA, own.ID), &changed))
-	if e, p = read(own); p.Document.String() != auth.DefaultKeyPolicy("aws", scopeA.Account) || p.Ref() != keyRef(e) {
-		t.Errorf("%+v, %+v", p, p.Ref())
+	if _, p = read(own); p.Document.String() != auth.DefaultKeyPolicy("aws", scopeA.Account) || p.Record != "" {
+		t.Errorf("%+v", p)
 	}
 	l.commit(l.write(l.ids.Key(scopeA, own.ID), own), l.write(l.ids.Policy(scopeA, own.ID), policy))
 	if _, p = read(own); p.Document.String() != "{}" {

@@ -213,14 +213,14 @@ func dump(v *View) string {
 			}
 			r.keys.Scan(func(item keyItem) bool {
 				k := *item.key()
-				if k.DefaultPolicy != (k.Policy.key != nil) || k.Policy.Document == nil && k.DefaultPolicy {
+				if k.DefaultPolicy != (k.Policy.Record == "") || k.Policy.Document == nil && k.DefaultPolicy {
 					fmt.Fprintf(&b, "the default policy of %s is not as its key says\n", k.ID)
 				}
-				fmt.Fprintf(&b, "policy %+v %s\n", k.Policy.Ref(), k.Policy.Document)
+				fmt.Fprintf(&b, "policy %+v %s\n", k.Policy.Revision, k.Policy.Document)
 				if k.Rotation != nil {
 					fmt.Fprintf(&b, "rotation %+v\n", *k.Rotation)
 				}
-				k.handles, k.Policy.key, k.Policy.Document, k.Rotation = nil, nil, nil, nil
+				k.handles, k.Policy.Document, k.Rotation = nil, nil, nil
 				fmt.Fprintf(&b, "key %+v\n", k)
 				return true
 			})

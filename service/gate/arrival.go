@@ -64,7 +64,9 @@ func (t *Table) Irreplaceable(then func(r *Request, answer any), ops ...*kms.Ope
 
 // Sites returns the cluster's sites.
 func (r *Request) Sites() Sites {
-	r.View.ReadUnguarded("the sites")
+	if r.gate.Sites.Count() > 0 { // Without sites, no change pays a round trip, and the lease bounds the lag.
+		r.View.ReadUnguarded("the sites")
+	}
 	return r.gate.Sites
 }
 

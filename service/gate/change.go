@@ -68,11 +68,16 @@ func (r *Request) leaseOrConfirm(ctx context.Context) error {
 	return r.hold.Sealing()
 }
 
-// confirmChange is like confirm, but without a leader it fails as the change's proposal would.
+// confirmChange is like confirm, but it waits out an election and fails as the change's proposal would.
 func (r *Request) confirmChange(ctx context.Context) error {
-	err := r.confirm(ctx)
-	if kms.CodeOf(err) != kms.CodeCannotConfirm {
-		return err
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	var err error
+	for range leaderWait / time.Second { // Each attempt takes a second, unless too many requests wait.
+		err = r.confirm(ctx)
+		if kms.CodeOf(err) != kms.CodeCannotConfirm {
+			return err
+		}
 	}
 	e := kms.Errorf(kms.CodeNoQuorum, "Nothing was changed: %s", kms.AsError(err).Message).RetryIn(time.Second)
 	e.Reason = string(kms.CodeNoQuorum)

@@ -22,6 +22,7 @@ const (
 	defaultMaxKeys       = 100_000
 	conflictRetryTimeout = 5 * time.Second // how long a conflicting change is retried before it fails with CodeConflict
 	maxAttempts          = 16              // attempts per Commit; the scheduler retries failed work later anyway
+	leaderWait           = 5 * time.Second // longest wait for a leader to confirm the view of a change
 	indexWait            = 2 * time.Second // longest wait for Call.MinIndex
 	revokeWait           = 2 * time.Second // longest wait for the other members under WaitDefault
 )
