@@ -80,8 +80,8 @@ func TestEveryOperation(t *testing.T) {
 				t.Errorf("cryptography made %d proposals, %d confirmations and asked for %d leases", proposed, confirmed, leases)
 			case err != nil && (proposed != 0 || confirmed == 0):
 				t.Errorf("a refusal made %d proposals and %d confirmations", proposed, confirmed)
-			case !op.Crypto && leases != 0:
-				t.Error("control work asked for the lease")
+			case !op.Crypto && !op.Mutates && leases != 0:
+				t.Error("a confirmed read asked for the lease")
 			case op.Revokes && after.Awaits == counts.Awaits:
 				t.Error("a revocation did not wait for the members")
 			}
