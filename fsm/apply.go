@@ -24,8 +24,19 @@ func (s *state) beginCommand(index uint64, stamp int64) {
 		s.restampMemos(func(int64) int64 { return stamp })
 	}
 	s.logTime = max(s.logTime, stamp)
+	long := &s.queues[queueIndex(true)]
+	remembered := long.n
 	s.expire()
 	s.dropValueTombstones()
+	if s.level < StorageLevel {
+		return
+	}
+	// After a leap of log time, every tombstone looks old while retries are still possible. The expiry of a transaction
+	// shows that LongMemory has passed without a leap.
+	if long.n == 0 || long.n < remembered {
+		s.dropOldBodies()
+	}
+	s.capTombstones()
 }
 
 // expire forgets the remembered transactions that are too old to be retried, oldest first. It removes at most
@@ -110,7 +121,7 @@ func (s *state) checkApplicable(t *Txn) (Status, string) {
 		if e, ok := s.records[w.Kind].Get(w.ID); ok && w.Revision <= e.revision {
 			return Stale, fmt.Sprintf("%v is at revision %d, written %d", Ref{w.Kind, w.ID}, e.revision, w.Revision)
 		}
-		if floor := s.floors[w.Kind]; w.Revision <= floor {
+		if floor := s.floor(w.Kind); w.Revision <= floor {
 			return Stale, fmt.Sprintf("%v: written revision %d, floor %d", Ref{w.Kind, w.ID}, w.Revision, floor)
 		}
 	}
@@ -139,19 +150,15 @@ func (s *state) memoLimit(t *Txn) int {
 // write stores one record and updates its scopes.
 func (s *state) write(w *Write) {
 	e := newEntry(w.Revision, w.Term, w.Delete, s.logTime, w.Body, w.Scopes)
-	old, replaced := s.records[w.Kind].Set(w.ID, e)
+	old, replaced := s.setEntry(w.Kind, w.ID, e)
 	if replaced {
-		s.removeDerived(w.Kind, w.ID, old)
-	}
-	s.addDerived(w.Kind, w.ID, e)
-	if replaced {
-		for i := range old.numScopes() {
+		for i := range old.numMemberships() {
 			if id := old.scope(i); !e.inScope(id) {
 				s.updateScope(id, -1)
 			}
 		}
 	}
-	for _, id := range w.Scopes {
+	for _, id := range w.Scopes[:e.numMemberships()] {
 		if replaced && old.inScope(id) {
 			s.updateScope(id, 0)
 		} else {

@@ -66,8 +66,8 @@ func checkRef(kind Kind, id ID) error {
 }
 
 func (w *Write) check() error {
-	if w.Delete && len(w.Scopes) > 0 {
-		return fmt.Errorf("a tombstone is in no scope")
+	if w.Delete && len(w.Scopes) > 1 {
+		return fmt.Errorf("a tombstone has at most one owner")
 	}
 	if w.Delete && w.Kind == KindLevel {
 		return fmt.Errorf("a level that was taken is not given back")

@@ -190,7 +190,7 @@ func TestTransactionsThatNoStateCouldApply(t *testing.T) {
 		"large body":            func(x *Txn) { x.Writes[0].Body = make([]byte, MaxBody+1) },
 		"a scope twice":         func(x *Txn) { x.Writes[0].Scopes = []ScopeID{{1}, {2}, {1}} },
 		"too many scopes":       func(x *Txn) { x.Writes[0].Scopes = make([]ScopeID, MaxScopes+1) },
-		"tombstone in a scope":  func(x *Txn) { x.Writes[1].Scopes = []ScopeID{{1}} },
+		"tombstone of two":      func(x *Txn) { x.Writes[1].Scopes = []ScopeID{{1}, {2}} },
 		"a record twice":        func(x *Txn) { x.Writes = append(x.Writes, x.Writes[0]) },
 		"too many writes":       func(x *Txn) { x.Writes = many(MaxWrites + 1) },
 		"too many guards":       func(x *Txn) { x.Guards = make([]Guard, MaxGuards+1) },

@@ -4,7 +4,7 @@ import "fmt"
 
 // Continues returns nil if further commands could have turned the old view into v. Otherwise the error says what v
 // lacks. Each record of the old view must be in v, unchanged or at a newer revision. A record may be absent only if
-// enough time has passed for it to be deleted and its tombstone dropped. A restore within the same Raft log (see Began)
+// it can have been deleted and its tombstone dropped, by age or early. A restore within the same Raft log (see Began)
 // also counts as a continuation, although the records differ.
 func (v *View) Continues(old *View) error {
 	if v.t.epoch > old.t.epoch && (v.Began() == old.Began() || !old.t.hasKeys()) {
@@ -24,6 +24,8 @@ func (v *View) Continues(old *View) error {
 			}
 			switch {
 			case there && (now.revision > e.revision || now.revision == e.revision && now.data == e.data):
+			case there && now.revision == e.revision && e.deleted() && now.deleted() && now.body() == bareBody:
+			case !there && v.t.marked[kind] >= e.revision:
 			case !there && v.t.logTime-since > TombstoneAge:
 			// The tombstone of a secret's value may be dropped early. A lost value still shows, in its secret's record.
 			case !there && Kind(kind) == KindSecretValue && v.t.level >= ValueTombstonesLevel &&

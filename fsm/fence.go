@@ -20,13 +20,13 @@ func (t *tables) blocksForRestore(txn *Txn) bool {
 }
 
 // DeletionsKnownSince returns a log time, in ms, such that every record of the kind that was deleted since then still
-// has its tombstone. This does not hold for KindSecretValue; see maxValueTombstones.
+// has its tombstone. The exceptions are what DroppedEarly reports, and KindSecretValue; see maxValueTombstones.
 func (v *View) DeletionsKnownSince(kind Kind) int64 {
 	since := v.t.logTime - TombstoneAge
-	// Find out whether a tombstone of this kind has been dropped since the last restore or recovery. That event gave
-	// all encrypted kinds the same floor. After it, a floor rises only when a tombstone is dropped. Accounts are never
+	// Find out whether a tombstone of this kind has ended by age since the last restore or recovery. That event gave
+	// all encrypted kinds the same floor. After it, a floor rises only when a tombstone ends so. Accounts are never
 	// deleted, so their floor still has the initial value and serves for comparison.
-	if v.Floor(kind) > v.Floor(KindAccount) {
+	if v.t.floors[kind] > v.t.floors[KindAccount] {
 		return since
 	}
 	return min(since, EpochTime(v.t.epoch)*1000)

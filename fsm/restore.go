@@ -332,7 +332,7 @@ func (s *state) dropKind(kind Kind) {
 	s.records[kind].Snapshot().All(func(id ID, e *entry) bool {
 		s.records[kind].Delete(id)
 		s.removeDerived(kind, id, e)
-		for i := range e.numScopes() {
+		for i := range e.numMemberships() {
 			s.updateScope(e.scope(i), -1)
 		}
 		return true
@@ -344,7 +344,7 @@ func (s *state) copyKind(kind Kind, from *state) {
 	from.records[kind].All(func(id ID, e *entry) bool {
 		s.records[kind].Load(id, e)
 		s.addDerived(kind, id, e)
-		for i := range e.numScopes() {
+		for i := range e.numMemberships() {
 			s.updateScope(e.scope(i), 1)
 		}
 		return true

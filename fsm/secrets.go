@@ -28,7 +28,7 @@ func (s *state) trackSecret(kind Kind, id ID, e *entry, added bool) {
 		s.valueTombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
 	case kind == KindSecretValue && e.deleted():
 		s.valueTombstones.Delete(tombstone{e.stamp, kind, id})
-	case (kind == KindSecret || kind == KindSecretValue) && e.numScopes() > 0:
+	case (kind == KindSecret || kind == KindSecretValue) && e.numMemberships() > 0:
 		change := int64(len(e.body()))
 		if !added {
 			change = -change

@@ -99,8 +99,8 @@ func (s *section) decodeRecord(r *reader) error {
 	if err := checkRecord(kind, id, revision, term, body, scopes); err != nil {
 		return err
 	}
-	if deleted && len(scopes) > 0 {
-		return errors.New("a tombstone is in a scope")
+	if deleted && len(scopes) > 1 {
+		return errors.New("a tombstone has several owners")
 	}
 	d := decodedRecord{
 		Ref:    Ref{kind, id},

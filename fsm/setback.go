@@ -29,10 +29,7 @@ func (s *state) setBack(now int64) {
 	for kind, table := range s.records {
 		table.Snapshot().All(func(id ID, e *entry) bool {
 			if e.stamp > now {
-				lowered := &entry{revision: e.revision, stamp: now, data: e.data}
-				table.Set(id, lowered)
-				s.removeDerived(Kind(kind), id, e)
-				s.addDerived(Kind(kind), id, lowered)
+				s.setEntry(Kind(kind), id, &entry{revision: e.revision, stamp: now, data: e.data})
 			}
 			return true
 		})

@@ -276,8 +276,10 @@ func (rs *restorer) addRecord(r *decodedRecord) error {
 	}
 	rs.lastKind, rs.lastID = r.Kind, r.ID
 	rs.recordCount--
-	for _, id := range r.Scopes {
-		rs.scopeSizes[id]++
+	if !r.Deleted {
+		for _, id := range r.Scopes {
+			rs.scopeSizes[id]++
+		}
 	}
 	if rs.visit != nil {
 		rs.skippedSum.add(r.hash)

@@ -15,7 +15,7 @@ type tables struct {
 	logTime int64  // the highest timestamp of any command, in ms
 
 	records [numKinds]*storage.Tree[ID, *entry] // includes tombstones; slot 0 is empty
-	floors  [numKinds]uint64                    // for each kind, the highest revision of a dropped tombstone
+	floors  [numKinds]uint64                    // for each kind, the highest revision of a tombstone that has ended
 	scopes  *storage.Tree[ScopeID, scope]       // only scopes that contain records
 	memos   *storage.Tree[TxnID, *memo]         // recently applied transactions by id, to recognize retries
 	queues  [2]queue                            // the same transactions by age; see queueIndex
@@ -27,6 +27,8 @@ type tables struct {
 	sum              sum                                // sum of the hashes of all elements; see digest.go
 	valueTombstones  *storage.Tree[tombstone, struct{}] // the tombstones of secret values, oldest first
 	secretBytes      *storage.Tree[ScopeID, int64]      // see View.SecretBytes
+	// for each kind, the highest revision of a mark (see markPrefix). A mark that ends passes its revision to floors.
+	marked [numKinds]uint64
 	// the highest format level recorded; 0 if there is no level record
 	level uint32
 	// oldest keyring term that may still be used (see terms.go); 0 if none has been retired
@@ -83,8 +85,16 @@ func (e *entry) scope(i int) (id ScopeID) {
 	return id
 }
 
+// numMemberships returns the number of scopes that the record is a member of. A tombstone's scope is only its owner.
+func (e *entry) numMemberships() int {
+	if e.deleted() {
+		return 0
+	}
+	return e.numScopes()
+}
+
 func (e *entry) inScope(id ScopeID) bool {
-	for i := range e.numScopes() {
+	for i := range e.numMemberships() {
 		if e.scope(i) == id {
 			return true
 		}
@@ -279,12 +289,13 @@ func (q queue) all(visit func(*memo) bool) {
 type state struct {
 	tables
 	hasher
+	pools    pools
 	maxMemos int  // maximum number of transactions remembered for retries
 	replaced bool // whether a restore has replaced the state since subscribers were last notified
 }
 
 func newState(limit int) *state {
-	s := &state{maxMemos: limit}
+	s := &state{maxMemos: limit, pools: newPools()}
 	s.epoch = FirstEpoch
 	for kind := range s.records {
 		s.records[kind] = storage.NewTreeOfStrings[ID, *entry]()
@@ -315,6 +326,16 @@ func (t *tables) snapshot() *View {
 	return v
 }
 
+// setEntry stores a record and returns the one that it replaces. It does not update the scopes.
+func (s *state) setEntry(kind Kind, id ID, e *entry) (old *entry, replaced bool) {
+	old, replaced = s.records[kind].Set(id, e)
+	if replaced {
+		s.removeDerived(kind, id, old)
+	}
+	s.addDerived(kind, id, e)
+	return old, replaced
+}
+
 // addDerived accounts for a record that has been added to s.records. It updates the digest, the list of tombstones, the
 // counts by keyring term, the level, the oldest term and the bytes of secrets and staged parts. It does not update the
 // scopes.
@@ -329,6 +350,7 @@ func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 	}
 	s.countTerm(e, true)
 	s.trackSecret(kind, id, e, true)
+	s.trackTombstone(kind, id, e, 1)
 	switch kind {
 	case KindLevel:
 		s.level = max(s.level, levelOf(id))
@@ -347,6 +369,7 @@ func (s *state) removeDerived(kind Kind, id ID, e *entry) {
 	}
 	s.countTerm(e, false)
 	s.trackSecret(kind, id, e, false)
+	s.trackTombstone(kind, id, e, -1)
 	if kind == KindStaged {
 		s.stagedBytes -= e.liveSize()
 	}

@@ -122,7 +122,7 @@ type Record struct {
 	Deleted  bool   // the record is a tombstone
 	Stamp    int64  // log time of the last write, in ms
 	Body     []byte
-	Scopes   []ScopeID // empty if Deleted
+	Scopes   []ScopeID // see Write.Scopes
 }
 
 // Guard makes a transaction fail if a record has changed since the proposer read it.
@@ -148,7 +148,8 @@ type Write struct {
 	Term     uint32 // 0 if and only if the kind is stored in clear text
 	Delete   bool   // replace the record with a tombstone that holds Body
 	Body     []byte // 1 to MaxBody bytes, or to MaxValueBody for a secret's value
-	Scopes   []ScopeID
+	// Scopes are the scopes of a live record. A tombstone is in none. From StorageLevel it may name its owner here.
+	Scopes []ScopeID
 }
 
 // Txn is a transaction. If all guards hold, all writes are applied. Otherwise none are.

@@ -80,7 +80,7 @@ func (v *View) Floor(kind Kind) uint64 {
 	if !kind.valid() {
 		return 0
 	}
-	return v.t.floors[kind]
+	return v.t.floor(kind)
 }
 
 // NextRevision returns a valid revision for the next write of a record: higher than the record's revision, the kind's

@@ -79,6 +79,9 @@ func AllowWrites(s State, t *fsm.Txn) error {
 		if f := byKind[t.Writes[i].Kind]; f != nil && !Taken(s, f) {
 			return Allow(s, f)
 		}
+		if w := &t.Writes[i]; w.Delete && len(w.Scopes) > 0 && !Taken(s, BoundedStorage) {
+			return Allow(s, BoundedStorage)
+		}
 	}
 	return nil
 }

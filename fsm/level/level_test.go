@@ -77,6 +77,10 @@ func TestAllowWrites(t *testing.T) {
 	if err := AllowWrites(state{level: 2}, txn); err != nil {
 		t.Error(err)
 	}
+	txn.Writes = []fsm.Write{{Kind: fsm.KindAlias, Delete: true, Scopes: []fsm.ScopeID{{1}}}}
+	if AllowWrites(state{level: 3}, txn) == nil || AllowWrites(state{level: 4}, txn) != nil {
+		t.Error("a tombstone with an owner needs level 4, because it stops release 3")
+	}
 }
 
 // TestTable checks the table against the state machine: every record kind is from the first release or has a level, and

@@ -172,4 +172,4 @@ var KeyStores = &Feature{Name: "External key stores", Level: 3, Records: []fsm.K
 
 // BoundedStorage makes the state drop the bodies of tombstones, and tombstones of any kind when there are many.
 var BoundedStorage = &Feature{Name: "Bounded tombstones of all kinds", Level: fsm.StorageLevel,
-	Schemas: []string{"fsm tombstones without a body"}}
+	Schemas: []string{"fsm tombstones with an owner, without a body, or dropped early"}}

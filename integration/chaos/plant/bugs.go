@@ -62,7 +62,8 @@ var productBugs = []Bug{
 		}},
 	// A tombstone gets the time at which the node applies it, instead of the log time.
 	{Name: "apply-reads-clock", Rules: []check.Rule{check.Agreement}, edits: []edit{
-		{"fsm/apply.go", "old, replaced := s.records[w.Kind].Set(", "if BUG && w.Delete { e.stamp = plantedNow().UnixMilli() }; OLD"},
+		{"fsm/apply.go", "old, replaced := s.setEntry(",
+			"if BUG && w.Delete { e.stamp = plantedNow().UnixMilli() }; OLD"},
 	}},
 	// A call continues as soon as its audit record is queued, before the record is written.
 	{Name: "answer-before-record", Rules: []check.Rule{check.Audited}, edits: []edit{
