@@ -111,6 +111,7 @@ audit:
   #max_body_bytes: 1048576
   #max_plaintext_bytes: 4096
   #max_keys_per_account: 100000
+  #max_key_bytes_per_account: 0
   #max_secret_bytes_per_account: 268435456
   #max_secret_value_bytes: 32768
 

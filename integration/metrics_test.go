@@ -239,10 +239,16 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
 		proxy.allow(c)
 		c.Site = "a"
+		c.Limits.MaxKeyBytes = 8000
 		c.Backup.Schedule, c.Backup.To, c.AutoUnseal = time.Hour, t.TempDir(), "file:"+filepath.Join(t.TempDir(), "none")
 	}})
 	generateTraffic(t, c)
 	proxy.connect(t, c)
+	full, err := c.Client().CreateAccount(t.Context(), &kms.CreateAccountRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	createKey(t, c.NewClient(full.AccessKeyID, string(full.SecretAccessKey), c.Nodes[0]), strings.Repeat("x", 8000))
 	var all map[string]*dto.MetricFamily
 	c.Eventually(time.Minute, "a scrape of the leader", func(context.Context) error {
 		if all = families(t, c); all["lockstep_site_members_healthy"] == nil {

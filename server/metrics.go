@@ -146,6 +146,7 @@ func (n *node) addKeyMetrics(s *metrics.State) {
 	s.Unreadable = view.Unreadable()
 	_, old := view.SealedRecords()
 	s.OldKeys = int(old)
+	s.Accounts = n.accountUses()
 	s.Waiting = countWaitingVersions(view)
 	for kind, count := range view.KeyKinds() {
 		s.Keys = append(s.Keys, metrics.KeyCount{Spec: string(kind.Spec), State: string(kind.State), Keys: count})

@@ -138,6 +138,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Regions:         cfg.Regions,
 		NodeName:        cfg.Name,
 		MaxKeys:         uint64(cfg.Limits.MaxKeysPerAccount),
+		MaxKeyBytes:     cfg.Limits.MaxKeyBytes,
 		MaxSecretBytes:  cfg.Limits.MaxSecretBytes,
 		MaxSecretValue:  cfg.Limits.MaxSecretValueBytes,
 		Backoff:         limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}),

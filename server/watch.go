@@ -96,7 +96,7 @@ func (w *problemWatcher) wake() {
 
 func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 	notes := slices.Concat(w.node.reloadTLSFiles(ctx, now), expiryWarnings(w.node.files.expiries(), now),
-		w.node.regionWarnings(), w.node.memoryWarnings())
+		w.node.regionWarnings(), w.node.memoryWarnings(), w.node.accountWarnings())
 	for _, n := range notes {
 		if !slices.Contains(*w.warnings.Load(), n) {
 			level := slog.LevelWarn
@@ -135,9 +135,9 @@ func (n *node) regionWarnings() []warning {
 		"regions", urgent: true, detail: strings.Join(lost, ", ")}}
 }
 
-// memoryWarnings warns while the node has no spare memory.
+// memoryWarnings warns while the node is short of memory.
 func (n *node) memoryWarnings() []warning {
-	if n.memory.Spare() > 0 {
+	if !n.memory.Short() {
 		return nil
 	}
 	return []warning{{text: "this node is short of memory: it stores nothing new and serves few requests at a time " +

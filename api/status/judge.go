@@ -78,6 +78,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeUnseal(n.Addr, h)
 		r.judgeMetrics(n, now)
 		r.judgeKeyStores(n)
+		r.judgeStorage(n)
 	}
 	r.judgeClusterBackups()
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")

@@ -754,6 +754,39 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 65m
         exp_samples: []
+  - name: LockstepAccountFull fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_account_used_ratio{job="lockstep",instance="a",account="1",limit="max_key_bytes_per_account"}'
+        values: '0.96x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepAccountFull"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepAccountFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, account: "1", limit: max_key_bytes_per_account}
+            exp_annotations:
+              summary: "Account 1 is full or nearly so"
+              description: "At limits.max_key_bytes_per_account it stores nothing new. It can still use, revoke and delete what it has."
+              runbook: "Raise that setting on every node if their memory allows it, or ask the account's owner to make room (docs/reference/limits.md)."
+  - name: LockstepAccountFull is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_account_used_ratio{job="lockstep",instance="a",account="1",limit="max_key_bytes_per_account"}'
+        values: '0.94x20'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
   - name: LockstepMemoryLow fires
     interval: 1m
     input_series:

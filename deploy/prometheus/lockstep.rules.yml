@@ -240,6 +240,14 @@ groups:
           summary: "Almost no space is left for the {{ $labels.directory }} directory of {{ $labels.instance }}"
           description: "Under 256 MB are free. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
           runbook: "Free or add space now. Never delete files in the data directory."
+      - alert: LockstepAccountFull
+        expr: max by (job, account, limit) (lockstep_account_used_ratio) >= 0.95
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Account {{ $labels.account }} is full or nearly so"
+          description: "At limits.{{ $labels.limit }} it stores nothing new. It can still use, revoke and delete what it has."
+          runbook: "Raise that setting on every node if their memory allows it, or ask the account's owner to make room (docs/reference/limits.md)."
       - alert: LockstepMemoryLow
         expr: lockstep_memory_used_bytes / (lockstep_memory_limit_bytes > 0) > 0.8
         for: 15m

@@ -30,6 +30,8 @@ const (
 	cgroupInterval = 20 * time.Second      // between two readings of the cgroup's limit
 	maxSampleAge   = 10 * time.Millisecond // how long a reading of the runtime's figures is reused
 	maxFullAge     = 5 * time.Second       // how long the memory counts as full without a new garbage collection
+
+	shortAfterRefusal = 5 * time.Minute
 )
 
 // FollowCgroup sets the Go runtime's memory limit from the cgroup, and keeps it up to date until ctx ends. An operator
@@ -73,9 +75,10 @@ type Monitor struct {
 	collect func()
 	started time.Time
 
-	sampled atomic.Int64 // age of the Monitor at the last sample, in nanoseconds
-	spare   atomic.Int64
-	refused atomic.Uint64
+	sampled    atomic.Int64 // age of the Monitor at the last sample, in nanoseconds
+	spare      atomic.Int64
+	refused    atomic.Uint64
+	shortUntil atomic.Int64 // age of the Monitor until which the last refusal counts for Short
 
 	mu          sync.Mutex
 	collections uint64        // number of garbage collections at the last sample; guarded by mu
@@ -126,8 +129,15 @@ func (m *Monitor) CheckGrowth() error {
 		return nil
 	}
 	m.refused.Add(1)
+	m.shortUntil.Store(int64(time.Since(m.started) + shortAfterRefusal))
 	return kms.Errorf(kms.CodeThrottled, "The node is short of memory and stores nothing new. Try again later. "+
 		"If this lasts, an operator has to give it more memory.").RetryIn(maxFullAge)
+}
+
+// Short reports whether the node has no spare memory, or has lately refused to store something. The memory of a full
+// node hovers about the limit, so a single reading would often miss the shortage.
+func (m *Monitor) Short() bool {
+	return m.Spare() <= 0 || time.Since(m.started) < time.Duration(m.shortUntil.Load())
 }
 
 // Refused returns the number of errors that CheckGrowth has returned.

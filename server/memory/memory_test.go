@@ -64,6 +64,11 @@ func TestFullMemoryIsMeasuredAgain(t *testing.T) {
 		if err := m.CheckGrowth(); err != nil || m.Spare() != 70 {
 			t.Errorf("%v, with %d spare bytes", err, m.Spare())
 		}
+		lately := m.Short()
+		<-time.After(shortAfterRefusal)
+		if !lately || m.Short() {
+			t.Error("a refusal counts as a shortage for shortAfterRefusal, and no longer")
+		}
 	})
 }
 

@@ -273,6 +273,9 @@ var workMetrics = []metricDef{
 		each(dueWork, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
 	gauge("scheduler_overdue_seconds", "How long the oldest scheduled work has been due; 0 when no work is due.",
 		each(dueWork, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
+	gauge("account_used_ratio", "Share of a limit of bytes that an account uses; left out below a half.",
+		each(func(s *State) []AccountUse { return s.Accounts }, func(a AccountUse) float64 { return a.Share },
+			func(a AccountUse) []string { return []string{a.Account, a.Limit} }), "account", "limit"),
 	gauge("keys", "Keys by spec and state; left out while this node is sealed.", each(func(s *State) []KeyCount { return s.Keys },
 		func(k KeyCount) float64 { return float64(k.Keys) }, func(k KeyCount) []string { return []string{k.Spec, k.State} }), "key_spec", "key_state"),
 }

@@ -38,6 +38,7 @@ type State struct {
 	Queues    []Queue
 	Scheduler []Due
 	Keys      []KeyCount
+	Accounts  []AccountUse
 	Held      int           // number of held deletions, which wait for an operator
 	Waiting   int           // number of key versions that wait for other sites
 	TimeAhead time.Duration // lead of the log's timestamps over the voters' clocks; 0 if at most a minute
@@ -96,6 +97,13 @@ type Bolt struct {
 type Gossip struct {
 	Members int // members believed to be up, including this node
 	Score   int // 0 is healthy
+}
+
+// AccountUse is the share of a limit that an account uses.
+type AccountUse struct {
+	Account string
+	Limit   string // the name of the setting
+	Share   float64
 }
 
 // Memory describes the node's memory.

@@ -30,6 +30,7 @@ type builder struct {
 	partition    string
 	log          *slog.Logger
 	previousView *View                 // previous view, whose decrypted material is reused; nil on the first load
+	published    *fsm.View             // the state of the last View
 	keptHandles  map[*handles]struct{} // the keys' caches of decrypted material reused from previousView
 
 	accounts       map[string]*account
@@ -45,6 +46,7 @@ type builder struct {
 	classes        map[keyClass]*keyClass
 	kinds          map[KeyKind]int     // number of keys of each kind
 	publishedKinds map[KeyKind]int     // the copy of kinds shared by views; nil once kinds has changed
+	keyBytes       int64               // see View.AllKeyBytes
 	grants         map[fsm.ID]*Grant   // by record ID
 	dirty          map[string]*account // accounts that have changed since the last View
 
@@ -109,14 +111,14 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	})
 	policies := slices.IndexFunc(refs, func(r fsm.Ref) bool { return r.Kind == fsm.KindPolicy })
 	if policies < 0 {
-		return b.ingest(state, selectedRecords(state, refs))
+		return b.ingest(state, b.selectedRecords(state, refs))
 	}
 	b.policies = map[fsm.ID]uint64{}
 	defer func() { b.policies = nil }()
-	if err := b.ingest(state, selectedRecords(state, refs[:policies])); err != nil {
+	if err := b.ingest(state, b.selectedRecords(state, refs[:policies])); err != nil {
 		return err
 	}
-	return b.ingest(state, selectedRecords(state, slices.DeleteFunc(refs[policies:], func(r fsm.Ref) bool {
+	return b.ingest(state, b.selectedRecords(state, slices.DeleteFunc(refs[policies:], func(r fsm.Ref) bool {
 		revision, read := b.policies[r.ID]
 		now, live := state.Revision(r.Kind, r.ID)
 		return read && live && revision == now
@@ -245,13 +247,14 @@ func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 	item := keyPivot(raw)
 	item.packed = p
 	if old, ok := r.keys.Set(item); ok {
-		b.unindexKey(old)
+		b.unindexKey(r, old)
 		p.handles = old.packed.handles
 	} else {
 		p.handles = b.handlesOf(r.scope, raw)
 	}
 	p.class = b.classOf(body)
 	p.pack(body, raw)
+	b.charge(r, keySize(body)+p.policySize())
 	if at := body.Due(); at > 0 {
 		b.due.Set(dueItem{at, item})
 	}
@@ -278,14 +281,16 @@ func (b *builder) count(kind KeyKind, change int) {
 // dropKey removes a deleted key and drops its decrypted material.
 func (b *builder) dropKey(r *region, raw [16]byte) {
 	if old, ok := r.keys.Delete(keyPivot(raw)); ok {
-		b.unindexKey(old)
+		b.unindexKey(r, old)
 		b.session.dropHandles(old.packed.handles)
 	}
 }
 
 // unindexKey removes a key from the other indexes. It is called after the key has been removed from its region's tree.
-func (b *builder) unindexKey(old keyItem) {
-	if at := old.key().Due(); at > 0 {
+func (b *builder) unindexKey(r *region, old keyItem) {
+	k := old.key()
+	b.charge(r, -keySize(&k.Key)-old.packed.policySize())
+	if at := k.Due(); at > 0 {
 		b.due.Delete(dueItem{at, old})
 	}
 	b.waiting.Delete(dueItem{0, old})
@@ -357,6 +362,8 @@ func (b *builder) putGrant(f *loadedRecord, body *kms.Grant) {
 	}
 	g := &Grant{Grant: *body, KeyRaw: raw, Record: f.ref.ID, Revision: f.record.Revision}
 	g.Scope = r.scope
+	g.size = textSize(f.record.Body)
+	b.charge(r, g.size)
 	r.grants.set(g)
 	b.grants[g.Record] = g
 }
@@ -368,15 +375,22 @@ func (b *builder) dropGrant(record fsm.ID) {
 		return
 	}
 	delete(b.grants, record)
-	b.account(g.Scope.Account).region(g.Scope.Region).grants.delete(g)
+	r := b.account(g.Scope.Account).region(g.Scope.Region)
+	r.grants.delete(g)
+	b.charge(r, -g.size)
+}
+
+func (b *builder) dropAlias(r *region, a *Alias) {
+	r.byTarget.Delete(targetPivot(a.Target, a.Name))
+	r.aliases.Delete(a.Name)
+	b.charge(r, -textSize(a.Name))
 }
 
 func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	a := b.account(body.Scope.Account)
 	r := a.region(body.Scope.Region)
 	if old, ok := r.aliases.Get(body.Name); ok {
-		r.byTarget.Delete(targetPivot(old.Target, old.Name))
-		r.aliases.Delete(body.Name)
+		b.dropAlias(r, old)
 	}
 	if f.record.Deleted {
 		return
@@ -390,6 +404,7 @@ func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	body.Scope = r.scope
 	alias := &Alias{Alias: *body, Target: target, Record: f.ref.ID, Revision: f.record.Revision}
 	r.aliases.Set(body.Name, alias)
+	b.charge(r, textSize(body.Name))
 	item := targetPivot(target, body.Name)
 	item.alias = alias
 	r.byTarget.Set(item)
@@ -421,6 +436,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		b.tenants.Set(id, t)
 	}
 	clear(b.dirty)
+	b.published = state
 	if b.publishedKinds == nil {
 		b.publishedKinds = maps.Clone(b.kinds)
 	}
@@ -436,6 +452,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		due:             b.due.Copy(),
 		waiting:         b.waiting.Copy(),
 		kinds:           b.publishedKinds,
+		keyBytes:        b.keyBytes,
 		revocationBound: b.revocationBound(),
 	}}
 }

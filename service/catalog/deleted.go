@@ -37,11 +37,16 @@ func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, other
 			continue
 		}
 		d := DeletedKey{Scope: k.Scope, ID: k.ID, At: record.Stamp, Term: record.Term}
+		dropped := v.state.DroppedEarly(fsm.KindMaterial, v.IDs().TombstonesOf(k.Scope.Account))
 		for _, m := range k.AllMaterials() {
 			ref := v.IDs().Material(m.ID)
 			if record, there := v.state.GetAny(ref.Kind, ref.ID); there {
 				d.InUse = d.InUse || !record.Deleted
 				d.At, d.Term = max(d.At, record.Stamp), max(d.Term, record.Term)
+			} else if k.MultiRegion != nil && dropped > d.At {
+				// Another region may have kept the material until then.
+				d.At = dropped
+				d.Term = v.Term()
 			}
 		}
 		found = append(found, d)

@@ -4,7 +4,7 @@ import "github.com/lockstep-kms/lockstep/fsm"
 
 // dropRecord removes the entry of a record that can no longer be read, so that requests do not rely on outdated data.
 // Entries are indexed by names that are in the record's unreadable body, so dropRecord has to search all entries for
-// the record's id. The search is slow, but only damaged records cause it.
+// the record's id. The search is slow, but only damaged records and lost tombstones cause it.
 func (b *builder) dropRecord(ref fsm.Ref) {
 	if ref.Kind == fsm.KindSetting {
 		b.dropSetting(ref)
@@ -93,8 +93,7 @@ func (r *region) dropRecord(b *builder, ref fsm.Ref) bool {
 			return alias == nil
 		})
 		if alias != nil {
-			r.aliases.Delete(alias.Name)
-			r.byTarget.Delete(targetPivot(alias.Target, alias.Name))
+			b.dropAlias(r, alias)
 		}
 		return alias != nil
 	}

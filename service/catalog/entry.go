@@ -48,6 +48,8 @@ type Grant struct {
 	KeyRaw   [16]byte // KeyID in binary form, by which the trees are ordered
 	Record   fsm.ID
 	Revision uint64
+
+	size int64 // the grant's part of View.KeyBytes
 }
 
 // Account is the catalog entry for an account.
@@ -209,6 +211,7 @@ type region struct {
 	aliases  *btree.Map[string, *Alias]
 	byTarget *btree.BTreeG[targetItem]
 	grants   *grants // nil until the first grant is added
+	keyBytes int64   // see View.KeyBytes
 }
 
 func newRegion(s kms.Scope) *region {
@@ -221,7 +224,8 @@ func newRegion(s kms.Scope) *region {
 }
 
 func (r *region) copy() *region {
-	return &region{scope: r.scope, keys: r.keys.Copy(), aliases: r.aliases.Copy(), byTarget: r.byTarget.Copy(), grants: r.grants.copy()}
+	return &region{scope: r.scope, keys: r.keys.Copy(), aliases: r.aliases.Copy(), byTarget: r.byTarget.Copy(),
+		grants: r.grants.copy(), keyBytes: r.keyBytes}
 }
 
 // tenant holds all entries of one account. A published tenant is immutable. The working copy belongs to the goroutine

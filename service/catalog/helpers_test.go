@@ -190,6 +190,7 @@ func (g *grants) trees() iter.Seq2[string, *btree.BTreeG[grantItem]] {
 func dump(v *View) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "index %d, bound %s\n", v.Index(), v.RevocationBound())
+	fmt.Fprintf(&b, "%d of %d bytes\n", v.KeyBytes("111111111111"), v.AllKeyBytes())
 	for _, a := range v.Accounts("", 1<<20) {
 		fmt.Fprintf(&b, "account %+v\n", *a)
 	}

@@ -38,10 +38,18 @@ func allRecords(state *fsm.View) iter.Seq[loadedRecord] {
 }
 
 // selectedRecords yields the records named by refs, including tombstones.
-func selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[loadedRecord] {
+func (b *builder) selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[loadedRecord] {
 	return func(yield func(loadedRecord) bool) {
 		for _, ref := range refs {
 			r, ok := state.GetAny(ref.Kind, ref.ID)
+			if (!ok || r.Bare()) && isIndexedByName(ref.Kind) {
+				// This node has caught up with more deletions than keep their bodies. The earlier record has the name.
+				r, ok = b.published.Get(ref.Kind, ref.ID)
+				if !ok {
+					continue
+				}
+				r.Deleted = true
+			}
 			f := loadedRecord{ref: ref, record: r}
 			if !ok {
 				f.err = ErrNotFound // The record's tombstone has been dropped.
@@ -51,6 +59,12 @@ func selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[loadedRecord] {
 			}
 		}
 	}
+}
+
+// isIndexedByName reports whether the kind's entries are found by a name in the body, and can be too many for
+// dropRecord's search.
+func isIndexedByName(kind fsm.Kind) bool {
+	return kind == fsm.KindAlias || kind == fsm.KindSecret || kind == fsm.KindMount || kind == fsm.KindPolicy
 }
 
 // ingest decrypts records, with the policy of each key, and inserts them into the trees in order. The only error is

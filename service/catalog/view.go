@@ -41,6 +41,7 @@ type snapshot struct {
 	due             *btree.BTreeG[dueItem]       // keys on which the scheduler must act
 	waiting         *btree.BTreeG[dueItem]       // keys with versions that wait for sites, all at time 0
 	kinds           map[KeyKind]int              // number of keys of each kind
+	keyBytes        int64                        // see AllKeyBytes
 	revocationBound time.Duration
 
 	// recentKeys caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
@@ -368,7 +369,7 @@ func refKey(r fsm.Ref) string { return string(rune(r.Kind)) + string(r.ID) }
 func (v *View) Open(ref fsm.Ref) (body any, err error) {
 	v.read(ref.Kind, ref.ID)
 	r, ok := v.state.GetAny(ref.Kind, ref.ID)
-	if !ok {
+	if !ok || r.Bare() {
 		return nil, ErrNotFound
 	}
 	if body, err = recordCodec.open(v.session.barrier, ref, r); err != nil {

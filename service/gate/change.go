@@ -19,6 +19,8 @@ type Change struct {
 	Event  string
 	Writes []fsm.Write
 	Answer any
+
+	BeyondLimit bool // whether the change may add to the keys of a full account
 }
 
 // Put adds a write that stores body in the record ref, encrypted with the keyring of r.View. The record becomes a
@@ -243,6 +245,9 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	c, err := r.handler.Change(r)
 	if err == nil && r.handler.grows {
 		err = r.CheckGrowth()
+	}
+	if err == nil {
+		err = r.admit(c)
 	}
 	if err != nil {
 		return nil, err

@@ -146,6 +146,7 @@ type Config struct {
 	NodeName  string   // this node's name, for audit records
 
 	MaxKeys        uint64 // limit on keys per account; default 100,000
+	MaxKeyBytes    int64  // limit on the bytes of keys per account; see KeyBytesLimit
 	MaxSecretBytes int64  // limit on the bytes of secrets per account; default DefaultMaxSecretBytes
 	MaxSecretValue int    // limit on the bytes of a secret's value; default kms.DefaultMaxSecretValue
 

@@ -52,6 +52,7 @@ func New(c Config, t *Table) *Gate {
 	if c.MaxKeys == 0 {
 		c.MaxKeys = defaultMaxKeys
 	}
+	c.MaxKeyBytes = KeyBytesLimit(c.MaxKeyBytes, c.MaxKeys)
 	if c.MaxSecretBytes == 0 {
 		c.MaxSecretBytes = DefaultMaxSecretBytes
 	}

@@ -69,7 +69,7 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 	}
 	ids := r.View.IDs()
 	managed := ids.ManagedAliasesOf(k.Scope)
-	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k)}
+	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k), BeyondLimit: alias == SecretsAlias}
 	if alias != SecretsAlias {
 		err := r.RequireBelow(managed, maxManagedKeys, "The account", "managed keys in this region")
 		if err != nil {

@@ -40,6 +40,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
+	atLimit := map[string]bool{} // A full account gets one line in the log, however many of its keys are due.
 	for k := range inTurn(view.Due(s.Node.Clock(), dueBatch), s.Node.Clock) {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -50,6 +51,12 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		if err := runKey(ctx, s, k.Scope, k.Raw); err != nil {
 			if affectsAllKeys(err) {
 				return err
+			}
+			if kms.CodeOf(err) == kms.CodeLimitExceeded {
+				if atLimit[k.Scope.Account] {
+					continue
+				}
+				atLimit[k.Scope.Account] = true
 			}
 			s.Logger.WarnContext(ctx, "scheduled work on a key failed and will be retried", "key", k.ARN, "error", err)
 			if first == nil {
@@ -201,6 +208,9 @@ func findExpiredMaterial(k *catalog.Key, over func(waitPeriod) bool) *kms.Materi
 // scheduled date rather than from now, unless the result would already be in the past. A rotation for which there is no
 // room stays overdue, which raises an alert.
 func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+	if err := r.CheckRoom(k.Scope.Account); err != nil { // An RSA key would be generated in vain at every attempt.
+		return err
+	}
 	if k.Rotation.Seconds != 0 { // Only such schedules add versions fast enough to fill the memory.
 		if err := r.CheckGrowth(); err != nil {
 			return err

@@ -221,6 +221,7 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 			if p = next; len(p.Writes) == 0 {
 				return nil, nil
 			}
+			p.BeyondLimit = true // The backup may have the last copy of a key.
 			return &p.Change, nil
 		})
 		if p.partial && err == nil {

@@ -17,7 +17,7 @@ func (m *merger) mountSteps(now *catalog.View) (all []step) {
 	forEachRecord(m.backup, fsm.KindMount, now, func(theirs *kms.Mount) {
 		named := m.holdsNamedSecret(theirs)
 		if theirs.Enabled != 0 && (named || m.selected.selectsAll()) {
-			all = append(all, func(r *gate.Request) (*plan, error) { return planMount(r, *theirs, named) })
+			all = append(all, func(r *gate.Request) (*plan, error) { return m.planMount(r, *theirs, named) })
 		}
 	})
 	return all
@@ -38,10 +38,15 @@ func (m *merger) holdsNamedSecret(mount *kms.Mount) bool {
 // planMount plans to add a mount that the cluster lacks. The mount loses the settings that destroy versions, because
 // they would also apply to what was written since the backup. If it holds secrets already, it takes the settings that
 // they are under.
-func planMount(r *gate.Request, mount kms.Mount, named bool) (*plan, error) {
+func (m *merger) planMount(r *gate.Request, mount kms.Mount, named bool) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "mount.merged"}}, r.View.IDs()
 	ref := ids.Mount(mount.Account, mount.Path)
 	if r.View.Has(ref) || isDeleted(r.View, ref) && !named {
+		return p, nil
+	}
+	if !named && r.View.MayHaveForgotten(fsm.KindMount, mount.Account, mount.Enabled) {
+		p.noteSkipped("mount", mount.Path, "of account %s may have been removed on purpose: %s. Enable it if it is "+
+			"needed", mount.Account, tooManyDeletions)
 		return p, nil
 	}
 	if other := mounts.InTheWay(r.View, mount.Account, mount.Path); other != nil {
@@ -62,11 +67,15 @@ func planMount(r *gate.Request, mount kms.Mount, named bool) (*plan, error) {
 		p.noteSkipped("mount", mount.Path, "of account %s is inside a mount that cannot be read", mount.Account)
 		return p, r.CheckSealing()
 	}
+	doubt := ""
+	if m.backup.LogTime()+epochStartSlack < deletionsKnownSince(r.View.State(), fsm.KindMount) {
+		doubt = "; it may have been removed on purpose since this old backup"
+	}
 	if mount.MaxVersions != limit || mount.DropOldest != dropOldest {
-		p.noteAdded("mount", mount.Path, "of account %s comes back, but with max_versions %d and drop_oldest %t",
-			mount.Account, mount.MaxVersions, mount.DropOldest)
+		p.noteAdded("mount", mount.Path, "of account %s comes back, but with max_versions %d and drop_oldest %t%s",
+			mount.Account, mount.MaxVersions, mount.DropOldest, doubt)
 	} else {
-		p.noteAdded("mount", mount.Path, "of account %s comes back", mount.Account)
+		p.noteAdded("mount", mount.Path, "of account %s comes back%s", mount.Account, doubt)
 	}
 	return p, p.Put(r, ref, &mount, ids.MountsOf(mount.Account))
 }

@@ -79,6 +79,9 @@ const (
 	epochStartSlack = int64(time.Hour / time.Millisecond)
 )
 
+// tooManyDeletions explains why the cluster cannot tell a loss from a recent deletion.
+const tooManyDeletions = "there were more deletions than the cluster remembers"
+
 // deletionsKnownSince returns a time in ms. The cluster knows of every deletion since then, for records of the given
 // kind.
 func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
@@ -126,6 +129,8 @@ func (m *merger) whySecretDestroyed(now *catalog.View, s *kms.Secret) string {
 	switch {
 	case isDeleted(now, now.IDs().Secret(s.Scope, s.Name)):
 		return "was destroyed on purpose"
+	case now.MayHaveForgotten(fsm.KindSecret, s.Scope.Account, s.Created):
+		return "may have been destroyed on purpose: " + tooManyDeletions
 	case m.backup.LogTime()+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindSecret):
 		return "may have been destroyed on purpose since this old backup"
 	}

@@ -253,6 +253,7 @@ type Node struct {
 // Options configures a test node.
 type Options struct {
 	MaxKeys        uint64
+	MaxKeyBytes    int64
 	MaxSecretBytes int64
 	MaxSecretValue int
 
@@ -303,7 +304,7 @@ func (c *Cluster) Node(o Options) *Node {
 		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
-		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites,
+		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites, MaxKeyBytes: o.MaxKeyBytes,
 		KeyStores:       keystore.New(keystore.Config{Transport: &c.Proxy}),
 		ProviderSetting: o.ProviderSetting,
 	})

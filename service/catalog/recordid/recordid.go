@@ -123,6 +123,9 @@ func (i IDs) scope(parts ...string) fsm.ScopeID {
 	return fsm.ScopeID(id[:16])
 }
 
+// TombstonesOf returns the ID by which tombstones name an account as their owner.
+func (i IDs) TombstonesOf(account string) fsm.ScopeID { return i.scope("tombstones", account) }
+
 // KeysOf returns the ID of the set of records that holds an account's keys in all regions.
 func (i IDs) KeysOf(account string) fsm.ScopeID { return i.scope("keys", account) }
 
