@@ -15,6 +15,7 @@ type Query struct {
 	Door      string // the door through which the request arrived
 
 	Resource        string // the ARN that is acted on, or * for none
+	Below           bool   // Resource is a prefix; see policy.Request
 	ResourceAccount string // the account that Resource belongs to
 	Key             bool   // Resource is a key, and so always has a policy
 	Policy          *policy.Document
@@ -145,6 +146,7 @@ func (d *Decision) evaluate(q *Query, action string) {
 		Identity: p.identityDocuments, Session: p.sessionDocuments, HasSession: len(p.sessionDocuments) > 0,
 		Grants: q.Grants, Work: q.Work,
 	}
+	q.query.Below = q.Below
 	if p.Boundary != nil {
 		q.query.Bounded, q.query.Boundary = true, p.Boundary.Document
 	}

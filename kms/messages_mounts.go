@@ -56,6 +56,9 @@ type (
 		// DropOldest says whether a write to a secret that has the most versions possible destroys the oldest.
 		DropOldest bool              `json:"drop_oldest"`
 		Tuning     map[string]string `json:"tuning,omitempty"` // settings of Vault that have no effect here
+		// VersionsAtRisk is the number of versions that the next writes of the mount's secrets destroy. It is counted
+		// for a request that sets max_versions or drop_oldest.
+		VersionsAtRisk int `json:"versions_at_risk,omitempty"`
 	}
 
 	// ListMountsRequest pages through the mounts.

@@ -59,19 +59,23 @@ type (
 		CreatedAt time.Time            `json:"created_at"`
 		UpdatedAt time.Time            `json:"updated_at"`
 		Versions  []SecretVersionEntry `json:"versions"` // the versions of the secret, oldest first
-		// MaxVersions is the number of versions to keep. A write destroys older versions. A value of 0 means that
-		// writes destroy no versions.
+		// MaxVersions is the secret's own setting, or 0 if it has none. A higher setting of its mount overrides it.
 		MaxVersions int               `json:"max_versions"`
 		CASRequired bool              `json:"cas_required"`       // whether writes without cas are rejected
 		Metadata    map[string]string `json:"metadata,omitempty"` // the custom metadata of the secret
+		// KeptVersions is the number of versions that a write keeps, by the settings of the secret and its mount. It
+		// is absent if writes destroy nothing.
+		KeptVersions int `json:"kept_versions,omitempty"`
+		// NextWriteDestroys lists the versions that the next write destroys.
+		NextWriteDestroys []int `json:"next_write_destroys,omitempty"`
 	}
 
 	// UpdateSecretRequest changes the given settings of a secret. If the secret does not exist, it is created without
 	// versions.
 	UpdateSecretRequest struct {
 		Name string `json:"-" path:"secret" is:"required,SecretName"`
-		// MaxVersions is the number of versions to keep. A write destroys older versions. A value of 0 means that
-		// writes destroy no versions.
+		// MaxVersions is the number of versions that a write keeps, unless the mount's setting is higher. A value of 0
+		// leaves the number to the mount.
 		MaxVersions *int `json:"max_versions,omitempty" is:"noted,SecretVersions"`
 		// CASRequired says whether writes without a cas value are rejected.
 		CASRequired *bool `json:"cas_required,omitempty"`
@@ -88,7 +92,7 @@ type (
 		// most 1 MiB together.
 		Versions  []ImportedSecretVersion `json:"versions,omitempty" is:"SecretVersions"`
 		CreatedAt *time.Time              `json:"created_at,omitempty"` // the time at which the secret was created
-		// MaxVersions is the number of versions that later writes keep. A value of 0 means that they destroy none.
+		// MaxVersions is the number of versions that later writes keep. A value of 0 leaves it to the mount.
 		MaxVersions *int `json:"max_versions,omitempty" is:"noted,SecretVersions"`
 		// CASRequired says whether later writes without a cas value are rejected.
 		CASRequired *bool `json:"cas_required,omitempty"`

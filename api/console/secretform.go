@@ -63,18 +63,12 @@ func acceptNewestVersion(v *visit, s *kms.SecretAnswer) {
 	}
 }
 
-// doomedVersions names the versions that the next write destroys because of the secret's max_versions setting.
+// doomedVersions names the versions that the next write destroys.
 func doomedVersions(s *kms.SecretAnswer) string {
-	if s == nil || s.MaxVersions == 0 {
+	if s == nil {
 		return ""
 	}
-	var all []int
-	for _, e := range s.Versions {
-		if !e.Destroyed && e.Version <= newestVersion(s)+1-s.MaxVersions {
-			all = append(all, e.Version)
-		}
-	}
-	return formatVersions(all)
+	return formatVersions(s.NextWriteDestroys)
 }
 
 func formatVersions(ascending []int) string {

@@ -17,10 +17,11 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/secrets"
 )
 
 // doorName is the door's name in audit records and metrics.
-const doorName = "vault"
+const doorName = secrets.VaultDoor
 
 // Service is the interface that the door calls. *service.Service implements it.
 type Service = door.Service

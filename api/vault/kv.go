@@ -3,6 +3,7 @@ package vault
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -258,7 +259,11 @@ func writeKVConfig(r *request) (*response, error) {
 	m, err := r.kvMount() // A stale read could show the defaults, and the change would be left out.
 	if err == nil && (m.MaxVersions != 0 || m.CASRequired ||
 		differs(q.MaxVersions, 0) || differs(q.CASRequired, false)) {
-		_, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q)
+		m, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q)
+	}
+	if err == nil && m.VersionsAtRisk > 0 {
+		return &response{warnings: []string{fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; "+
+			"a higher max_versions keeps them", m.Path, m.VersionsAtRisk)}}, nil
 	}
 	return r.settingsResponse(), err
 }

@@ -4,6 +4,7 @@ package policy
 type Request struct {
 	Action   string // such as "kms:Encrypt"; case-insensitive
 	Resource string // an ARN, or "*" for an action without a resource; case-sensitive
+	Below    bool   // The request is about every ARN that begins with Resource, and must be allowed for all.
 	Caller   Caller
 	Context  Context // nil means no condition keys
 }

@@ -9,7 +9,13 @@ func (s *statement) covers(q *Query) bool {
 	if len(s.resources) == 0 {
 		return true
 	}
-	switch matchAny(s.resources, q.Resource, &q.eval) {
+	var match matchResult
+	if q.Below {
+		match = s.matchBelow(q.Resource, &q.eval)
+	} else {
+		match = matchAny(s.resources, q.Resource, &q.eval)
+	}
+	switch match {
 	case yes:
 		return !s.notResource
 	case unresolved:

@@ -20,6 +20,8 @@
 //   - A refusal may be due to outdated state. Before the node sends such a refusal, it catches up with the leader and
 //     runs the request again. Malformed input is refused at once.
 //   - Each item of a batch gets the outcome that a single call would get.
+//   - A change starts under the lease or from a confirmed view. Its handler reads through a view that records, and the
+//     gate derives the guards from those reads; see service/catalog/DESIGN.md.
 //   - A change is retried, for at most 5 s, if one of the records that it read is modified before the commit. On one
 //     node, conflicting changes to the same record run one at a time. Across nodes, the cluster layer ensures that each
 //     change gets through.
@@ -41,8 +43,7 @@
 //	|                                         |            | that are still awaited         |
 //
 // Work that no caller requested, such as scheduled rotations and deletions or the writing of usage records, goes
-// through Background and Commit. Like a request, such work reads one view, guards the records that it depends on, and
-// has its own audit record.
+// through Background and Commit. Like a request, such work reads one view that records, and has its own audit record.
 //
 // The gate does not promise informative errors to callers that cannot be authenticated. It also does not limit the
 // number of concurrent requests; the doors do.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -82,6 +83,7 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 	if isNew {
 		s.keepLimit()
 	}
+	s.noteDoomed()
 	// As in a normal write, the oldest destroyed versions are dropped from the list.
 	for len(s.ours.Versions) > secrets.MaxVersions {
 		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
@@ -98,13 +100,29 @@ func (s *secretMerge) keepLimit() {
 	if own == 0 {
 		return
 	}
-	limit := secrets.MaxVersions // the highest that an unreadable mount can have had
+	limit := retention.Limit(retention.MaxVersions) // the highest that an unreadable mount can have had
 	if then, err := s.backup.MountOf(s.ours.Scope, folder); err == nil {
-		limit = then.MaxVersions
+		limit = retention.Of(own, then)
 	}
-	if now, err := s.r.View.MountOf(s.ours.Scope, folder); limit > own && (err != nil || now.MaxVersions < limit) {
-		s.ours.MaxVersions = limit
+	now, err := s.r.View.MountOf(s.ours.Scope, folder)
+	if err != nil {
+		now = &kms.Mount{}
+	}
+	if retention.Of(own, now).DestroysMore(limit) {
+		s.ours.MaxVersions = int(limit)
 		s.p.noteAdded("secret", s.arn, "gets its former mount's max_versions of %d in place of %d", limit, own)
+	}
+}
+
+// noteDoomed warns if the merge leaves a secret with more versions than its writes keep.
+func (s *secretMerge) noteDoomed() {
+	m, err := s.r.View.MountOf(s.ours.Scope, s.ours.Name[:strings.LastIndexByte(s.ours.Name, '/')])
+	if err != nil || s.p.partial {
+		return
+	}
+	if doomed := retention.Of(s.ours.MaxVersions, m).Doomed(s.ours); len(doomed) > 1 {
+		s.p.noteAdded("secret", s.arn, "loses %d versions at its next write, unless its max_versions is raised",
+			len(doomed))
 	}
 }
 

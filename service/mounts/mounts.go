@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -23,8 +24,8 @@ import (
 // Bind registers the handlers for the operations on mounts.
 func Bind(t *gate.Table) {
 	t.Parsers["MountPath"] = gate.StringParser(parsePath)
-	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, answer), gate.Grows)
-	t.Handlers[kms.OpUpdateMount] = gate.Write(checkUpdate, update, gate.Replay(replayed, answer))
+	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, replayAnswer), gate.Grows)
+	t.Handlers[kms.OpUpdateMount] = gate.Write(checkUpdate, update, gate.Replay(replayed, replayAnswer))
 	t.Handlers[kms.OpDeleteMount] = gate.Write(nil, remove, replayRemoval)
 	t.Handlers[kms.OpDescribeMount] = gate.Read(nil, describe)
 	t.Handlers[kms.OpDescribeMount].AddAlternate(gate.Read(nil, find))
@@ -53,6 +54,22 @@ func authorize(r *gate.Request, path string) error {
 func answer(_ *gate.Request, m *kms.Mount) *kms.MountAnswer {
 	return &kms.MountAnswer{Path: m.Path, Type: m.Type, EnabledAt: kms.When(m.Enabled), Description: m.Description,
 		MaxVersions: m.MaxVersions, CASRequired: m.CASRequired, DropOldest: m.DropOldest, Tuning: maps.Clone(m.Tuning)}
+}
+
+// answerWithRisk is like answer, and counts the versions at risk if the request sets what destroys them. The response
+// is valid without the count if there is an error.
+func answerWithRisk(r *gate.Request, m *kms.Mount) (a *kms.MountAnswer, err error) {
+	a = answer(r, m)
+	q := r.Call.Request
+	if gate.FieldOf[*int](q, "MaxVersions") != nil || gate.FieldOf[*bool](q, "DropOldest") != nil {
+		a.VersionsAtRisk, err = secrets.VersionsAtRisk(r, m)
+	}
+	return a, err
+}
+
+func replayAnswer(r *gate.Request, m *kms.Mount) *kms.MountAnswer {
+	a, _ := answerWithRisk(r, m) // The change was made, so the retry must succeed.
+	return a
 }
 
 func replayed(r *gate.Request, rs *gate.Records) (*kms.Mount, error) {
@@ -210,8 +227,11 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 	if m.Type != kms.MountKV && (m.MaxVersions != 0 || m.CASRequired || m.DropOldest) {
 		return nil, kms.Errorf(kms.CodeValidation, "max_versions, cas_required and drop_oldest are for KV mounts only.")
 	}
-	// Even removing max_versions can make writes destroy more, since a secret's own lower setting then holds.
-	if m.MaxVersions != old.MaxVersions || inUse && m.DropOldest && !old.DropOldest {
+	if !inUse { // Vault's clients enable every KV mount with drop_oldest, and no secret relies on its absence yet.
+		old.DropOldest = m.DropOldest
+	}
+	destroysMore := retention.TuningDestroysMore(&old, &m)
+	if destroysMore {
 		if err := secrets.AllowDestroyingIn(r, m.Path); err != nil {
 			return nil, err
 		}
@@ -222,7 +242,11 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 			return nil, err
 		}
 	}
-	c.Answer = answer(r, &m)
+	a, err := answerWithRisk(r, &m)
+	if err != nil && destroysMore { // A damaged secret must not prevent a tuning that protects the others.
+		return nil, err
+	}
+	c.Answer = a
 	return c, c.Put(r, ref, &m, all)
 }
 

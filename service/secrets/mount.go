@@ -3,13 +3,15 @@ package secrets
 import (
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // mountOf returns the mount whose settings apply to a secret.
 func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
-	m, err := r.View.MountOf(s.Scope, s.Name[:strings.LastIndexByte(s.Name, '/')])
+	m, err := r.View.MountOf(s.Scope, folderOf(s.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -21,23 +23,51 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	return m, nil
 }
 
-// versionsKept returns how many versions a write keeps, given a secret's own setting, or 0 if it keeps all. As in
-// Vault, the higher of the secret's and the mount's numbers holds.
-func versionsKept(own int, m *kms.Mount) int {
-	keep := max(own, m.MaxVersions)
-	if keep == 0 && m.DropOldest {
-		return MaxVersions
-	}
-	return keep
-}
-
 // AllowDestroyingIn checks that the caller may destroy versions throughout a mount, in every region.
+func folderOf(name string) string { return name[:strings.LastIndexByte(name, '/')] }
+
+// AllowDestroyingIn checks that the caller may destroy versions under every name in a mount, in every region. That
+// includes names that no secret has yet, and those in mounts further inside, which can be removed.
 func AllowDestroyingIn(r *gate.Request, mount string) error {
 	for _, region := range r.Regions() {
-		scope := kms.Scope{Account: r.Scope.Account, Region: region}
-		if err := allowIn(r, scope, kms.OpDestroySecretVersions, mount+"/*"); err != nil {
+		prefix := ARN(r.Partition, kms.Scope{Account: r.Scope.Account, Region: region}, mount+"/")
+		q := &auth.Query{Action: kms.OpDestroySecretVersions.Action, Resource: prefix, Below: true,
+			ResourceAccount: r.Scope.Account}
+		err := r.Allow(q, gate.Facts{Region: region})
+		if kms.CodeOf(err) == kms.CodeAccessDenied {
+			return kms.Errorf(kms.CodeAccessDenied, "%s* because the setting lets writes destroy more versions, "+
+				"which needs that right for every name in the mount. Set max_versions on single secrets instead.",
+				kms.AsError(err).Message)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// VersionsAtRisk counts the versions that the next writes of a mount's secrets destroy under the settings of m.
+func VersionsAtRisk(r *gate.Request, m *kms.Mount) (count int, err error) {
+	if err := r.TakeTurn(); err != nil {
+		return 0, err
+	}
+	view := r.View.Peek("the count of versions at risk is only shown")
+	for _, region := range r.Regions() {
+		scope := kms.Scope{Account: m.Account, Region: region}
+		names, err := view.SecretNames(scope, m.Path+"/", "", false)
+		if err != nil {
+			return 0, err
+		}
+		for name := range names {
+			if in, err := view.MountOf(scope, folderOf(name)); err == nil && in.Path != m.Path {
+				continue
+			}
+			s, err := view.Secret(scope, name)
+			if err != nil {
+				return 0, err
+			}
+			count += len(retention.Of(s.MaxVersions, m).Doomed(s))
+		}
+	}
+	return count, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -91,12 +92,8 @@ func arnOf(r *gate.Request, name string) string { return ARN(r.Partition, r.Scop
 
 // allow checks that the caller may perform op on the named secret, whether or not the secret exists.
 func allow(r *gate.Request, op *kms.Operation, name string) error {
-	return allowIn(r, r.Scope, op, name)
-}
-
-func allowIn(r *gate.Request, s kms.Scope, op *kms.Operation, name string) error {
-	return r.Allow(&auth.Query{Action: op.Action, Resource: ARN(r.Partition, s, name), ResourceAccount: s.Account},
-		gate.Facts{Region: s.Region})
+	return r.Allow(&auth.Query{Action: op.Action, Resource: arnOf(r, name), ResourceAccount: r.Scope.Account},
+		gate.Facts{})
 }
 
 // authorize checks that the caller may perform the request's operation, and adds the secret to the audit record.
@@ -158,10 +155,15 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var limit retention.Limit
+	if m, err := mountOf(r, s); err == nil { // No write succeeds while the mount cannot be read.
+		limit = retention.Of(s.MaxVersions, m)
+	}
 	return &kms.SecretAnswer{Name: s.Name, ARN: arnOf(r, s.Name), CreatedAt: kms.Time(s.Created), UpdatedAt: kms.Time(s.Updated),
 		Versions: paging.Each(s.Versions, func(v kms.SecretVersion) kms.SecretVersionEntry {
 			return versionEntry(r, v)
 		}),
+		KeptVersions: int(limit), NextWriteDestroys: limit.Doomed(s),
 		MaxVersions: s.MaxVersions, CASRequired: s.CASRequired, Metadata: s.Metadata}, nil
 }
 
@@ -255,9 +257,9 @@ func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
 
 func applySettings(r *gate.Request, s *kms.Secret, m *kms.Mount, q *kms.UpdateSecretRequest) error {
 	keep := gate.OrElse(q.MaxVersions, s.MaxVersions)
-	// A limit on versions makes later writes destroy old versions, so setting it needs the permission to destroy. So
-	// does removing it in favour of the mount's lower one.
-	if keep != s.MaxVersions && (keep != 0 || m.MaxVersions != 0 && m.MaxVersions < s.MaxVersions) {
+	lowers := func(m *kms.Mount) bool { return retention.Of(keep, m).DestroysMore(retention.Of(s.MaxVersions, m)) }
+	// A setting that the mount's higher one overrides needs the permission too, because it holds once that is removed.
+	if lowers(m) || lowers(&kms.Mount{}) {
 		if err := allow(r, kms.OpDestroySecretVersions, q.Name); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -167,7 +168,7 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 	if err != nil {
 		return nil, err
 	}
-	destroyed, err := makeRoom(r, c, s, v.Version, versionsKept(s.MaxVersions, m))
+	destroyed, err := makeRoom(r, c, s, retention.Of(s.MaxVersions, m))
 	if err != nil {
 		return nil, err
 	}

@@ -5,15 +5,14 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
-	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// MaxVersions is the maximum number of versions of a secret. It is small enough for one transaction to destroy them
-// all.
-var MaxVersions = validate.Named("SecretVersions").Max
+// MaxVersions is the maximum number of versions of a secret.
+const MaxVersions = retention.MaxVersions
 
 func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	if len(q.Versions) == 0 && r.Op == kms.OpDestroySecretVersions {
@@ -23,11 +22,14 @@ func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	return nil
 }
 
+// VaultDoor is the name of the door for Vault's clients.
+const VaultDoor = "vault"
+
 // versionFunc changes one version of a secret.
 type versionFunc func(*gate.Request, *gate.Change, *kms.Secret, *kms.SecretVersion) error
 
-// eachVersion returns a handler that calls the given function for each version that a request names. Like Vault, the
-// handler skips versions that do not exist. It fails if none of the named versions exists.
+// eachVersion returns a handler that calls the given function for each version that a request names. It fails if one
+// does not exist, except that Vault's clients expect such a version to be skipped.
 func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVersionsRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.SecretVersionsRequest) (*gate.Change, error) {
 		s, err := find(r, q.Name)
@@ -43,6 +45,9 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 			v := s.Version(n)
 			if v == nil && n > 0 && n < s.Current().Version { // Old destroyed versions are not listed.
 				v = &kms.SecretVersion{Version: n, Destroyed: true}
+			}
+			if v == nil && r.Call.Door != VaultDoor {
+				return nil, errNoVersion(s, n)
 			}
 			if v != nil {
 				if err := do(r, c, s, v); err != nil {
@@ -101,15 +106,13 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 	return c, nil
 }
 
-// makeRoom prepares a secret for its next version. Unless keep is 0, it destroys the versions that would not be among
-// the newest keep, and returns their numbers. If any other limit is reached, it rejects the write instead.
-func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next, keep int) (destroyed []int, err error) {
-	for i := range s.Versions {
-		if v := &s.Versions[i]; keep > 0 && v.Version <= next-keep && !v.Destroyed {
-			if err := destroyValue(r, c, s, v); err != nil {
-				return nil, err
-			}
-			destroyed = append(destroyed, v.Version)
+// makeRoom prepares a secret for its next version. It destroys the versions beyond the limit, and returns their
+// numbers. If any other limit is reached, it rejects the write instead.
+func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, limit retention.Limit) (destroyed []int, err error) {
+	destroyed = limit.Doomed(s)
+	for _, n := range destroyed {
+		if err := destroyValue(r, c, s, s.Version(n)); err != nil {
+			return nil, err
 		}
 	}
 	if err := makeRoomInList(s); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/parallel"
+	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -203,8 +204,8 @@ func (m *kvMigration) move(ctx context.Context, path string, o *kvOutcome) (bool
 // write would destroy versions that Vault keeps.
 func (m *kvMigration) maxVersions(own int) int {
 	own = min(own, maxSecretVersions)
-	there, here := cmp.Or(max(own, m.keptThere), vaultDefaultVersions), max(own, m.keptHere)
-	if here != 0 && here < there {
+	there := cmp.Or(max(own, m.keptThere), vaultDefaultVersions)
+	if retention.Of(own, &kms.Mount{MaxVersions: m.keptHere}).DestroysMore(retention.Limit(there)) {
 		return there
 	}
 	return own

@@ -2,6 +2,7 @@
 package mountcmd
 
 import (
+	"fmt"
 	"io"
 	"strings"
 
@@ -38,7 +39,7 @@ func pathInto(path *string) func([]string) error {
 func withSettings(cmd *cobra.Command, s *kms.UpdateMountRequest) func([]string) error {
 	flags := cmd.Flags()
 	description := flags.String("description", "", "what the mount is for")
-	keep := flags.Int("max-versions", 0, "KV: writes destroy all but so many; 0: keep all")
+	keep := flags.Int("max-versions", 0, "KV: versions to keep; 0: as each secret says")
 	cas := flags.Bool("cas-required", false, "KV: refuse writes without check-and-set")
 	drop := flags.Bool("drop-oldest", false, "KV: at 250 versions, a write destroys the oldest")
 	return func(args []string) error {
@@ -59,6 +60,10 @@ func printMount(w io.Writer, m *kms.MountAnswer) {
 	cli.NonZeroPairs(w, "PATH", m.Path, "TYPE", m.Type, "DESCRIPTION", m.Description, "ENABLED", m.EnabledAt)
 	if m.Type == kms.MountKV {
 		cli.Pairs(w, "MAX VERSIONS", m.MaxVersions, "DROP OLDEST", m.DropOldest, "CAS REQUIRED", m.CASRequired)
+	}
+	if m.VersionsAtRisk > 0 {
+		fmt.Fprintf(w, "\nVersions at risk: %d. The next writes of their secrets destroy them.\n"+
+			"To keep them, raise the mount's --max-versions before that.\n", m.VersionsAtRisk)
 	}
 }
 
@@ -88,7 +93,9 @@ func (a commands) tune() *cobra.Command {
 	r := &kms.UpdateMountRequest{}
 	cmd := &cobra.Command{Use: "tune PATH", Short: "Change a mount's settings",
 		Long: `Changes the settings that are given. Never set --max-versions or --drop-oldest
-where a database keeps its keys: its files and backups need the old versions.`,
+where a database keeps its keys: its files and backups need the old versions.
+The higher of the mount's and a secret's own --max-versions holds, so 0 puts a
+secret's lower number into effect. The output counts the versions at risk.`,
 		Example: "  lockstep mount tune jobs --max-versions 10"}
 	fill := withSettings(cmd, r)
 	cmd.MarkFlagsOneRequired("description", "max-versions", "cas-required", "drop-oldest")

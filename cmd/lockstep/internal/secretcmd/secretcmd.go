@@ -2,6 +2,7 @@
 package secretcmd
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -145,7 +146,7 @@ func (a commands) describe() *cobra.Command {
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDescribeSecret, (*client.Client).DescribeSecret), r,
 		cli.ArgsInto(&r.Name), func(w io.Writer, s *kms.SecretAnswer) {
 			cli.NonZeroPairs(w, "NAME", s.Name, "ARN", s.ARN, "MAX VERSIONS", s.MaxVersions, "CAS REQUIRED",
-				s.CASRequired,
+				s.CASRequired, "WRITES KEEP", s.KeptVersions, "VERSIONS AT RISK", len(s.NextWriteDestroys),
 				"METADATA", cli.FormatContext(s.Metadata))
 			fmt.Fprintln(w)
 			cli.Row(w, "VERSION", "STATE", "CREATED", "KEY ID")
@@ -167,7 +168,7 @@ func (a commands) update() *cobra.Command {
 		Long: `Changes the settings that are given. Never set --max-versions for a database's
 key: its files and backups need the old versions.`,
 		Example: "  lockstep secret update kv/shop/db --cas-required --metadata owner=shop"}
-	keep := cmd.Flags().Int("max-versions", 0, "writes destroy all but so many; 0: keep all")
+	keep := cmd.Flags().Int("max-versions", 0, "versions to keep; 0: as the mount says")
 	cas := cmd.Flags().Bool("cas-required", false, "refuse writes without --cas")
 	notes := cmd.Flags().StringArray("metadata", nil, "`NAME=VALUE`, repeatable; replaces all notes")
 	cmd.MarkFlagsOneRequired("max-versions", "cas-required", "metadata")
@@ -183,8 +184,20 @@ key: its files and backups need the old versions.`,
 		}
 		return err
 	}
-	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUpdateSecret, (*client.Client).UpdateSecret), r, fill,
-		cli.PrintSentence(func() string { return r.Name + " is changed." }))
+	warning := ""
+	update := func(c *client.Client, ctx context.Context, r *kms.UpdateSecretRequest, o ...client.Option) error {
+		if err := c.UpdateSecret(ctx, r, o...); err != nil || r.MaxVersions == nil {
+			return err
+		}
+		// The caller may lack the permission to describe, and the change is made either way.
+		s, err := c.DescribeSecret(ctx, &kms.SecretRequest{Name: r.Name})
+		if err == nil && len(s.NextWriteDestroys) > 0 {
+			warning = fmt.Sprintf(" Its next write destroys %d of its versions.", len(s.NextWriteDestroys))
+		}
+		return nil
+	}
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUpdateSecret, update), r, fill,
+		cli.PrintSentence(func() string { return r.Name + " is changed." + warning }))
 }
 
 // versionArgs returns a function that parses the arguments NAME VERSION... into r.

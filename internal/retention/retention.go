@@ -1,0 +1,45 @@
+// Package retention is the one rule for which versions of a secret a write destroys. Whatever destroys versions by a
+// setting, or authorizes, asks, warns or counts before that, calls this package.
+package retention
+
+import "github.com/lockstep-kms/lockstep/kms"
+
+// MaxVersions is the most versions that a secret can have. One transaction can destroy them all.
+const MaxVersions = 250
+
+// Limit is the number of versions that a write leaves, its own included. The Limit 0 keeps all.
+type Limit int
+
+// Of returns the limit of a secret in a mount, given the secret's own max_versions. As in Vault, the higher of the two
+// settings holds, so removing one can lower the limit.
+func Of(own int, m *kms.Mount) Limit {
+	keep := max(own, m.MaxVersions)
+	if keep == 0 && m.DropOldest {
+		return MaxVersions
+	}
+	return Limit(keep)
+}
+
+// Doomed returns the versions of a secret that its next write destroys, oldest first.
+func (l Limit) Doomed(s *kms.Secret) (versions []int) {
+	next := s.Current().Version + 1
+	for _, v := range s.Versions {
+		if l > 0 && v.Version <= next-int(l) && !v.Destroyed {
+			versions = append(versions, v.Version)
+		}
+	}
+	return versions
+}
+
+// DestroysMore reports whether writes under l can destroy a version that the other limit keeps.
+func (l Limit) DestroysMore(other Limit) bool { return l > 0 && (other == 0 || l < other) }
+
+// TuningDestroysMore reports whether a change of a mount's settings lowers the limit of any secret that it might hold.
+func TuningDestroysMore(before, after *kms.Mount) bool {
+	for own := range MaxVersions + 1 {
+		if Of(own, after).DestroysMore(Of(own, before)) {
+			return true
+		}
+	}
+	return false
+}
