@@ -165,9 +165,9 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 	st.Want(t, "a key file", provider.WriteFile(file), "")
 	options := st.TwoRegions
 	options.Provider, _ = provider.New(provider.SchemeFile+file, provider.Node{})
-	// Only changes with side effects ask the leader at a healthy node.
+	// Only ceremonies and changes that call a proxy ask the leader at a healthy node.
 	confirming := []*kms.Operation{kms.OpRekey, kms.OpRekeyFinish, kms.OpAddAutoUnseal, kms.OpResetKeyPolicy,
-		kms.OpCreateCustomKeyStore, kms.OpConnectCustomKeyStore}
+		kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpRekeyProve}
 	handlers := st.NewWorld(t, options).Handlers
 	for _, op := range kms.Operations {
 		if handlers[op].Change == nil {
