@@ -167,7 +167,8 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 	options.Provider, _ = provider.New(provider.SchemeFile+file, provider.Node{})
 	// Only ceremonies and changes that call a proxy ask the leader at a healthy node.
 	confirming := []*kms.Operation{kms.OpRekey, kms.OpRekeyFinish, kms.OpAddAutoUnseal, kms.OpResetKeyPolicy,
-		kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpRekeyProve}
+		kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpRekeyProve,
+		kms.OpRekeyCancel}
 	handlers := st.NewWorld(t, options).Handlers
 	for _, op := range kms.Operations {
 		if handlers[op].Change == nil {
@@ -225,7 +226,7 @@ func TestBackgroundWorkIsDecidedAgain(t *testing.T) {
 
 func TestChangesOfDifferentObjectsDoNotConflict(t *testing.T) {
 	// These compare the new object with all others of its kind, or are about a single one.
-	exclusive := regexp.MustCompile(`Rekey|AutoUnseal|Account|Setting|AuthMount|(Create|Delete)Mount|CustomKeyStore|` +
+	exclusive := regexp.MustCompile(`Rekey|AutoUnseal|Account|Setting|AuthMount|CreateMount|CustomKeyStore|` +
 		`OpenID|^CreateAlias$`)
 	handlers := st.NewWorld(t, st.Options{}).Handlers
 	for _, op := range kms.Operations {

@@ -257,11 +257,12 @@ func writeKVConfig(r *request) (*response, error) {
 	q := &kms.UpdateMountRequest{Path: r.mount}
 	q.MaxVersions, q.CASRequired = r.retention()
 	m, err := r.kvMount() // A stale read could show the defaults, and the change would be left out.
+	retuned := err == nil && differs(q.MaxVersions, m.MaxVersions)
 	if err == nil && (m.MaxVersions != 0 || m.CASRequired ||
 		differs(q.MaxVersions, 0) || differs(q.CASRequired, false)) {
 		m, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q)
 	}
-	if err == nil && m.VersionsAtRisk > 0 {
+	if err == nil && retuned && m.VersionsAtRisk > 0 {
 		return &response{warnings: []string{fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; "+
 			"a higher max_versions keeps them", m.Path, m.VersionsAtRisk)}}, nil
 	}

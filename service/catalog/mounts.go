@@ -142,9 +142,9 @@ func (v *View) firstSecret(s kms.Scope, from string) (name string) {
 // HoldsSecrets reports whether a secret belongs to a mount at path, or would if there were one. Secrets of mounts
 // further inside do not count.
 func (v *View) HoldsSecrets(s kms.Scope, path string) bool {
-	v.readScope(func(ids IDs) fsm.ScopeID { return ids.MountsOf(s.Account) })
 	inner := v.Peek("the scope of all mounts is read instead")
 	for name := v.firstSecret(s, path+"/"); strings.HasPrefix(name, path+"/"); {
+		v.readScope(func(ids IDs) fsm.ScopeID { return ids.MountsOf(s.Account) })
 		m, err := inner.MountOf(s, name[:strings.LastIndexByte(name, '/')])
 		if err != nil || len(m.Path) <= len(path) || m.Type != kms.MountKV {
 			record, _ := v.secrets.Get(secretIndexKey(s, name))
@@ -153,21 +153,21 @@ func (v *View) HoldsSecrets(s kms.Scope, path string) bool {
 		}
 		name = v.firstSecret(s, m.Path+"/"+afterFolder)
 	}
-	v.readFolder(s.Account, path)
+	v.readFolder(s, path)
 	return false
 }
 
 // readFolder records a scan of the secrets below a folder. The scope of all the account's secrets would never be
 // unchanged in a busy account.
-func (v *View) readFolder(account, folder string) {
+func (v *View) readFolder(s kms.Scope, folder string) {
 	if v.Taken(level.MountContents) {
 		folders := scopedFolders(folder + "/")
-		v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsIn(account, folders[len(folders)-1]) })
+		v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsIn(s, folders[len(folders)-1]) })
 		return
 	}
 	// The count shows a new secret, unless another one is destroyed at the same time.
 	v.ReadUnguarded("the secrets in a mount, below level 4")
-	all := v.IDs().SecretsOf(account)
+	all := v.IDs().SecretsOf(s.Account)
 	_, stored := v.state.Scope(all)
 	v.reads.addScope(fsm.ScopeGuard{Scope: all, Below: stored + 1})
 }
@@ -199,7 +199,7 @@ func (v *View) withMountScopes(scopes []fsm.ScopeID, body any) []fsm.ScopeID {
 	switch body := body.(type) {
 	case *kms.Secret:
 		for _, folder := range scopedFolders(body.Name) {
-			add(v.IDs().SecretsIn(body.Scope.Account, folder))
+			add(v.IDs().SecretsIn(body.Scope, folder))
 		}
 	case *kms.Alias:
 		mount, _ := kms.SplitMountedAlias(body.Name)

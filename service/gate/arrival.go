@@ -77,7 +77,7 @@ func (r *Request) NeedsTwoSites() bool {
 	if err == nil && s.Value == "1" || errors.Is(err, catalog.ErrNotFound) {
 		return false
 	}
-	return r.Sites().Count() > 0
+	return r.gate.Sites.Count() > 0
 }
 
 // SecondSiteRemedy ends the errors that the setting acknowledge_sites causes.
@@ -97,7 +97,7 @@ func (r *Request) CheckSecondSite(ctx context.Context) error {
 }
 
 func (r *Request) twoSitesHave(ctx context.Context, index uint64, wait time.Duration) (bool, error) {
-	sites, err := r.Sites().Arrivals(ctx, index, 2, wait)
+	sites, err := r.gate.Sites.Arrivals(ctx, index, 2, wait)
 	return len(sites)-len(Lacking(sites)) >= 2, err
 }
 

@@ -49,10 +49,10 @@ func bindRekeyHandlers(all map[*kms.Operation]*gate.Handler) {
 			return audit.Texts("rekeyId", a.RekeyID)
 		}))
 	all[kms.OpRekeyStatus] = gate.Read(nil, rekeyStatus)
-	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.AuditResponse(proveSharesAudit))
+	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(proveSharesAudit))
 	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
 		gate.Fresh, gate.AuditResponse(finishRekeyAudit))
-	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.AuditResponse(
+	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 

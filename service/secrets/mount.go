@@ -23,7 +23,6 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	return m, nil
 }
 
-// AllowDestroyingIn checks that the caller may destroy versions throughout a mount, in every region.
 func folderOf(name string) string { return name[:strings.LastIndexByte(name, '/')] }
 
 // AllowDestroyingIn checks that the caller may destroy versions under every name in a mount, in every region. That

@@ -187,9 +187,9 @@ func (i IDs) Mount(account, path string) fsm.Ref { return i.ref(fsm.KindMount, "
 // MountsOf returns the ID of the set of an account's mounts.
 func (i IDs) MountsOf(account string) fsm.ScopeID { return i.scope("mounts", account) }
 
-// SecretsIn returns the ID of the set of an account's secrets below a folder that were written from level 4.
-func (i IDs) SecretsIn(account, folder string) fsm.ScopeID {
-	return i.scope("secrets in", account, folder)
+// SecretsIn returns the ID of the set of a region's secrets below a folder that were written from level 4.
+func (i IDs) SecretsIn(s kms.Scope, folder string) fsm.ScopeID {
+	return i.scope("secrets in", s.Account, s.Region, folder)
 }
 
 // AliasesIn returns the ID of the set of an account's aliases in a transit mount that were written from level 4.
