@@ -137,7 +137,7 @@ func (r *reader) uint(max uint64) uint64 { return r.head(majorUint, max) }
 // data.
 func (r *reader) string(major byte, min, max int) []byte {
 	n := int(r.head(major, uint64(max)))
-	if r.err == nil && n < min {
+	if n < min {
 		r.fail(errBounds)
 	}
 	if n > len(r.data) {
@@ -171,7 +171,7 @@ func (r *reader) array(max int) int {
 
 // tuple reads the head of an array of exactly n elements.
 func (r *reader) tuple(n int) {
-	if got := r.array(n); r.err == nil && got != n {
+	if r.array(n) != n {
 		r.fail(errWrongType)
 	}
 }

@@ -40,7 +40,7 @@ func (l *LogStore) BirthTime() (int64, error) {
 		return 0, err
 	}
 	note, err := l.GetNote(birthTimeKey)
-	if err == nil && len(note) == 16 && binary.BigEndian.Uint64(note) == uint64(born) {
+	if len(note) == 16 && binary.BigEndian.Uint64(note) == uint64(born) {
 		return int64(binary.BigEndian.Uint64(note[8:])), nil
 	}
 	return born, err

@@ -357,3 +357,11 @@ func TestShrinkingEndsUnderSteadyWrites(t *testing.T) {
 	}
 	t.Fatalf("after 20 steps the copy continues at entry %d, and the log ends at %d", c.next, g.next-1)
 }
+
+func TestShrinkingDoesNotCopyADamagedValue(t *testing.T) {
+	g := grow(t, nil)
+	must(t, g.store.Set([]byte("CurrentTerm"), []byte("without its checksum")))
+	if _, corrupt := errors.AsType[*CorruptError](g.shrink()); !corrupt {
+		t.Error("the damage is not reported")
+	}
+}

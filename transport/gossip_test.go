@@ -284,3 +284,36 @@ func TestMemberlistLines(t *testing.T) {
 		}
 	}
 }
+
+func TestASeedIsUpByItsNameOrElseItsAddress(t *testing.T) {
+	g := &Gossip{up: map[string]Member{"a": {Name: "a", Addr: "here:1"}}}
+	for seed, want := range map[string]bool{"a=moved:1": true, "b=here:1": false, "=here:1": true, "=there:1": false} {
+		if name, addr, _ := strings.Cut(seed, "="); g.isUp(name, addr) != want {
+			t.Errorf("%s is up: %v", seed, !want)
+		}
+	}
+}
+
+func TestAnIdleSenderStaysForAQueuedPacket(t *testing.T) {
+	queue := make(chan []byte, 1)
+	n := &gossipNet{senders: map[string]chan []byte{"a": queue}}
+	queue <- nil
+	if n.removeIdleSender("a", queue) || n.senders["a"] == nil {
+		t.Error("the packet has no sender")
+	}
+	<-queue
+	if !n.removeIdleSender("a", queue) || n.senders["a"] != nil {
+		t.Error("the idle sender stays")
+	}
+}
+
+func TestMalformedGossipMeta(t *testing.T) {
+	for _, meta := range []string{
+		"\x01", "\x02\x03a:1", "\x01\x04a:1", "\x01\x01a", "\x01\x03\n:1",
+		"\x01\x03a:1" + strings.Repeat("x", maxMemberMeta+1),
+	} {
+		if _, err := parseGossipMeta([]byte(meta)); err == nil {
+			t.Errorf("%q is accepted", meta)
+		}
+	}
+}

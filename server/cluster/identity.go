@@ -142,12 +142,8 @@ func (i *Identity) Resolve(name string) (string, error) {
 	return known[i.resolveCounts[name]%len(known)], nil
 }
 
-// Hint sets an additional source of addresses for Resolve. A nil function removes it.
+// Hint sets an additional source of addresses for Resolve.
 func (i *Identity) Hint(addr func(name string) (string, bool)) {
-	if addr == nil {
-		i.addrHint.Store(nil)
-		return
-	}
 	i.addrHint.Store(&addr)
 }
 

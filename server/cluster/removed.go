@@ -47,8 +47,8 @@ func (p *removalState) has(id string) bool {
 
 // Removed returns an error if this node's log shows that the node was removed or replaced, and nil otherwise.
 func (n *Node) Removed() error {
-	record, _, known := membership.Find(n.fsm.View(), n.name)
-	if known && (record.Removed && record.NodeID == n.nodeID || record.IsRetired(n.nodeID)) {
+	record, _, _ := membership.Find(n.fsm.View(), n.name)
+	if record.Removed && record.NodeID == n.nodeID || record.IsRetired(n.nodeID) {
 		return rpc.Errorf(rpc.KindRefused, "this node was removed from the cluster")
 	}
 	return nil
@@ -74,8 +74,8 @@ func (n *Node) handleRemovalError(err error) {
 	}
 	v := n.fsm.View()
 	for _, s := range n.raft.Servers() {
-		record, _, known := membership.Find(v, string(s.Address))
-		if known && record.NodeID == string(s.ID) && record.NodeID != n.nodeID && !record.Removed &&
+		record, _, _ := membership.Find(v, string(s.Address))
+		if record.NodeID == string(s.ID) && record.NodeID != n.nodeID && !record.Removed &&
 			record.HasKey(v, refused.KeyHash[:]) {
 			n.stopServing("node " + record.Name + " refuses it: " + refused.Message)
 			return

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
@@ -59,5 +60,33 @@ func TestStaleAdmissionIsTakenBack(t *testing.T) {
 		c.until("the removed node comes in", ask)
 		leader.r.id.stateIsRecent.Store(real)
 		c.until("it is refused again", func() bool { return !ask() })
+	})
+}
+
+func TestOnlyAnotherMemberCanSayThatANodeWasRemoved(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
+		c := newCluster(t, names(3)...)
+		c.start()
+		n := c.settled()
+		other := c.follower()
+		var removal interface{ RPCCode() string }
+		if !errors.As(rpc.Removedf("removed"), &removal) {
+			t.Fatal("a removal has no code")
+		}
+		believes := func(code string, key [32]byte) bool {
+			n.r.handleRemovalError(&transport.RefusedError{Remote: true, Code: code, KeyHash: key})
+			return n.r.id.removals.eventEmitted.Load()
+		}
+		members := peerOf(other, other.r.nodeID).KeyHash
+		switch {
+		case believes(removal.RPCCode(), [32]byte{1}):
+			t.Error("the node believes a stranger")
+		case believes(removal.RPCCode(), peerOf(n, n.r.nodeID).KeyHash):
+			t.Error("the node believes a copy of itself")
+		case believes("", members):
+			t.Error("the node takes any refusal for a removal")
+		case !believes(removal.RPCCode(), members):
+			t.Error("the node does not believe a member")
+		}
 	})
 }

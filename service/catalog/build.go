@@ -352,10 +352,10 @@ func (b *builder) putPolicy(f *loadedRecord, body *kms.Policy) {
 // putGrant adds a grant, replacing any grant previously read from the same record.
 func (b *builder) putGrant(f *loadedRecord, body *kms.Grant) {
 	b.dropGrant(f.ref.ID)
-	raw, err := kms.KeyIDBytes(body.KeyID)
-	if f.record.Deleted || err != nil {
-		return // The key ID was validated when the record was decoded.
+	if f.record.Deleted {
+		return
 	}
+	raw, _ := kms.KeyIDBytes(body.KeyID) // checkGrant has validated the ID.
 	r := b.account(body.Scope.Account).region(body.Scope.Region)
 	if r.grants == nil {
 		r.grants = newGrants()

@@ -174,3 +174,21 @@ func TestUpdateIsReplacement(t *testing.T) {
 		servicetest.Want(t, row.what+", an anchor", err, row.anchor)
 	}
 }
+
+func TestEachSettingOfAnIssuerIsUpdatedByItself(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	issuer := oidctest.New(t)
+	arn := w.TrustIssuer(t, issuer)
+	for field, q := range map[string]kms.UpdateOIDCProviderRequest{
+		"replacesCACertificate": {CACertificate: new(servicetest.AuthorityPEM)},
+		"replacesJWKS":          {JWKS: new("")},
+		"replacesClientSecret":  {ClientSecret: new(kms.SensitiveString("secret"))},
+		"replacesScope":         {Scope: new("openid email")},
+	} {
+		q.Provider = arn
+		do.Must(t, kms.OpUpdateOIDCProvider, &q)
+		if n := strings.Count(string(w.Lines()), field); n != 1 {
+			t.Errorf("%d audit records have %s", n, field)
+		}
+	}
+}

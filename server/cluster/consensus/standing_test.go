@@ -1,0 +1,60 @@
+package consensus
+
+import (
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+func TestEachWayOfGoingBackIsNoticed(t *testing.T) {
+	for name, c := range map[string]struct {
+		report progressReport
+		forgot bool
+	}{
+		"the same start":              {progressReport{Starts: 2, Mark: 7, Last: 10}, false},
+		"a later start":               {progressReport{Starts: 3, Mark: 8, Last: 10}, false},
+		"an earlier start":            {progressReport{Starts: 1, Mark: 7, Last: 10}, true},
+		"another start of its number": {progressReport{Starts: 2, Mark: 8, Last: 10}, true},
+		"a shorter log":               {progressReport{Starts: 3, Mark: 8, Last: 9}, true},
+	} {
+		var k progressStore
+		if _, unsaved := k.checkPeerProgress("a", progressReport{Starts: 2, Mark: 7, Applied: 10, Last: 10}); !unsaved {
+			t.Error("a peer's start need not be saved")
+		}
+		if a, _ := k.checkPeerProgress("a", c.report); a.Forgot != c.forgot {
+			t.Errorf("%s: %+v", name, a)
+		}
+	}
+}
+
+func TestDataLossKeepsItsFirstTimeAndItsHighestStart(t *testing.T) {
+	var k progressStore
+	if k.recordDataLoss(progressReport{Mark: 1}, 9, 1) || k.doubt() != NoDoubt {
+		t.Error("the response to an earlier start raises a doubt")
+	}
+	if !k.recordDataLoss(progressReport{}, 0, 2) || k.recordDataLoss(progressReport{}, 5, 3) {
+		t.Error("the first loss is no news, or the second is")
+	}
+	k.recordDataLoss(progressReport{}, 4, 4)
+	if since, open := k.doubtSince(); !open || since != 2 || k.m.Above != 5 {
+		t.Errorf("since %d: %+v", since, k.m)
+	}
+}
+
+func TestAPeersStartIsAcknowledgedOnlyOnceItIsSaved(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir())
+	peer := transport.Peer{}
+	peer.NodeID = "peer"
+	if _, err := a.serveProgressReport(t.Context(), peer, progressReport{Starts: 1}); err != nil {
+		t.Error(err)
+	}
+	a.progress.close()
+	for range 2 {
+		_, err := a.serveProgressReport(t.Context(), peer, progressReport{Starts: 2})
+		if rpc.KindOf(err) != rpc.KindDisk {
+			t.Errorf("a start that cannot be saved: %v", err)
+		}
+	}
+}
