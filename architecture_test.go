@@ -72,6 +72,95 @@ var rules = []rule{
 	},
 }
 
+// A privilege is something that only a few places of the product may do. An auditor starts at these places.
+type privilege struct {
+	to      string
+	through []string // functions that are named, fields that are set, or types that an expression has
+	only    []string // DIRECTORY, DIRECTORY/FILE or DIRECTORY/FILE:FUNCTION
+}
+
+var privileges = []privilege{
+	{
+		"hold the root key and the keyring",
+		[]string{"seal.Barrier"},
+		[]string{"seal", "seal/provider/wrapper.go", "service/catalog", "service/catalog/recordid",
+			"service/gate/shares.go", "service/iam/first.go", "service/iam/recovery.go",
+			"service/operator/autounseal.go", "service/operator/rekey.go", "server/failover.go", "server/init.go",
+			"server/node.go", "server/sponsor.go", "server/unattended.go", "server/autounseal/autounseal.go",
+			"server/peerunseal", "server/backup/staged.go", "server/backup/archive/archive.go"},
+	},
+	{
+		"read or write a record of key material",
+		[]string{"service/catalog.Material"},
+		[]string{"service/catalog/codec.go", "service/catalog/session.go", "service/keys/import.go",
+			"service/keys/moved.go", "service/keys/keys.go:writeMaterial", "service/merge/materials.go"},
+	},
+	{
+		"use opened key material",
+		[]string{"service/material.Key", "service/material.InnerLayer", "service/catalog.View.Decrypt",
+			"service/catalog.View.DecryptAt"},
+		[]string{"service/material", "service/catalog/decrypt.go", "service/catalog/session.go",
+			"service/catalog/stores.go", "service/crypto/crypto.go", "service/crypto/external.go",
+			"service/crypto/moved.go", "service/crypto/sign.go", "service/crypto/transit.go",
+			"service/crypto/transit_public.go", "service/crypto/transit_sign.go", "service/crypto/xks.go",
+			"service/secrets/values.go", "service/merge/secrets.go"},
+	},
+	{
+		"open a record of any kind",
+		[]string{"service/catalog.View.Open"},
+		[]string{"service/catalog", "service/gate/change.go:Record", "service/iam/auth_mounts.go:listAuthMounts",
+			"service/keys/grants.go:liveGrant", "service/keys/moved.go:keepHMACKey", "service/merge/records.go",
+			"server/backup/revived.go:eachChanged"},
+	},
+	{
+		"address the record of a secret's value",
+		[]string{"service/catalog/recordid.IDs.SecretValue"},
+		[]string{"service/catalog/secrets.go", "service/secrets/values.go", "service/secrets/versions.go",
+			"service/merge/secrets.go"},
+	},
+	{
+		"make a request that is not authorized",
+		[]string{"service/gate.Gate.Background", "service/gate.Gate.BackgroundIn",
+			"service/gate.Request.BackgroundForCaller", "service/gate.Request.Aside"},
+		[]string{"service/gate/arrival.go", "service/gate/background.go", "service/iam/recovery.go",
+			"service/iam/revocations.go", "service/iam/usage.go", "service/keys/arrival.go",
+			"service/keys/release.go", "service/keys/scheduler.go", "service/keys/usage.go", "service/merge/merge.go",
+			"service/operator/anchors.go", "service/operator/reseal.go", "server/terms.go"},
+	},
+	{
+		"read the catalog without a request",
+		[]string{"service/catalog.Catalog.View", "service/catalog.Catalog.Hold"},
+		[]string{"service/catalog", "service/gate", "service/service.go", "service/keys/scheduler.go",
+			"service/keys/usage.go", "service/operator/rekey.go", "service/operator/reseal.go", "server/accounts.go",
+			"server/arrival.go", "server/keystores.go", "server/metrics.go", "server/parts.go", "server/sponsor.go",
+			"server/watch.go", "server/anchor/anchor.go", "server/backup/backup.go", "server/backup/staged.go"},
+	},
+	{
+		"delete a record of any kind",
+		[]string{"fsm.Write.Delete", "service/catalog.View.Delete"},
+		[]string{"fsm/command.go", "service/catalog/view.go:Delete", "service/gate/change.go:Delete",
+			"service/gate/change.go:Destroy", "server/init.go:firstTransaction",
+			"server/backup/backup.go:dropStagedParts", "server/backup/previous.go:liftFence"},
+	},
+	{
+		"delete the record of key material or of a secret's value",
+		[]string{"service/gate.Change.Destroy"},
+		[]string{"service/keys/import.go:deleteMaterial", "service/secrets/versions.go:destroyValue"},
+	},
+	{
+		"destroy key material",
+		[]string{"service/keys.deleteMaterial", "service/keys.dropMaterial"},
+		[]string{"service/keys/import.go:deleteImported", "service/keys/import.go:dropMaterial",
+			"service/keys/scheduler.go"},
+	},
+	{
+		"destroy a secret's value",
+		[]string{"service/secrets.destroyValue"},
+		[]string{"service/secrets/secrets.go:Bind", "service/secrets/versions.go:destroy",
+			"service/secrets/versions.go:makeRoom"},
+	},
+}
+
 func matches(pkg string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		tree, ok := strings.CutSuffix(p, "/...")

@@ -121,7 +121,7 @@ func (stage loginStage) open(r *gate.Request, code kms.SensitiveString, challeng
 	sealed, _ := base64.RawURLEncoding.DecodeString(string(code)) // A damaged code does not open.
 	plain, err := r.View.OpenToken(stage.purpose, []byte(challenge), sealed)
 	// Holders of replaced key shares can still seal under an old term, so only the present one counts.
-	if err != nil || seal.TokenTerm(sealed) != r.View.Barrier().Term() || cbor.Unmarshal(plain, &c) != nil {
+	if err != nil || seal.TokenTerm(sealed) != r.View.Term() || cbor.Unmarshal(plain, &c) != nil {
 		return nil, refused("The code is incomplete, or belongs to another login or cluster.")
 	}
 	if left := c.Expires - r.LogNow(); left <= 0 || left > 2*stage.life.Milliseconds() { // Clocks may have been ahead.

@@ -464,7 +464,7 @@ func deleteMaterial(r *gate.Request, c *gate.Change, raw [16]byte, version uint3
 	if !r.View.Has(ref) {
 		return nil
 	}
-	return c.Delete(r, ref, &catalog.Material{Schema: 1, KeyID: raw, Version: version})
+	return c.Destroy(r, ref, &catalog.Material{Schema: 1, KeyID: raw, Version: version})
 }
 
 // replayDeleteImported responds to a retried DeleteImportedKeyMaterial. The response holds the material ID from the

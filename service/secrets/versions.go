@@ -86,7 +86,8 @@ func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretV
 		return nil
 	}
 	v.Destroyed = true
-	return c.Delete(r, r.View.IDs().SecretValue(s.Scope, s.Name, v.Version), &kms.SecretValue{Schema: 1, Version: v.Version})
+	ref := r.View.IDs().SecretValue(s.Scope, s.Name, v.Version)
+	return c.Destroy(r, ref, &kms.SecretValue{Schema: 1, Version: v.Version})
 }
 
 func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
