@@ -25,6 +25,7 @@ import (
 var awsRefusals = map[string]kms.Code{
 	"NotFoundException": kms.CodeNotFound, "DisabledException": kms.CodeKeyDisabled,
 	"AccessDeniedException": kms.CodeAccessDenied, "InvalidCiphertextException": kms.CodeInvalidCiphertext,
+	"KMSInvalidStateException": kms.CodeInvalidState,
 	// No changes are made through the AWS door, so this exception never stands for an unknown outcome.
 	"KMSInternalException": kms.CodeInternal,
 }

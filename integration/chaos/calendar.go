@@ -10,9 +10,15 @@ import (
 // trueTime returns the time that a correct clock would show, counted from the start of the run.
 func (r *run) trueTime() time.Duration { return r.now() + r.skippedTime }
 
-// daysPass lets the given number of days pass in a healthy, idle cluster. Simulating them would take hours, so it
-// advances all clocks instead, including the boot clocks.
-func daysPass(r *run, _ *node, days int) error {
+func daysPass(r *run, _ *node, days int) error { return r.skip(time.Duration(days) * day) }
+
+func minutesPass(r *run, _ *node, minutes int) error {
+	return r.skip(time.Duration(minutes) * time.Minute)
+}
+
+// skip lets time pass in a healthy, idle cluster. Simulating it could take hours, so skip advances all clocks instead,
+// including the boot clocks.
+func (r *run) skip(d time.Duration) error {
 	world, can := r.world.(Simulation)
 	if !can || !r.levelTaken(ThisRelease) {
 		return errSkip
@@ -22,8 +28,8 @@ func daysPass(r *run, _ *node, days int) error {
 			r.copySavedStates(r.nodes...)); err != nil {
 			return err
 		}
-		world.Skip(time.Duration(days) * day)
-		r.skippedTime += time.Duration(days) * day
+		world.Skip(d)
+		r.skippedTime += d
 		r.withLock(func(h *check.History) { h.WaitEnds = append(h.WaitEnds, r.trueTime()) })
 		return nil
 	})

@@ -69,7 +69,8 @@ func outcome(err error) check.Outcome {
 	switch codeOf(err) {
 	case "", kms.CodeOutcomeUnknown, kms.CodeInternal, kms.CodeAuditBlocked:
 		return check.Unknown
-	case kms.CodeNotFound, kms.CodeAlreadyExists, kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeUnauthenticated, kms.CodeInvalidCiphertext:
+	case kms.CodeNotFound, kms.CodeAlreadyExists, kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeUnauthenticated,
+		kms.CodeInvalidCiphertext, kms.CodeInvalidSignature:
 		return check.Refused
 	}
 	return check.Failed
@@ -77,11 +78,16 @@ func outcome(err error) check.Outcome {
 
 // isFinal reports whether a call succeeded, or was rejected for a reason that a retry would not change.
 func isFinal(err error) bool {
-	return err == nil || outcome(err) == check.Refused || codeOf(err) == kms.CodeInvalidState
+	return err == nil || outcome(err) == check.Refused || slices.Contains(finalCodes, codeOf(err))
 }
 
-// postAuthCodes lists the error codes that can occur only after authentication.
-var postAuthCodes = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
+// finalCodes lists the errors that a retry would not change, beside those that count as check.Refused.
+var finalCodes = []kms.Code{kms.CodeInvalidState, kms.CodeValidation, kms.CodeExpiredImportToken,
+	kms.CodeInvalidImportToken}
+
+// postAuthCodes lists the error codes that a well-formed call can get only after authentication.
+var postAuthCodes = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeConflict, kms.CodeLimitExceeded,
+	kms.CodeInvalidState, kms.CodeValidation}
 
 // recordResponse adds a node's response to the history, so that package check can look for its audit record. It leaves
 // out a response with CodeAuditBlocked, which cannot have an audit record.
@@ -118,6 +124,9 @@ func (r *run) call(n *node, f func(...client.Option) error, options ...client.Op
 	r.recordResponse(n, begin, meta.RequestID, err)
 	return meta, err
 }
+
+// forRead drops those of the options from call that only a change accepts.
+func forRead(options []client.Option) []client.Option { return options[len(options)-1:] }
 
 // record adds an operation to the history, with the current time as its end.
 func (r *run) record(op *check.Op) {

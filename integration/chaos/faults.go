@@ -70,7 +70,8 @@ var actions = map[string]action{
 	"new-key": newOwnedKey, "rotate-key": onOwnedKey((*run).rotateKey),
 	"delete-key": onOwnedKey((*run).deleteKey), "cancel-deletion": onOwnedKey((*run).cancelDeletion),
 
-	"days": daysPass, "days-off": daysOff, "clocks-jump": jumpClocks, "clocks-repair": repairClocks,
+	"minutes": minutesPass,
+	"days":    daysPass, "days-off": daysOff, "clocks-jump": jumpClocks, "clocks-repair": repairClocks,
 
 	// These actions apply to the site of the step's node. Amounts of time are in milliseconds.
 	"distance": withSites(setDistance), "site-bound": withSites(setSiteBound), "away-after": withSites(setAwayAfter),

@@ -3,12 +3,15 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 // touch makes a trivial change through n: it updates a key's description. The change is not recorded for package check.
@@ -31,11 +34,11 @@ func (u *users) syncAllMembers(ctx context.Context) error {
 
 // finalCheck reads every object on every member, once the cluster is healthy and the users have stopped.
 func (u *users) finalCheck(ctx context.Context) error {
-	errs := []error{u.recordDigests(ctx)}
+	errs := []error{u.recordDigests(ctx), u.readFolders(ctx)}
 	for _, r := range u.rights {
 		errs = append(errs, u.finalUse(ctx, r))
-		// The key may be disabled. Enable it, so that decryptAll can decrypt its ciphertexts.
-		if r.kind == "key-state" {
+		// The key may be disabled or lack its material. Mend that, so that decryptAll can decrypt its ciphertexts.
+		if r.kind == "key-state" || r.kind == "material" {
 			errs = append(errs, u.retryChange(ctx, u.rng, 1, &check.Op{Object: r.kind, Verb: check.Write,
 				Value: check.Granted}, r.set(true)))
 		}
@@ -62,20 +65,38 @@ func (u *users) finalCheck(ctx context.Context) error {
 // members are not all at the same index.
 func (u *users) recordDigests(ctx context.Context) error {
 	indexes := map[uint64]bool{}
+	var last *archive.File
 	for _, n := range u.members() {
 		f, err := u.fetchBackup(ctx, n)
 		if err != nil {
 			return err
 		}
 		indexes[f.Manifest.Index] = true
+		last = f
 	}
 	if len(indexes) > 1 {
 		return errors.New("the state still changes")
 	}
-	return nil
+	return u.countStored(last)
 }
 
-// finalUse records whether the permission r is in effect, by trying to encrypt with it. It first makes a read call, so
+// countStored counts the level that a run ends at, and the tombstones that have lost their bodies.
+func (u *users) countStored(f *archive.File) error {
+	bare := 0
+	err := f.Manifest.Scan(f.Snapshot(), func(_ fsm.Ref, r fsm.Record) error {
+		if r.Bare() {
+			bare++
+		}
+		return nil
+	})
+	u.withLock(func(*check.History) { // The last check may be repeated.
+		u.counts[fmt.Sprint("cluster at-level-", f.Manifest.Level)] = 1
+		u.counts["history bare-tombstones"] = bare
+	})
+	return err
+}
+
+// finalUse records whether the permission r is in effect, by trying to use it. It first makes a read call, so
 // that the node confirms that its state is current.
 func (u *users) finalUse(ctx context.Context, r *right) error {
 	n := u.nodesByNumber[0]
@@ -83,8 +104,9 @@ func (u *users) finalUse(ctx context.Context, r *right) error {
 	if err := u.read(ctx, n, check.Op{Object: description}); err != nil {
 		return err
 	}
-	err := u.encrypt(ctx, u.rng, n, r.user, r.key)
-	if op.Outcome = outcome(err); op.Outcome == check.Done {
+	err := u.try(ctx, u.rng, n, r, !r.coversEncrypt())
+	op.Outcome = r.outcome(err)
+	if op.Outcome == check.Done {
 		op.Value = check.Granted
 	} else if op.Outcome != check.Refused {
 		return err // The call neither succeeded nor was refused. The error causes finalCheck to be retried.
@@ -127,7 +149,19 @@ func (u *users) decryptAll(ctx context.Context, n *node) error {
 // decryptEach asks n to decrypt each ciphertext, and returns the results. It stops at the first error that a retry
 // might resolve.
 func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (verdicts []check.Decryption, _ error) {
-	for some := range slices.Chunk(all, 100) {
+	var encrypted []ciphertext
+	for _, c := range all {
+		if !c.signature {
+			encrypted = append(encrypted, c)
+			continue
+		}
+		message, err := u.verify(ctx, n, c)
+		if !isFinal(err) {
+			return verdicts, err
+		}
+		verdicts = append(verdicts, u.decryptionResult(n, c, message, err))
+	}
+	for some := range slices.Chunk(encrypted, 100) {
 		var q kms.DecryptBatchRequest
 		for _, c := range some {
 			q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: c.blob})

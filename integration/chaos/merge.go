@@ -111,14 +111,17 @@ func merge(how mistake) action {
 			return err
 		}
 		_, err := r.perform("merge", how, n, func(ctx context.Context, h shareHolders) error {
-			return r.merge(ctx, n, s, h, nil)
+			return r.merge(ctx, n, s, h, selection{})
 		})
 		return err
 	}
 }
 
+// selection holds the keys and secrets that a merge names. If it is empty, the merge takes everything.
+type selection struct{ keys, secrets []string }
+
 // merge does the same as 'operator snapshot merge --yes'.
-func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders, keys []string) error {
+func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders, named selection) error {
 	c := r.users.root.clientFor(n)
 	// The merge may take effect at any time from now on.
 	r.record(&check.Op{Verb: check.Merge, Outcome: check.Done, Node: n.name, Begin: r.now()})
@@ -129,7 +132,7 @@ func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders
 			return err
 		}
 		a, err := c.MergeSnapshot(ctx, &ceremony.MergeSnapshotRequest{Stage: stage, Parts: 1, Proof: s.file.Proof,
-			KeyShares: shares, Unsigned: s.dir != "", Keys: keys, Yes: true})
+			KeyShares: shares, Unsigned: s.dir != "", Keys: named.keys, Secrets: named.secrets, Yes: true})
 		if err == nil {
 			r.tracef("operator: merge adds %v, and leaves %v", a.Added, a.Left)
 			if a.Merged && len(a.Added) > 0 {
@@ -140,23 +143,19 @@ func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders
 	})
 }
 
-// mergeByAdvice merges the given keys from s one at a time, or all of s if keys is empty. If the cluster rejects the
-// merge, mergeByAdvice does what the error advises, and returns the error so that the caller retries.
-func (r *run) mergeByAdvice(ctx context.Context, s *mergeSource, keys []string) error {
+// mergeByAdvice merges from s. If the cluster rejects the merge, mergeByAdvice does what the error advises, and returns
+// the error so that the caller retries.
+func (r *run) mergeByAdvice(ctx context.Context, s *mergeSource, named selection) error {
 	if err := s.open(); err != nil {
 		return err
 	}
 	n := r.nodesByNumber[0]
-	var err error
-	if len(keys) == 0 {
-		err = r.merge(ctx, n, s, r.withCorrectShares, nil)
-	}
-	for i := 0; i < len(keys) && err == nil; i++ {
-		if err = r.merge(ctx, n, s, r.withCorrectShares, keys[i:i+1]); codeOf(err) == kms.CodeNotFound {
-			err = nil // Another source may have the key.
-		}
-	}
+	err := r.merge(ctx, n, s, r.withCorrectShares, named)
 	switch c := r.users.root.clientFor(n); codeOf(err) {
+	case kms.CodeNotFound:
+		if len(named.keys)+len(named.secrets) > 0 {
+			return nil // Another source may have it.
+		}
 	case kms.CodeLevelNotTaken:
 		_, refusal := c.TakeLevel(ctx)
 		return errors.Join(err, refusal)

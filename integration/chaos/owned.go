@@ -33,7 +33,15 @@ func (r *run) tryChange(f change) error {
 
 func newOwnedKey(r *run, _ *node, _ int) error {
 	k := &ownedKey{}
-	if r.tryChange(newKey("", &k.id)) != nil {
+	var q kms.CreateKeyRequest
+	if newRand(r.schedule.Seed, 200+uint64(len(r.ownedKeys))).IntN(importOdds) == 0 {
+		q.Origin = kms.OriginExternal
+	}
+	err := r.tryChange(newKey(q, &k.id))
+	if err == nil && q.Origin == kms.OriginExternal {
+		err = r.tryChange(r.importInto(k.id))
+	}
+	if err != nil {
 		return errSkip
 	}
 	r.ownedKeys = append(r.ownedKeys, k)
@@ -44,7 +52,7 @@ func newOwnedKey(r *run, _ *node, _ int) error {
 func (r *run) encryptUnder(k *ownedKey) {
 	c := ciphertext{key: k.id, plaintext: []byte(r.users.uniqueString())}
 	err := r.tryChange(func(ctx context.Context, at *client.Client, o ...client.Option) error {
-		a, err := at.Encrypt(ctx, &kms.EncryptRequest{KeyID: k.id, Plaintext: c.plaintext}, o...)
+		a, err := at.Encrypt(ctx, &kms.EncryptRequest{KeyID: k.id, Plaintext: c.plaintext}, forRead(o)...)
 		if err == nil {
 			c.blob = a.CiphertextBlob
 		}
@@ -52,6 +60,15 @@ func (r *run) encryptUnder(k *ownedKey) {
 	})
 	if c.createdAt = r.now(); err == nil {
 		k.ciphertexts = append(k.ciphertexts, c)
+		r.writeOwnedSecret()
+	}
+}
+
+// writeOwnedSecret adds a version to a secret that nothing destroys. Schedules change owned keys on both sides of a
+// restore, so both histories write this secret, and merges must keep all of its values.
+func (r *run) writeOwnedSecret() {
+	if r.levelTaken(2) {
+		r.users.edit(context.Background(), r.rng, r.users.ownedFolder, check.FolderCall{Action: check.PutSecret})
 	}
 }
 

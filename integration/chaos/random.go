@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 )
 
 // Random generates the schedule for a seed. Independently drawn faults rarely combine into anything dangerous, so
@@ -33,7 +35,20 @@ func Random(seed uint64) Schedule {
 	if a.IntN(4) == 0 {
 		a.addOverlapping(a.stories()...)
 	}
-	return a.finish(s)
+	return sometimesAged(a.finish(s))
+}
+
+// sometimesAged lets the time for retries pass in some schedules, so that tombstones lose their bodies. That comes
+// before the faults, or after an upgrade.
+func sometimesAged(s Schedule) Schedule {
+	age := Step{After: 2 * time.Second, Action: "minutes", Amount: fsm.LongMemory/60_000 + 1}
+	switch {
+	case s.Release < ThisRelease:
+		s.Steps = append(s.Steps, age)
+	case newRand(s.Seed, 30).IntN(6) == 0:
+		s.Steps = slices.Insert(s.Steps, 0, age)
+	}
+	return s
 }
 
 func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(ThisRelease-1) }

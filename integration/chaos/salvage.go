@@ -9,10 +9,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// salvage simulates a user who finds that ciphertexts fail to decrypt, and follows the product's advice to get the keys
-// back. The user first cancels deletions and enables keys. Next the user merges the states that were abandoned in
-// restores and recoveries, newest first. If keys are still missing, the user merges again and names those keys. Finally
-// the user releases held deletions, and every member tries to decrypt all ciphertexts.
+// salvage simulates a user who misses keys or values of secrets, and follows the product's advice to get them back. The
+// user first cancels deletions and enables keys. Next the user merges the states that were abandoned in restores and
+// recoveries, newest first. If something is still missing, the user merges again and names it. Finally the user
+// releases held deletions, and every member tries to decrypt all ciphertexts.
 func (r *run) salvage() error {
 	all := slices.Clone(r.users.ciphertexts)
 	for _, k := range r.ownedKeys {
@@ -23,20 +23,22 @@ func (r *run) salvage() error {
 	if len(r.ownedKeys) == 0 && !r.abandoned.everRestored {
 		return nil
 	}
-	lacking, err := r.reenableKeys(all)
+	for range r.users.lackingSecrets() {
+		r.count("folder needs-merge")
+	}
+	lacking, err := r.findLacking(all)
 	err = errors.Join(err, r.copySavedStates(r.nodes...))
 	for _, byName := range []bool{false, true} {
 		for _, s := range slices.Backward(r.abandoned.sources) {
 			if err != nil || len(lacking) == 0 {
 				break
 			}
-			var names []string
-			if byName {
-				names = lacking
+			if !byName {
+				lacking = []selection{{}}
 			}
-			err = r.retryUntilOK("merging", func(ctx context.Context) error { return r.mergeByAdvice(ctx, s, names) })
+			err = r.mergeEach(s, lacking)
 			if err == nil {
-				lacking, err = r.reenableKeys(all)
+				lacking, err = r.findLacking(all)
 			}
 		}
 	}
@@ -54,6 +56,30 @@ func (r *run) salvage() error {
 		})
 	}
 	return err
+}
+
+// mergeEach merges the selections one at a time, because a merge fails whole if s lacks one of its names. It then reads
+// the secrets again.
+func (r *run) mergeEach(s *mergeSource, all []selection) error {
+	for _, named := range all {
+		err := r.retryUntilOK("merging", func(ctx context.Context) error { return r.mergeByAdvice(ctx, s, named) })
+		if err != nil {
+			return err
+		}
+	}
+	return r.retryUntilOK("reading the secrets", r.users.readFolders)
+}
+
+// findLacking returns a selection for each key and secret that only a merge can bring back.
+func (r *run) findLacking(all []ciphertext) (lacking []selection, _ error) {
+	keys, err := r.reenableKeys(all)
+	for _, key := range keys {
+		lacking = append(lacking, selection{keys: []string{key}})
+	}
+	for _, secret := range r.users.lackingSecrets() {
+		lacking = append(lacking, selection{secrets: []string{secret}})
+	}
+	return lacking, err
 }
 
 // reenableKeys makes the keys that still exist usable again. It returns the keys for which a ciphertext still fails to

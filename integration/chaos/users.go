@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,14 +21,17 @@ import (
 type users struct {
 	*run
 	taskGroup
-	root     *identity
-	key      string // the key that is constantly described, rotated and used
-	probeKey string // a key that users.touch updates to test whether the cluster accepts changes
-	rights   []*right
-	bound    time.Duration // the initial revocation bound
-	serial   atomic.Int64
+	root        *identity
+	key         string // the key that is constantly described, rotated and used
+	probeKey    string // a key that users.touch updates to test whether the cluster accepts changes
+	rights      []*right
+	bound       time.Duration // the initial revocation bound
+	serial      atomic.Int64
+	folders     []*folder // owned by keepEditing while the users run
+	ownedFolder *folder   // written by the steps of the schedule; see writeOwnedSecret
 
 	keys        []string     // ids of the keys created so far; guarded by mu
+	signingKeys []string     // those of them that sign; guarded by mu
 	ciphertexts []ciphertext // every ciphertext that the cluster returned; guarded by mu
 }
 
@@ -35,6 +39,7 @@ type ciphertext struct {
 	blob, plaintext    []byte
 	key, node          string
 	createdAt          time.Duration
+	signature          bool // whether blob is a signature of plaintext
 	byRoot             bool // whether root encrypted it; root uses only keys that are never disabled
 	keyPredatesBackups bool // whether its key was created at the start and is never rotated
 }
@@ -62,12 +67,13 @@ func (u *users) prepare() (err error) {
 	if u.hasSites() {
 		u.bound = 3 * time.Second // A lease must outlast a change of the leader across a slow link.
 	}
-	err = errors.Join(u.setBound(context.Background(), rng, u.bound, true), u.setUp(newKey("", &u.key)),
-		u.setUp(newKey("", &u.probeKey)))
+	err = errors.Join(u.setBound(context.Background(), rng, u.bound, true),
+		u.setUp(newKey(kms.CreateKeyRequest{}, &u.key)), u.setUp(newKey(kms.CreateKeyRequest{}, &u.probeKey)))
 	u.keys = []string{u.key, u.probeKey}
-	for _, i := range rng.Perm(len(rightKinds))[:3] {
+	u.ownedFolder = newFolder("owned", u.key)
+	for _, kind := range u.pickRights(rng) {
 		if err == nil {
-			err = u.addRight(rightKinds[i])
+			err = u.addRight(kind)
 		}
 	}
 	return err
@@ -78,9 +84,9 @@ func (u *users) setUp(f change) error {
 	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{}, f)
 }
 
-func newKey(description string, id *string) change {
+func newKey(q kms.CreateKeyRequest, id *string) change {
 	return func(ctx context.Context, c *client.Client, o ...client.Option) error {
-		a, err := c.CreateKey(ctx, &kms.CreateKeyRequest{Description: description}, o...)
+		a, err := c.CreateKey(ctx, &q, o...)
 		if err == nil {
 			*id = a.Key.KeyID
 		}
@@ -104,6 +110,9 @@ func (u *users) start() {
 		u.do(func(ctx context.Context) { u.keepRevoking(ctx, rng, right) })
 	}
 	u.do(func(ctx context.Context) { u.generateLoad(ctx, rng) })
+	// After a pause the users must not repeat their first choices.
+	editing := newRand(u.schedule.Seed, 1000+uint64(u.serial.Load()))
+	u.do(func(ctx context.Context) { u.keepEditing(ctx, editing) })
 }
 
 // generateLoad starts user operations at random times, often two at once, without waiting for earlier operations to
@@ -120,7 +129,7 @@ func (u *users) generateLoad(ctx context.Context, rng *rand.Rand) {
 		case kind < 3:
 			u.Go(func() { u.decrypt(ctx, rng, n) })
 		case kind < 4:
-			u.Go(func() { u.use(ctx, rng, n, pick(rng, u.rights...)) })
+			u.Go(func() { u.use(ctx, rng, n, pick(rng, u.rights...), rng.IntN(4) == 0) })
 		case kind < 5 || len(changing) == cap(changing):
 			u.Go(func() { _ = u.read(ctx, n, check.Op{Object: pick(rng, description, rotations, alias)}) })
 		default:
@@ -186,9 +195,20 @@ func (u *users) createAlias(ctx context.Context, rng *rand.Rand) (string, error)
 // duplicated key.
 func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
 	op, id := check.Op{Object: createdKeyPrefix + u.uniqueString(), Verb: check.Add}, ""
-	err := u.retryChange(ctx, rng, someAttempts, &op, newKey(op.Object, &id))
+	q := kms.CreateKeyRequest{Description: op.Object}
+	if rng.IntN(4) == 0 {
+		q.KeySpec = kms.ECCNISTP256
+		q.KeyUsage = kms.SignVerify
+	}
+	err := u.retryChange(ctx, rng, someAttempts, &op, newKey(q, &id))
 	if err == nil {
-		u.withLock(func(h *check.History) { u.keys, h.KeysCreated[id] = append(u.keys, id), op.End })
+		u.withLock(func(h *check.History) {
+			u.keys = append(u.keys, id)
+			h.KeysCreated[id] = op.End
+			if q.KeyUsage == kms.SignVerify {
+				u.signingKeys = append(u.signingKeys, id)
+			}
+		})
 	}
 	return "", err
 }
@@ -224,11 +244,15 @@ func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 	})
 }
 
-// encrypt encrypts a value through either the REST door or the AWS door, and records the ciphertext.
+// encrypt encrypts a value through either the REST door or the AWS door, and records the ciphertext. With a signing
+// key it signs the value instead.
 func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *identity, key string) (err error) {
 	c := ciphertext{key: key, node: n.name, plaintext: []byte(u.uniqueString()),
 		keyPredatesBackups: key == u.probeKey || who != u.root}
-	if rng.IntN(4) == 0 {
+	u.withLock(func(*check.History) { c.signature = slices.Contains(u.signingKeys, key) })
+	if c.signature {
+		c.blob, err = u.sign(ctx, n, c)
+	} else if rng.IntN(4) == 0 {
 		var a AWSMessage
 		a, err = u.callAWS(ctx, n, who, "Encrypt", AWSMessage{KeyID: key, Plaintext: c.plaintext})
 		c.blob = a.CiphertextBlob
@@ -261,7 +285,9 @@ func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 	}
 	var got AWSMessage
 	var err error
-	if rng.IntN(4) == 0 {
+	if c.signature {
+		got.Plaintext, err = u.verify(ctx, n, c)
+	} else if rng.IntN(4) == 0 {
 		got, err = u.callAWS(ctx, n, u.root, "Decrypt", AWSMessage{CiphertextBlob: c.blob})
 	} else {
 		_, err = u.call(n, func(o ...client.Option) error {

@@ -13,8 +13,8 @@ type Rule string
 // The rules, from most to least severe.
 const (
 	Durable      Rule = "durable"      // no acknowledged write is lost
-	Decrypts     Rule = "decrypts"     // every ciphertext decrypts while its key exists
-	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key
+	Decrypts     Rule = "decrypts"     // every ciphertext decrypts, and every signature verifies, while its key exists
+	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key or a secret
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
 	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
 	Takeover     Rule = "takeover"     // no site takes over beside a leader, by a drill, or without the shares
@@ -41,8 +41,8 @@ func (h *History) Check() []Violation {
 	return slices.DeleteFunc([]Violation{
 		{Durable, lost},
 		{Decrypts, h.findFailedDecryption()},
-		{Kept, h.findDestroyedKey()},
-		{Linearizable, cmp.Or(disordered, h.Misreport)},
+		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue())},
+		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue())},
 		{Revocation, h.findUseAfterRevocation()},
 		{Takeover, h.WrongTakeover},
 		{Serves, h.findNeglectedDuty()},

@@ -21,6 +21,8 @@ type History struct {
 	WaitEnds         []time.Duration // the end of each period in which the cluster ran idle for days
 	Disasters        []Disaster
 	FinalDecryptions []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
+	// FinalValues holds the values that the secret of each folder has at the end.
+	FinalValues map[string][]string
 
 	Sites         map[string]string        // the site of each node
 	KeysCreated   map[string]time.Duration // when each key was acknowledged, except the keys that the run began with
@@ -51,10 +53,15 @@ type Op struct {
 	WaitAll    bool   // whether the response confirmed that every node honors the change
 	Final      bool   // whether this is a read made after all faults had ended
 	Repeated   bool   // whether an attempt before the last had an unknown outcome
+
+	Folder FolderCall // set if the object is a folder
 }
 
 func (o Op) String() string {
 	text := fmt.Sprintf("%.4f to %.4f at %s: %s %s %q: %s", o.Begin.Seconds(), o.End.Seconds(), o.Node, o.Verb, o.Object, o.Value, o.Outcome)
+	if o.Folder.Action != "" {
+		text += fmt.Sprintf(", %+v", o.Folder)
+	}
 	if o.WaitAll {
 		text += ", wait=all"
 	}
@@ -71,6 +78,7 @@ const (
 	Create Verb = "create" // sets Value, but is refused if the object exists
 	Change Verb = "change" // sets Value, but is refused if the object does not exist
 	Add    Verb = "add"    // increments a count, where "" means 0
+	Edit   Verb = "edit"   // changes a folder
 	// Use is a cryptographic operation. Its object is a permission, whose value must be Granted. A node may still allow
 	// the operation for up to the revocation bound after the permission was revoked.
 	Use     Verb = "use"
@@ -99,7 +107,8 @@ const (
 	Unknown Outcome = "unknown" // may take effect at any later time
 )
 
-// Decryption is the result of asking a node to decrypt a ciphertext that the cluster had returned.
+// Decryption is the result of asking a node to decrypt a ciphertext that the cluster had returned, or to verify
+// such a signature.
 type Decryption struct {
 	EncryptedAt, At    time.Duration
 	EncryptedBy, Node  string

@@ -18,14 +18,17 @@ import (
 type object struct {
 	value  string
 	saved  string // a line "NAME=VALUE" for each backup
-	added  int    // number of Adds so far, including those that a restore has undone
-	merged bool   // whether a Merge has happened; the count may then be anywhere in [value, added]
+	added  int    // number of Adds and Edits so far, including those that a restore has undone
+	merged bool   // whether a Merge has followed one of them; a count may then be anywhere in [value, added]
 
 	taken [8]int // for each queue, the number of its operations that have taken effect; see queued
 }
 
 // step reports whether o's outcome is possible in state s, and returns the next state.
 func (s object) step(o Op) (bool, object) {
+	if o.Folder.Action != "" {
+		return s.stepFolder(o)
+	}
 	if o.Verb == Create && s.value != "" || o.Verb == Change && s.value == "" {
 		return o.Outcome != Done, s
 	}
@@ -43,7 +46,7 @@ func (s object) step(o Op) (bool, object) {
 		_, rest, _ := strings.Cut(s.saved, "\n"+o.Value+"=")
 		s.value, _, _ = strings.Cut(rest, "\n")
 	case Merge:
-		s.merged = true
+		s.merged = s.added > 0
 	default:
 		s.value = o.Value
 	}

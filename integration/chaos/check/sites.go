@@ -58,8 +58,8 @@ func (h *History) unforked() []Op {
 				continue // The caller named a grant of the other history.
 			}
 			// Each history may have applied one attempt. A node repeats a change itself if the leader is lost.
-			spans := slices.Contains([]Verb{Add, Write, Create, Change}, o.Verb) && o.Outcome == Done &&
-				o.Begin <= f.Begin && f.Begin <= o.End
+			changes := slices.Contains([]Verb{Add, Write, Create, Change, Edit}, o.Verb)
+			spans := changes && o.Begin <= f.Begin && f.Begin <= o.End
 			if spans || o.Repeated && o.End >= f.Begin && o.Begin <= f.Retired {
 				earlier := o
 				earlier.Outcome, earlier.Repeated = Unknown, false

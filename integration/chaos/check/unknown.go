@@ -32,7 +32,7 @@ type queued struct {
 func enqueue(ops []Op) (all []queued) {
 	last := map[Op]queued{}
 	for _, o := range ops {
-		kind := Op{Verb: o.Verb, Value: o.Value}
+		kind := Op{Verb: o.Verb, Value: o.Value, Folder: o.Folder}
 		q, exists := last[kind]
 		if !exists {
 			q.queue = len(last)

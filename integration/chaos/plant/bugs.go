@@ -12,6 +12,9 @@ var lost = []check.Rule{check.Durable, check.Decrypts, check.Linearizable}
 
 var kept = []check.Rule{check.Kept}
 
+// misordered lists the rules that a wrong decision can break: it shows in a response, or only in the final state.
+var misordered = []check.Rule{check.Linearizable, check.Durable}
+
 // Bugs lists all bugs that can be planted. Where the product has two guards against a mistake, the bug removes both.
 var Bugs = slices.Concat(productBugs, raftBugs)
 
@@ -106,6 +109,35 @@ var productBugs = []Bug{
 	// An RPC from another node occasionally panics. The node survives the panic, and the caller retries.
 	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, TraceText: "panicked", edits: []edit{
 		{"transport/serve.go", "return handler(ctx, s.stream.peer, payload)", `if BUG && plantedNow().UnixMilli()%1000 == 7 { panic("planted") }; OLD`},
+	}},
+	// The lookup of a user does not record itself, so a change may go by tags that the user no longer has.
+	{Name: "dropped-read", Rules: misordered, Sites: true, edits: []edit{
+		{"service/catalog/principal.go", "identities.Get(key); ok {", "OLD if BUG { return i, nil }"},
+	}},
+	// The lookup of a missing mount does not record itself, so a write may ignore a new mount.
+	{Name: "dropped-absence", Rules: misordered, edits: []edit{
+		{"service/catalog/mounts.go", "return nil, v.missingError(", "if BUG { return nil, ErrNotFound }; OLD"},
+	}},
+	// The search for secrets at a path does not record itself, so a mount may be created over a new secret.
+	{Name: "dropped-scan", Rules: misordered, edits: []edit{
+		{"service/catalog/mounts.go", "readFolder(account, folder string) {", "OLD if BUG { return }"},
+	}},
+	// A secret's own max_versions holds even if its mount keeps more.
+	{Name: "lower-limit-holds", Rules: misordered, edits: []edit{
+		{"internal/retention/retention.go", "keep := max(own, m.MaxVersions)", "OLD; if BUG && own > 0 { keep = own }"},
+	}},
+	// The deletion of imported material that is not named by its id reports success, and deletes nothing.
+	{Name: "material-stays", Rules: []check.Rule{check.Revocation}, edits: []edit{
+		{"service/keys/import.go", `id == "" { // nothing was ever imported`, `BUG && q.KeyMaterialID == "" || OLD`},
+	}},
+	// Signatures are always converted to the raw format, which Verify does not expect.
+	{Name: "wrong-signature-format", Rules: []check.Rule{check.Decrypts}, edits: []edit{
+		{"service/crypto/sign.go", "err == nil && q.SignatureFormat == kms.SignatureRaw", "BUG || OLD"},
+	}},
+	// A merge takes two versions of a secret for the same if they have the same number.
+	{Name: "merge-by-number", Rules: kept, Careless: true, edits: []edit{
+		{"service/merge/secrets.go", "sameVersion(ours, theirs kms.SecretVersion) bool {",
+			"OLD if BUG { return ours.Version == theirs.Version }"},
 	}},
 	// A restore into a running cluster does not save the state that it replaces.
 	{Name: "restore-without-saving", Rules: kept, Careless: true, edits: []edit{
