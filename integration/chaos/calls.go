@@ -133,6 +133,9 @@ func (r *run) record(op *check.Op) {
 	op.End = r.now()
 	r.tracef("%v", op)
 	r.withLock(func(h *check.History) { h.Ops = append(h.Ops, *op) })
+	// Simulated time stands still while code runs. Without a pause, the caller's next operation would begin at this
+	// one's end, and count as concurrent with it.
+	time.Sleep(time.Microsecond)
 }
 
 // callOnce performs an operation with a single call. For a read, f stores the value in op.

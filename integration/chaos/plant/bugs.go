@@ -110,17 +110,13 @@ var productBugs = []Bug{
 	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, TraceText: "panicked", edits: []edit{
 		{"transport/serve.go", "return handler(ctx, s.stream.peer, payload)", `if BUG && plantedNow().UnixMilli()%1000 == 7 { panic("planted") }; OLD`},
 	}},
-	// The lookup of a user does not record itself, so a change may go by tags that the user no longer has.
-	{Name: "dropped-read", Rules: misordered, Sites: true, edits: []edit{
-		{"service/catalog/principal.go", "identities.Get(key); ok {", "OLD if BUG { return i, nil }"},
-	}},
 	// The lookup of a missing mount does not record itself, so a write may ignore a new mount.
 	{Name: "dropped-absence", Rules: misordered, edits: []edit{
 		{"service/catalog/mounts.go", "return nil, v.missingError(", "if BUG { return nil, ErrNotFound }; OLD"},
 	}},
 	// The search for secrets at a path does not record itself, so a mount may be created over a new secret.
 	{Name: "dropped-scan", Rules: misordered, edits: []edit{
-		{"service/catalog/mounts.go", "readFolder(account, folder string) {", "OLD if BUG { return }"},
+		{"service/catalog/mounts.go", "readFolder(s kms.Scope, folder string) {", "OLD if BUG { return }"},
 	}},
 	// A secret's own max_versions holds even if its mount keeps more.
 	{Name: "lower-limit-holds", Rules: misordered, edits: []edit{
@@ -157,6 +153,10 @@ var productBugs = []Bug{
 		edits: []edit{
 			{"server/cluster/majority.go", "n.followsLeader(ctx, g, s)", "BUG || OLD"},
 		}},
+	// The lookup of a user does not record itself, so a change may go by tags that the user no longer has.
+	{Name: "dropped-read", Rules: misordered, Sites: true, edits: []edit{
+		{"service/catalog/principal.go", "identities.Get(key); ok {", "OLD if BUG { return i, nil }"},
+	}},
 	// Only the node that is asked for a failover checks that it hears no leader.
 	{Name: "takeover-beside-leader", Rules: []check.Rule{check.Takeover}, Sites: true, edits: []edit{
 		{"server/cluster/survey.go", "n.isQuiet(r.Silence)", "OLD || BUG && r.Name != n.name"},
