@@ -25,7 +25,9 @@ func (v *View) Continues(old *View) error {
 			switch {
 			case there && (now.revision > e.revision || now.revision == e.revision && now.data == e.data):
 			case there && now.revision == e.revision && e.deleted() && now.deleted() && now.body() == bareBody:
-			case !there && v.t.marked[kind] >= e.revision:
+				// The tombstone of a record that was still alive had a revision above the old floor.
+			case !there && v.t.marked[kind] >= e.revision &&
+				(e.deleted() || v.t.marked[kind] > old.t.floor(Kind(kind))):
 			case !there && v.t.logTime-since > TombstoneAge:
 			// The tombstone of a secret's value may be dropped early. A lost value still shows, in its secret's record.
 			case !there && Kind(kind) == KindSecretValue && v.t.level >= ValueTombstonesLevel &&

@@ -74,6 +74,11 @@ func TestTombstonesAreCappedForEachOwner(t *testing.T) {
 		if err := v.Continues(before); err != nil {
 			t.Error(err)
 		}
+		withLive := v.t.snapshot()
+		withLive.t.records[KindSecret].Set("lost", newEntry(1, 1, false, start, []byte("body"), nil))
+		if v.Continues(withLive) == nil {
+			t.Error("an older mark excuses the loss of a live record")
+		}
 		n.commit(Stale, txn(1001, first))
 	}
 	n.pass(TombstoneAge + 1)

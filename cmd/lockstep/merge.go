@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -156,9 +157,13 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSnapshotAnswer) error {
 	for _, d := range answer.Left {
 		named := d.What == "key" && len(r.Keys) > 0 || d.What == "secret" && len(r.Secrets) > 0
-		if named && answer.Merged {
+		advice := strings.HasPrefix(d.How, "is pending deletion here") // Such a key has all its material.
+		if named && answer.Merged && !advice {
 			return fmt.Errorf("the merge is incomplete, so keep the backup: the %s %s %s", d.What, d.Name, d.How)
 		}
+	}
+	if answer.Merged && answer.OthersLeft > 0 && len(r.Keys)+len(r.Secrets) > 0 {
+		return errors.New("the merge may be incomplete, so keep the backup: name fewer objects to see what is left")
 	}
 	return nil
 }

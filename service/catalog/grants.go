@@ -97,14 +97,19 @@ func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belong
 
 // Due returns up to limit keys that are due at or before the given time (see kms.Key.Due), earliest first. It covers
 // all accounts and regions. Keys whose policy cannot be read are included.
-func (v *View) Due(before int64, limit int) []*Key {
+func (v *View) Due(before int64, limit int) []*Key { return v.DueExcept(before, limit, nil) }
+
+// DueExcept is like Due, without the keys that skip selects. skip may be nil.
+func (v *View) DueExcept(before int64, limit int, skip func(*Key) bool) []*Key {
 	v.ReadUnguarded("all keys")
 	var page []*Key
 	v.due.Scan(func(item dueItem) bool {
 		if item.at > before || len(page) >= limit {
 			return false
 		}
-		page = append(page, item.key())
+		if k := item.key(); skip == nil || !skip(k) {
+			page = append(page, k)
+		}
 		return true
 	})
 	return page

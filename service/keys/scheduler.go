@@ -40,8 +40,8 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
-	atLimit := map[string]bool{} // A full account gets one line in the log, however many of its keys are due.
-	for k := range inTurn(view.Due(s.Node.Clock(), dueBatch), s.Node.Clock) {
+	due := view.DueExcept(s.Node.Clock(), dueBatch, refusedRotations(view, s.MaxKeyBytes))
+	for k := range inTurn(due, s.Node.Clock) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -52,12 +52,6 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 			if affectsAllKeys(err) {
 				return err
 			}
-			if kms.CodeOf(err) == kms.CodeLimitExceeded {
-				if atLimit[k.Scope.Account] {
-					continue
-				}
-				atLimit[k.Scope.Account] = true
-			}
 			s.Logger.WarnContext(ctx, "scheduled work on a key failed and will be retried", "key", k.ARN, "error", err)
 			if first == nil {
 				first = err
@@ -65,6 +59,19 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		}
 	}
 	return first
+}
+
+// refusedRotations returns a filter that selects the rotations of full accounts, which would otherwise crowd out all
+// later work. It lets each account's first one through, whose failure tells the operator.
+func refusedRotations(view *catalog.View, limit int64) func(*catalog.Key) bool {
+	refused := map[string]int{}
+	return func(k *catalog.Key) bool {
+		if k.Rotation == nil || k.State != kms.StateEnabled || view.KeyBytes(k.Scope.Account) < limit {
+			return false
+		}
+		refused[k.Scope.Account]++
+		return refused[k.Scope.Account] > 1
+	}
 }
 
 // inTurn yields the keys that are due in the order in which to work on them. Rotations of RSA keys come last, and only

@@ -1,0 +1,28 @@
+package keys_test
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	for range 3 {
+		do.Must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: w.CreateKey(w.Alice)})
+	}
+	w.Advance(366 * servicetest.Day)
+	do.Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: w.CreateKey(w.Alice)})
+	w.Advance(31 * servicetest.Day)
+	var log bytes.Buffer
+	full := w.Cluster.Node(servicetest.Options{MaxKeyBytes: 1, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	servicetest.Want(t, "the rotations", keys.RunDue(t.Context(), full.Gate), kms.CodeLimitExceeded)
+	if tried := strings.Count(log.String(), "will be retried"); tried != 1 || len(w.Keys(t, w.Alice)) != 3 {
+		t.Errorf("want one failed rotation and the deletion:\n%s", &log)
+	}
+}
