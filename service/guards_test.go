@@ -188,6 +188,10 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 				t.Errorf("at a healthy node, the view was confirmed: %t", confirmed)
 			}
 			r.wantNothingWhileCutOff(change)
+			record := fmt.Sprint(w.Records()[w.RecordCount()-1])
+			if !slices.Contains(confirming, op) && !strings.Contains(record, w.Root.AccessKeyID) {
+				t.Errorf("the refusal's record names no caller: %s", record)
+			}
 			r.wantSecondDecisions(change)
 		})
 	}

@@ -109,6 +109,7 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	if err := r.leaseOrConfirm(ctx); err != nil {
+		_ = r.authenticate() // The audit record names the caller, if this node knows it.
 		return nil, err
 	}
 	r.changing = true
