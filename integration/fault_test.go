@@ -90,11 +90,11 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 			// A write triggers the fault. Its response must be true, whatever it is.
 			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 			defer cancel()
-			felt := make(chan struct{})
+			felt := make(chan string, 1)
 			go func() {
 				defer close(felt)
 				if a, err := survivors[0].Client().CreateKey(ctx, &kms.CreateKeyRequest{Description: "during"}); err == nil {
-					acknowledged[a.Key.KeyID] = true
+					felt <- a.Key.KeyID
 				}
 			}()
 			if fault == "hang" { // Advance the watchdog's time faster than the real clock.
@@ -124,7 +124,9 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 			if err != nil || h.Leader || h.Reason != "disk" {
 				t.Errorf("its health: %+v, %v", h, err)
 			}
-			<-felt
+			for id := range felt {
+				acknowledged[id] = true
+			}
 			release.Do(func() { close(gate) })
 			disks[at].hang.Store(nil)
 			for key := range acknowledged {

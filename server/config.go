@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -424,66 +423,6 @@ func parseProxy(text string) (netip.Prefix, error) {
 		err = errors.New("an IPv4 network is written as one")
 	}
 	return p.Masked(), err
-}
-
-// isInsideDir reports whether path is dir or lies below it, after both are made absolute and their symbolic links are
-// resolved.
-func isInsideDir(dir, path string) bool {
-	dir, path = resolvePath(dir), resolvePath(path)
-	if !strings.EqualFold(filepath.VolumeName(dir), filepath.VolumeName(path)) {
-		return false
-	}
-	rel, err := filepath.Rel(dir, path)
-	return err != nil || rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
-}
-
-const (
-	maxSymlinks    = 40
-	resolveTimeout = time.Second // limits the wait for a file system that hangs
-)
-
-// resolvePath makes path absolute and resolves its symbolic links. Components that do not exist yet are kept as
-// written, below the resolved parent. If the file system does not respond in time, path is returned unchanged.
-func resolvePath(path string) string {
-	return callWithTimeout(resolveTimeout, func() string { return followSymlinks(path, maxSymlinks) }, path)
-}
-
-// callWithTimeout returns the result of f, or fallback if f takes longer than limit.
-func callWithTimeout(limit time.Duration, f func() string, fallback string) string {
-	done := make(chan string, 1)
-	go func() { done <- f() }()
-	late := time.NewTimer(limit)
-	defer late.Stop()
-	select {
-	case s := <-done:
-		return s
-	case <-late.C:
-		return fallback
-	}
-}
-
-func followSymlinks(path string, links int) string {
-	abs, err := filepath.Abs(path)
-	if err != nil {
-		return filepath.Clean(path) // Abs fails only if the working directory is unknown.
-	}
-	if real, err := filepath.EvalSymlinks(abs); err == nil {
-		return real
-	}
-	parent, name := filepath.Split(abs)
-	if name == "" {
-		return abs
-	}
-	parent = followSymlinks(parent, links)
-	target, err := os.Readlink(filepath.Join(parent, name)) // The name may be a link whose target does not exist yet.
-	switch {
-	case err != nil || links == 0:
-		return filepath.Join(parent, name)
-	case filepath.IsAbs(target):
-		return followSymlinks(target, links-1)
-	default:
-		return followSymlinks(filepath.Join(parent, target), links-1)
-	}
 }
 
 func validateOneOf(bad func(string, ...any), name, value string, allowed ...string) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -63,7 +64,9 @@ func TestTakingAVoteIsAskedFor(t *testing.T) {
 			"not asked": {"", "--yes", false, 0},
 		} {
 			t.Run(verb+" "+name, func(t *testing.T) {
-				n := &node{members: three}
+				after := &kms.MembersAnswer{Members: slices.Clone(three.Members)}
+				after.Members[2].Voter = false
+				n := &node{members: three, afterDemotion: after}
 				env := serve(t, n)
 				var out, errs bytes.Buffer
 				args := strings.Fields("operator " + verb + " node-2 " + tt.flag)

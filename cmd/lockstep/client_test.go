@@ -61,6 +61,8 @@ type node struct {
 	canceled string
 	members  *kms.MembersAnswer // if set, the response to ReadMembers
 	level    *kms.LevelAnswer   // if set, part of the response to Health
+
+	afterDemotion *kms.MembersAnswer // replaces members once a node is demoted
 }
 
 func (n *node) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
@@ -79,6 +81,9 @@ func (n *node) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	}
 	if answer == nil {
 		answer = identityAnswers[c.Operation]
+	}
+	if c.Operation == kms.OpDemoteMember && n.afterDemotion != nil {
+		n.members = n.afterDemotion
 	}
 	if c.Operation == kms.OpReadMembers && n.members != nil {
 		answer = n.members

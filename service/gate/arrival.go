@@ -73,11 +73,14 @@ func (r *Request) Sites() Sites {
 // NeedsTwoSites reports whether the setting acknowledge_sites asks for a second site. An unreadable setting does. A
 // cluster without sites ignores the setting, which may have come with a backup.
 func (r *Request) NeedsTwoSites() bool {
-	s, err := r.View.Setting(kms.SettingAcknowledgeSites)
-	if err == nil && s.Value == "1" || errors.Is(err, catalog.ErrNotFound) {
+	if r.gate.Sites.Count() == 0 {
 		return false
 	}
-	return r.gate.Sites.Count() > 0
+	s, err := r.View.Setting(kms.SettingAcknowledgeSites)
+	if err != nil {
+		return !errors.Is(err, catalog.ErrNotFound)
+	}
+	return s.Value != "1"
 }
 
 // SecondSiteRemedy ends the errors that the setting acknowledge_sites causes.

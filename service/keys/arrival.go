@@ -87,7 +87,7 @@ func (s survey) waitedOut(r *gate.Request, m kms.Material) bool {
 
 // StartWaiting returns the WaitingSince of a version that r adds to a key. It is 0 if the version need not wait.
 func StartWaiting(r *gate.Request) int64 {
-	if r.View.Allow(level.WaitingVersions) != nil || !r.NeedsTwoSites() && r.Sites().Count() < 2 {
+	if !r.NeedsTwoSites() && r.Sites().Count() < 2 || !r.View.Taken(level.WaitingVersions) {
 		return 0
 	}
 	return r.LogNow()
