@@ -52,7 +52,7 @@ var raftBugs = ofConsensus([]Bug{
 		in("heartbeat.go", "q.Term != term", "BUG || OLD"),
 	}},
 	{Name: "busy-node-hears-nothing", Test: Test{inCluster, "TestSnapshotCrossesASlowLinkBesidePolls"}, edits: []edit{
-		in("heartbeat.go", "q.Term >= term", "!BUG && OLD"),
+		in("heartbeat.go", "contact.heardAfter.Store(int64(time.Since(w.n.started)))", "if !BUG { OLD }"),
 	}},
 	{Name: "vote-term-first", Rules: invariants(rafttest.OneVote), edits: []edit{
 		in("vote.go", "string(key) == voteTermKey", "!BUG && OLD"),

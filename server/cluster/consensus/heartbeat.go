@@ -36,9 +36,12 @@ func (w raftTransport) SetHeartbeatHandler(func(raft.RPC)) {
 func (w raftTransport) receiveHeartbeat(asked raft.RPC) {
 	q := asked.Command.(*raft.AppendEntriesRequest)
 	contact, term := &w.n.leaderContact, w.n.CurrentTerm()
-	if q.Term >= term {
-		contact.heardAfter.Store(int64(time.Since(w.n.started)))
+	if q.Term < term {
+		// The main loop would refuse too, but may be reading a snapshot that the sender holds back for this response.
+		asked.Respond(&raft.AppendEntriesResponse{RPCHeader: w.n.header(), Term: term, LastLog: w.n.LastIndex()}, nil)
+		return
 	}
+	contact.heardAfter.Store(int64(time.Since(w.n.started)))
 	if q.Term != term {
 		w.forward(asked)
 		return
