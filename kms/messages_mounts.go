@@ -59,6 +59,8 @@ type (
 		// VersionsAtRisk is the number of versions that the next writes of the mount's secrets destroy. It is counted
 		// for a request that sets max_versions or drop_oldest.
 		VersionsAtRisk int `json:"versions_at_risk,omitempty"`
+		// SecretsAtRisk has the ARNs of up to ten of those secrets, as far as the caller may list them.
+		SecretsAtRisk []string `json:"secrets_at_risk,omitempty"`
 	}
 
 	// ListMountsRequest pages through the mounts.

@@ -3,6 +3,7 @@ package service_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/internal/retention"
@@ -85,4 +86,22 @@ func TestOneMissingVersionRefusesAll(t *testing.T) {
 	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 1))
 	w.WantRefused(t, "a mistyped version", do, kms.OpDestroySecretVersions,
 		&kms.SecretVersionsRequest{Name: "kv/a", Versions: []int{1, 99}}, kms.CodeNotFound)
+}
+
+// The commands and Vault's door advise to raise the secret's own limit.
+func TestAdviceKeepsVersionsAtRisk(t *testing.T) {
+	w, do := st.NewestWorld(t, st.Options{})
+	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 1))
+	tuning := &kms.UpdateMountRequest{Path: "kv", MaxVersions: new(1)}
+	named := do.Must(t, kms.OpUpdateMount, tuning).(*kms.MountAnswer).SecretsAtRisk
+	if len(named) != 1 || !strings.HasSuffix(named[0], ":secret/kv/a") {
+		t.Errorf("at risk: %v", named)
+	}
+	tuner := w.NewUser(t, "tuner", st.Permit("vault:*", "*"))
+	if a := w.Must(t, tuner, kms.OpUpdateMount, tuning).(*kms.MountAnswer); a.SecretsAtRisk != nil {
+		t.Errorf("a caller who may not list learns of %v", a.SecretsAtRisk)
+	}
+	do.Must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(250)})
+	do.Must(t, kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 2))
+	do.WantSecret(t, "kv/a", 1, 1)
 }

@@ -264,7 +264,7 @@ func writeKVConfig(r *request) (*response, error) {
 	}
 	if err == nil && retuned && m.VersionsAtRisk > 0 {
 		return &response{warnings: []string{fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; "+
-			"a higher max_versions keeps them", m.Path, m.VersionsAtRisk)}}, nil
+			"a higher max_versions in a secret's metadata keeps them", m.Path, m.VersionsAtRisk)}}, nil
 	}
 	return r.settingsResponse(), err
 }

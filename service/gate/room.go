@@ -54,7 +54,7 @@ func (r *Request) admit(c *Change) error {
 }
 
 // CheckRoom returns an error if the account's keys have reached their limit of bytes. The gate checks every change by
-// itself, so a handler needs CheckRoom only to spare costly work.
+// itself, so a handler needs CheckRoom only for a dry run, or to spare costly work.
 func (r *Request) CheckRoom(account string) error {
 	if r.sizes().KeyBytes(account) < r.gate.MaxKeyBytes {
 		return nil

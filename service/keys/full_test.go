@@ -26,3 +26,14 @@ func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
 		t.Errorf("want one failed rotation and the deletion:\n%s", &log)
 	}
 }
+
+func TestDryRunsInAFullAccount(t *testing.T) {
+	w, _ := servicetest.NewestWorld(t, servicetest.Options{MaxKeyBytes: 1})
+	grant := servicetest.GrantRequest(w.CreateKey(w.Alice))
+	grant.DryRun = true
+	_, err := w.Do(w.Alice, kms.OpCreateGrant, grant)
+	servicetest.Want(t, "a grant", err, kms.CodeLimitExceeded)
+	_, err = w.Do(w.Alice, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: "alias/aws/s3", Plaintext: []byte("p"), DryRun: true})
+	servicetest.Want(t, "a managed key", err, kms.CodeLimitExceeded)
+}

@@ -165,6 +165,9 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 		if err := r.RequireBelow(scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
 			return nil, err
 		}
+		if q.DryRun {
+			return nil, gate.OrDryRun(r.CheckRoom(k.Scope.Account))
+		}
 	}
 	if q.DryRun {
 		return nil, gate.ErrDryRun()

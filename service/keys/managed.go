@@ -76,6 +76,9 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 			return nil, err
 		}
 	}
+	if r.DryRun && alias != SecretsAlias {
+		return nil, gate.OrDryRun(r.CheckRoom(k.Scope.Account))
+	}
 	if r.DryRun {
 		return nil, gate.ErrDryRun()
 	}

@@ -62,7 +62,7 @@ func answerWithRisk(r *gate.Request, m *kms.Mount) (a *kms.MountAnswer, err erro
 	a = answer(r, m)
 	q := r.Call.Request
 	if gate.FieldOf[*int](q, "MaxVersions") != nil || gate.FieldOf[*bool](q, "DropOldest") != nil {
-		a.VersionsAtRisk, err = secrets.VersionsAtRisk(r, m)
+		a.VersionsAtRisk, a.SecretsAtRisk, err = secrets.VersionsAtRisk(r, m)
 	}
 	return a, err
 }

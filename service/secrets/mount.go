@@ -45,28 +45,38 @@ func AllowDestroyingIn(r *gate.Request, mount string) error {
 	return nil
 }
 
-// VersionsAtRisk counts the versions that the next writes of a mount's secrets destroy under the settings of m.
-func VersionsAtRisk(r *gate.Request, m *kms.Mount) (count int, err error) {
+const maxNamedAtRisk = 10
+
+// VersionsAtRisk counts the versions that the next writes of a mount's secrets destroy under the settings of m. It
+// names the first of those secrets, if the caller may list the mount.
+func VersionsAtRisk(r *gate.Request, m *kms.Mount) (count int, arns []string, err error) {
 	if err := r.TakeTurn(); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	view := r.View.Peek("the count of versions at risk is only shown")
 	for _, region := range r.Regions() {
 		scope := kms.Scope{Account: m.Account, Region: region}
 		names, err := view.SecretNames(scope, m.Path+"/", "", false)
 		if err != nil {
-			return 0, err
+			return 0, nil, err
 		}
+		folder := &auth.Query{Action: kms.OpListSecrets.Action, Resource: ARN(r.Partition, scope, m.Path+"/"),
+			ResourceAccount: m.Account}
+		mayList := r.Allow(folder, gate.Facts{Region: region}) == nil
 		for name := range names {
 			if in, err := view.MountOf(scope, folderOf(name)); err == nil && in.Path != m.Path {
 				continue
 			}
 			s, err := view.Secret(scope, name)
 			if err != nil {
-				return 0, err
+				return 0, nil, err
 			}
-			count += len(retention.Of(s.MaxVersions, m).Doomed(s))
+			doomed := len(retention.Of(s.MaxVersions, m).Doomed(s))
+			count += doomed
+			if doomed > 0 && mayList && len(arns) < maxNamedAtRisk {
+				arns = append(arns, ARN(r.Partition, scope, name))
+			}
 		}
 	}
-	return count, nil
+	return count, arns, nil
 }

@@ -260,7 +260,12 @@ func applySettings(r *gate.Request, s *kms.Secret, m *kms.Mount, q *kms.UpdateSe
 	lowers := func(m *kms.Mount) bool { return retention.Of(keep, m).DestroysMore(retention.Of(s.MaxVersions, m)) }
 	// A setting that the mount's higher one overrides needs the permission too, because it holds once that is removed.
 	if lowers(m) || lowers(&kms.Mount{}) {
-		if err := allow(r, kms.OpDestroySecretVersions, q.Name); err != nil {
+		err := allow(r, kms.OpDestroySecretVersions, q.Name)
+		if kms.CodeOf(err) == kms.CodeAccessDenied {
+			return kms.Errorf(kms.CodeAccessDenied, "%s because with this max_versions, writes can destroy more "+
+				"versions. The mount's is %d.", kms.AsError(err).Message, m.MaxVersions)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -47,7 +47,8 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 				v = &kms.SecretVersion{Version: n, Destroyed: true}
 			}
 			if v == nil && r.Call.Door != VaultDoor {
-				return nil, errNoVersion(s, n)
+				return nil, kms.Errorf(kms.CodeNotFound, "%s Nothing was changed.",
+					kms.AsError(errNoVersion(s, n)).Message)
 			}
 			if v != nil {
 				if err := do(r, c, s, v); err != nil {

@@ -62,8 +62,12 @@ func printMount(w io.Writer, m *kms.MountAnswer) {
 		cli.Pairs(w, "MAX VERSIONS", m.MaxVersions, "DROP OLDEST", m.DropOldest, "CAS REQUIRED", m.CASRequired)
 	}
 	if m.VersionsAtRisk > 0 {
-		fmt.Fprintf(w, "\nVersions at risk: %d. The next writes of their secrets destroy them.\n"+
-			"To keep them, raise the mount's --max-versions before that.\n", m.VersionsAtRisk)
+		fmt.Fprintf(w, "\nVersions at risk: %d. The next writes of their secrets destroy them.\n", m.VersionsAtRisk)
+		for _, arn := range m.SecretsAtRisk {
+			fmt.Fprintf(w, "  %s\n", arn)
+		}
+		// Raising the mount's number from 0 would put a limit on the secrets that have none.
+		fmt.Fprintln(w, "To keep a secret's versions: 'lockstep secret update NAME --max-versions 250'")
 	}
 }
 
