@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -162,8 +164,31 @@ func TestFreshClusterCollectsTheSharesOfABackup(t *testing.T) {
 	was := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	(&holders{t: t, c: was}).done("operator snapshot save "+backup, "", "")
 	c := testcluster.Start(t, testcluster.Options{Uninitialized: true})
-	c.Leader()
+	awaitMembership(c)
 	(&holders{t: t, c: c}).collect("operator snapshot restore "+backup, was.Shares[:3], "restored")
+}
+
+// awaitMembership waits until every node of a cluster without keys knows all members. Shares pass only between those.
+func awaitMembership(c *testcluster.Cluster) {
+	c.Eventually(30*time.Second, "all members at all nodes", func(ctx context.Context) error {
+		joined := 0
+		for _, n := range c.Nodes {
+			log, _ := os.ReadFile(filepath.Join(n.Dir, "server.log"))
+			joined += strings.Count(string(log), "node.joined")
+		}
+		indexes := map[uint64]bool{}
+		for _, n := range c.Nodes {
+			h, err := n.Client().Health(ctx)
+			if err != nil {
+				return err
+			}
+			indexes[h.AppliedIndex] = true
+			if joined < len(c.Nodes) || len(indexes) > 1 || h.LagSeconds == 0 {
+				return fmt.Errorf("%d have joined, and %s has %+v", joined, n.Name, h)
+			}
+		}
+		return nil
+	})
 }
 
 func TestResetKeyPolicyEndsALockout(t *testing.T) {

@@ -481,3 +481,12 @@ func production(t *testing.T, token string, own []string) func(int, *server.Conf
 		c.Dev, c.MetricsToken, c.MetricsListen = false, token, own[i]
 	}
 }
+
+func TestServingNodeReportsItsLease(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	lease := parseMetrics(t, metricsOf(t, c.Nodes[0]))["lockstep_lease_remaining_seconds"]
+	if lease.GetMetric()[0].GetGauge().GetValue() <= 0 {
+		t.Error(lease)
+	}
+}

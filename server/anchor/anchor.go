@@ -168,7 +168,7 @@ func (a *Keeper) sign() error {
 		return nil
 	}
 	head, signed, err := a.node.Audit.SignHead()
-	if err == nil && signed {
+	if signed {
 		a.unanchoredHead = head
 	}
 	return err
