@@ -482,11 +482,14 @@ func production(t *testing.T, token string, own []string) func(int, *server.Conf
 	}
 }
 
-func TestServingNodeReportsItsLease(t *testing.T) {
+func TestServingNodeReportsItsLeaseAndNoBackups(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	lease := parseMetrics(t, metricsOf(t, c.Nodes[0]))["lockstep_lease_remaining_seconds"]
 	if lease.GetMetric()[0].GetGauge().GetValue() <= 0 {
 		t.Error(lease)
+	}
+	if h, err := c.Client().Health(t.Context()); err != nil || h.Backup != nil {
+		t.Errorf("without a schedule of backups: %+v, %v", h, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
@@ -470,7 +471,18 @@ func TestTenantsAreApart(t *testing.T) {
 			}
 			for k, try := range strangers[op] {
 				cl := by.nodes[(i+k)%len(by.nodes)]
-				real, invented := try.do(ctx, by, cl, &victim.own), try.do(ctx, by, cl, nobody)
+				ask := func(about *tenantRefs) (err error) {
+					// A refusal needs the leader, which a stalled machine can depose.
+					c.Eventually(30*time.Second, "a confirmed response", func(context.Context) error {
+						err = try.do(ctx, by, cl, about)
+						if kms.CodeOf(err) == kms.CodeCannotConfirm {
+							return err
+						}
+						return nil
+					})
+					return err
+				}
+				real, invented := ask(&victim.own), ask(nobody)
 				if real == nil || invented == nil {
 					t.Errorf("%s of %s: %v; of what nobody has: %v", op.Name, try.what, real, invented)
 					continue
