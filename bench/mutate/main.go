@@ -1,4 +1,4 @@
-// Mutate measures whether the tests notice a wrong condition in the trusted core. Run it in the root of the source:
+// Command mutate measures whether the tests notice a wrong condition in the trusted core. Run it in the top folder:
 //
 //	go run ./bench/mutate -seed 7             draws 60 conditions, and fails if fewer than 54 are caught
 //	go run ./bench/mutate fsm/apply.go:40:5   tries the named changes, and fails if one survives
