@@ -26,6 +26,9 @@ type (
 		Keys []string `json:"keys,omitempty" is:"noted,MergedNames"`
 		// Merge only these secrets, even if they were destroyed on purpose. A secret is named by its name or ARN.
 		Secrets []string `json:"secrets,omitempty" is:"noted,MergedNames"`
+		// Treat the backup as a rejoin treats a site: repeat its revocations, and bring keys back in their state. The
+		// backup must be of nodes that a failover or recovery went on without.
+		RepeatRevocations bool `json:"repeat_revocations,omitempty" is:"noted"`
 		// Report the objects that would be added without adding them, and discard the uploaded backup.
 		DryRun bool `json:"dry_run,omitempty" is:"noted"`
 		// Confirm the merge regardless of the objects that it adds.
@@ -45,6 +48,13 @@ type (
 		// the objects that are not merged, with the reasons; at most 1,000
 		Left       []Difference `json:"left"`
 		OthersLeft int          `json:"others_left,omitempty"` // the number of unmerged objects that are not listed
+		// the revocations of the backup that the merge repeats, at most 1,000
+		Repeated       []Difference `json:"repeated,omitempty"`
+		OthersRepeated int          `json:"others_repeated,omitempty"` // the number of those that are not listed
+		// the revocations of the backup that the cluster still lacks after the merge
+		Missing []Difference `json:"missing,omitempty"`
+		// whether key material or values that nobody destroyed are among the objects that are not merged
+		Incomplete bool `json:"incomplete,omitempty"`
 		// the number of records in the backup that cannot be decrypted
 		Unreadable int `json:"unreadable,omitempty"`
 		// List is a token that identifies the full set of added objects. Send it as `agreed` to confirm the merge.

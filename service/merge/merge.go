@@ -13,6 +13,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -48,7 +49,7 @@ func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pai
 func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest) (any, uint64, error) {
 	var answer *ceremony.MergeSnapshotAnswer
 	index, err := r.Cluster.ReadStaged(ctx, q, func(from *catalog.View) (keep bool, err error) {
-		m := &merger{request: r, backup: from}
+		m := &merger{request: r, backup: from, rejoining: q.RepeatRevocations}
 		if answer, err = m.run(ctx, q); err != nil {
 			return false, err
 		}
@@ -66,6 +67,8 @@ type merger struct {
 	request  *gate.Request
 	backup   *catalog.View // the decrypted backup
 	selected selection
+	// rejoining is true if the backup's history went on beside the cluster's, and its revocations are to be repeated.
+	rejoining bool
 
 	// previewedKeys holds the ARNs of the keys that the merge would restore, or that would gain material. The preview
 	// of a secret assumes that these keys are usable. The map is nil except during the preview.
@@ -85,8 +88,11 @@ type step func(*gate.Request) (*plan, error)
 type plan struct {
 	gate.Change
 	added, skipped []ceremony.Difference
-	keys           []*kms.Key // the keys that the change writes
-	partial        bool       // the change is incomplete, so the step must be planned again after the commit
+	repeated       []ceremony.Difference // revocations of the backup that the writes repeat
+	missing        []ceremony.Difference // revocations of the backup that the cluster still lacks after the writes
+	stranded       bool                  // key material or a value stays in the backup alone, although nobody destroyed it
+	keys           []*kms.Key            // the keys that the change writes
+	partial        bool                  // the change is incomplete, so the step must be planned again after the commit
 }
 
 func (p *plan) noteAdded(what, name, format string, args ...any) {
@@ -95,6 +101,21 @@ func (p *plan) noteAdded(what, name, format string, args ...any) {
 
 func (p *plan) noteSkipped(what, name, format string, args ...any) {
 	p.skipped = append(p.skipped, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
+}
+
+func (p *plan) noteRepeated(what, name, format string, args ...any) {
+	p.repeated = append(p.repeated, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
+}
+
+func (p *plan) noteMissing(what, name, format string, args ...any) {
+	p.missing = append(p.missing, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
+}
+
+// noteStranded is noteSkipped for key material or a value that nobody is known to have destroyed. The backup may have
+// its last copy, so the backup's history does not count as merged.
+func (p *plan) noteStranded(what, name, format string, args ...any) {
+	p.noteSkipped(what, name, format, args...)
+	p.stranded = true
 }
 
 // run previews the merge and then carries it out if the request confirms it.
@@ -264,16 +285,21 @@ func (m *merger) newReport() *report {
 func (r *report) addPlan(p *plan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, d := range p.added {
+	for _, d := range slices.Concat(p.added, p.repeated) {
 		fmt.Fprintf(r.addedHash, "%q %q %q\n", d.What, d.Name, d.How)
 	}
+	repeated := min(len(p.repeated), maxListed-len(r.Repeated))
+	r.Repeated = append(r.Repeated, p.repeated[:repeated]...)
+	r.OthersRepeated += len(p.repeated) - repeated
+	r.Missing = append(r.Missing, p.missing...)
+	r.Incomplete = r.Incomplete || p.stranded
 	added, left := min(len(p.added), maxListed-len(r.Added)), min(len(p.skipped), maxListed-len(r.Left))
 	r.Added, r.OthersAdded = append(r.Added, p.added[:added]...), r.OthersAdded+len(p.added)-added
 	r.Left, r.OthersLeft = append(r.Left, p.skipped[:left]...), r.OthersLeft+len(p.skipped)-left
 }
 
 func (r *report) response() *ceremony.MergeSnapshotAnswer {
-	if len(r.Added) > 0 && !r.Merged {
+	if len(r.Added)+len(r.Repeated) > 0 && !r.Merged {
 		r.List = hex.EncodeToString(r.addedHash.Sum(nil)[:16])
 	}
 	return &r.MergeSnapshotAnswer
