@@ -403,6 +403,10 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 		kms.OpStageSnapshot: func(ctx context.Context, cl *client.Client) error {
 			return cl.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")})
 		},
+		kms.OpRejoinSite: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.RejoinSite(ctx, &ceremony.RejoinSiteRequest{Site: "b", DryRun: true})
+			return err
+		},
 		kms.OpMergeSnapshot: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.MergeSnapshot(ctx, &ceremony.MergeSnapshotRequest{Stage: strings.Repeat("0a", 16),
 				Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}})

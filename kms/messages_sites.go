@@ -48,6 +48,8 @@ type (
 		// Unfenced lists those of LeftBehind that are not known to have heard of the failover. If they run, they may
 		// serve for any length of time.
 		Unfenced []string `json:"unfenced,omitempty"`
+		// Unmerged lists its nodes that were left behind, and whose changes were neither merged nor given up.
+		Unmerged []string `json:"unmerged,omitempty"`
 	}
 
 	// SetSiteBoundRequest sets how long the nodes of a site serve while they are cut off.

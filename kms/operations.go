@@ -305,6 +305,9 @@ var (
 	OpMergeSnapshot = op[ceremony.MergeSnapshotRequest, ceremony.MergeSnapshotAnswer](Operation{
 		Name: "MergeSnapshot", Action: "lockstep:MergeSnapshot", Source: sourceLockstep, Resource: ResourceCluster,
 		Mutates: true})
+	OpRejoinSite = op[ceremony.RejoinSiteRequest, ceremony.RejoinSiteAnswer](Operation{
+		Name: "RejoinSite", Action: "lockstep:RejoinSite", Source: sourceLockstep, Resource: ResourceCluster,
+		Mutates: true, Revokes: true})
 	OpReleaseRestored = op[Empty, Empty](Operation{
 		Name: "ReleaseRestored", Action: "lockstep:ReleaseRestored", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpResetKeyPolicy = op[ResetKeyPolicyRequest, ResetKeyPolicyAnswer](Operation{
@@ -338,7 +341,7 @@ var keyOperations = []*Operation{
 	OpPutAuthMount, OpListAuthMounts, OpDeleteAuthMount,
 	OpGetSetting, OpPutSetting, OpLookupEvents, OpGetAuditCheckpoint, OpReadMembers, OpAllowMember, OpRemoveMember,
 	OpPromoteMember, OpDemoteMember, OpTransferLeadership,
-	OpListSites, OpSetSiteBound, OpSwitchoverSite,
+	OpListSites, OpSetSiteBound, OpSwitchoverSite, OpRejoinSite,
 	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
 	OpResetKeyPolicy, OpListLockedKeys,
 	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/peerunseal"
+	"github.com/lockstep-kms/lockstep/server/rejoin"
 	"github.com/lockstep-kms/lockstep/service"
 
 	"github.com/lockstep-kms/lockstep/api/door"
@@ -54,6 +55,7 @@ type node struct {
 	unsealer     *seal.Unsealer
 	relay        *seal.Relay
 	collector    *collect.Collector
+	rejoins      *rejoin.Node
 	audit        *audit.Log
 	events       *eventRecorder
 	service      *service.Service

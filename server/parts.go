@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/rejoin"
 	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -55,7 +56,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 
 	peer := n.files.peer.Load()
 	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr,
-		Version: hooks.Version, Level: hooks.Level, Site: cfg.Site,
+		Version: hooks.Version, Level: hooks.Level, Site: cfg.Site, Sponsors: rejoin.Sponsors(dir),
 		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyHash(peer.cert)})
 	var err error
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener,

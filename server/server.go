@@ -134,6 +134,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	}
 	n.service, n.Keeper = svc, s.newBackupKeeper()
 	s.managePreRestoreBackups()
+	s.openRejoins()
 	s.startPeerUnsealer(cfg)
 	n.registerPeerHandlers() // Peer calls need the audit log and the service, so they are registered only now.
 	n.cluster.Schedule("keys that are due", svc.RunDue)
@@ -175,7 +176,11 @@ func (s *Server) Run(ctx context.Context) error {
 		s.log.Info("stopping", "api_served_for", s.node.cfg.StopDelay)
 		s.node.recordEvent(eventStopping)
 	case err = <-s.fatal:
-		s.log.Error("the node is stopping because of an error", "error", err)
+		if errors.Is(err, ErrRestart) {
+			s.log.Warn("the node sets its state aside, and starts again as a new member")
+		} else {
+			s.log.Error("the node is stopping because of an error", "error", err)
+		}
 		s.node.recordEvent(eventStopping, audit.Pair{Key: "reason", Value: err.Error()})
 	case err = <-served:
 		err = fmt.Errorf("serving the API or the metrics: %w", err)

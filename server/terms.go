@@ -42,6 +42,8 @@ func (n *node) prepareSubmission(ctx context.Context, who sys.Caller,
 		p, err = n.prepareBackupSubmission(who, q)
 	case ceremony.KindFailover:
 		p, err = n.prepareFailoverSubmission(ctx, q)
+	case ceremony.KindRejoin:
+		p, err = n.prepareRejoinSubmission(ctx, q)
 	default:
 		p, err = n.prepareClusterSubmission(ctx, q)
 	}

@@ -192,14 +192,16 @@ var responses = map[string]string{
 	"RestoreSnapshot":             "at index keys lost restored revived unreadable",
 	"ResetKeyPolicy":              "keyId",
 	"Release":                     "aheadSeconds held passed released",
-	"MergeSnapshot":               "added at left merged",
-	"Seal":                        "sealed unreachable",
-	"TagResource":                 "keyId",
-	"UntagResource":               "keyId",
-	"UpdateAlias":                 "keyId",
-	"UpdateKeyDescription":        "keyId",
-	"TransferLeadership":          "leaderName",
-	"UpdatePrimaryRegion":         "keyId",
+	"RejoinSite":                  "added done joined missing repeated unfinished",
+
+	"MergeSnapshot":        "added at left merged",
+	"Seal":                 "sealed unreachable",
+	"TagResource":          "keyId",
+	"UntagResource":        "keyId",
+	"UpdateAlias":          "keyId",
+	"UpdateKeyDescription": "keyId",
+	"TransferLeadership":   "leaderName",
+	"UpdatePrimaryRegion":  "keyId",
 }
 
 // The audit record has responseElements for operations that change something or return credentials or a secret. Other

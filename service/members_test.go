@@ -70,6 +70,7 @@ var fieldValues = map[string]any{
 	"SearchKeysRequest.KeyState":             "Enabled",
 	"SearchKeysRequest.KeySpec":              "HMAC_256",
 	"PreviousState":                          "before-restore.backup",
+	"RejoinSiteRequest.GiveUp":               []string{"given-up"},
 	"MergeSnapshotRequest.Keys":              []string{"alias/merged"},
 	"MergeSnapshotRequest.Secrets":           []string{"merged"},
 	"Agreed":                                 strings.Repeat("0a", 16),

@@ -25,6 +25,7 @@ import (
 //	epoch.json  which history (epoch) of the cluster the log belongs to; see epochs
 //	held.json   whether an operator has sealed the node or the cluster; see Held
 //	raft/       raft.db (OpenLog) and snapshots/ (OpenSnapshots)
+//	left-behind-ID/  the state of an earlier node; see SetAside
 //
 // Other packages store additional files in the directory.
 const (
@@ -71,6 +72,10 @@ func Open(dir string) (*Dir, error) {
 	}
 	lock, err := lockDir(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
+		return nil, err
+	}
+	if err := finishSetAside(path); err != nil {
+		lock.Close()
 		return nil, err
 	}
 	d := &Dir{path: path, lock: lock}

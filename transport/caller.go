@@ -58,7 +58,7 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 	case ctx.Err() != nil:
 		return notSent(ctx.Err())
 	}
-	c := t.caller(name)
+	c := t.caller(route{name, channelOf(method)})
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
@@ -84,10 +84,16 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 	}
 }
 
+// route names a node, and the channel on which it is called.
+type route struct {
+	name    string
+	channel Channel
+}
+
 // caller holds the connection on which this node sends calls to one other node.
 type caller struct {
 	owner *Transport
-	name  string
+	route
 	slots chan struct{} // holds one token per call in flight
 
 	mu      sync.Mutex
@@ -101,13 +107,13 @@ type dialAttempt struct {
 	err  error
 }
 
-func (t *Transport) caller(name string) *caller {
+func (t *Transport) caller(to route) *caller {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.callers[name]
+	c := t.callers[to]
 	if c == nil {
-		c = &caller{owner: t, name: name, slots: make(chan struct{}, t.cfg.MaxCalls)}
-		t.callers[name] = c
+		c = &caller{owner: t, route: to, slots: make(chan struct{}, t.cfg.MaxCalls)}
+		t.callers[to] = c
 	}
 	return c
 }
@@ -143,7 +149,7 @@ func (c *caller) dial(a *dialAttempt) {
 	t := c.owner
 	ctx, cancel := context.WithTimeout(t.ctx, dialTimeout)
 	defer cancel()
-	s, err := t.dial(ctx, c.name, "", ChannelRPC)
+	s, err := t.dial(ctx, c.name, "", c.channel)
 	if err == nil {
 		a.link = newCallLink(s, t)
 		if !t.spawn(a.link.readResponses) || !t.spawn(a.link.run) {

@@ -1,5 +1,5 @@
-// Package transport connects the nodes of a cluster. It uses one TCP port with mutual TLS 1.3, and three channels
-// selected by ALPN: Raft streams, calls and gossip.
+// Package transport connects the nodes of a cluster. It uses one TCP port with mutual TLS 1.3, and four channels
+// selected by ALPN: Raft streams, calls, gossip, and the calls to nodes that were left behind.
 //
 // It guarantees:
 //   - Peers are authenticated. Each side presents a certificate from the cluster's CA that names a node, and a dialed

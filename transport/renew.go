@@ -24,7 +24,7 @@ func newCredentials(cert tls.Certificate, ca *x509.CertPool) *credentials {
 		Certificates:           []tls.Certificate{cert},
 		ClientAuth:             tls.RequireAndVerifyClientCert,
 		ClientCAs:              ca,
-		NextProtos:             []string{string(ChannelRaft), string(ChannelRPC), string(ChannelGossip)},
+		NextProtos:             channels,
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			_, err := nodeName(state.PeerCertificates[0])

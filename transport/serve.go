@@ -84,7 +84,7 @@ func (s *server) receive(h header, body []byte, tooLong bool) error {
 	if ready := s.owner.cfg.Ready; handler == nil && ready != nil && !ready() {
 		return s.reject(h.id, CodeStarting, fmt.Sprintf("node %s is starting", s.owner.cfg.Name))
 	}
-	if handler == nil {
+	if handler == nil || channelOf(q.method) != s.stream.peer.Channel {
 		return s.reject(h.id, CodeUnknownMethod, fmt.Sprintf("node %s has no method %s", s.owner.cfg.Name, q.method))
 	}
 	ctx, err := s.start(h.id, q, len(body))

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -223,7 +224,7 @@ func (t *Transport) dialHandshake(ctx context.Context, raw net.Conn, addr string
 func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *stream, certName string, err error) {
 	state := conn.ConnectionState()
 	channel := Channel(state.NegotiatedProtocol)
-	if channel != ChannelRaft && channel != ChannelRPC && channel != ChannelGossip {
+	if !slices.Contains(channels, string(channel)) {
 		return nil, "", fmt.Errorf("the peer speaks no protocol of the peer port (ALPN %q)", sanitize([]byte(channel)))
 	}
 	leaf := state.PeerCertificates[0]

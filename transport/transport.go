@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +24,19 @@ const (
 	ChannelRaft   Channel = "lockstep-raft/1"
 	ChannelRPC    Channel = "lockstep-rpc/1"
 	ChannelGossip Channel = "lockstep-gossip/1"
+	// ChannelRejoin carries the calls whose method begins with "rejoin.", and no others. Config.Check can thus admit a
+	// peer to these alone.
+	ChannelRejoin Channel = "lockstep-rejoin/1"
 )
+
+var channels = []string{string(ChannelRaft), string(ChannelRPC), string(ChannelGossip), string(ChannelRejoin)}
+
+func channelOf(method string) Channel {
+	if strings.HasPrefix(method, "rejoin.") {
+		return ChannelRejoin
+	}
+	return ChannelRPC
+}
 
 // ProtocolVersion is the version of the hello and of the frames that this package speaks.
 const ProtocolVersion = 1
@@ -135,7 +148,7 @@ type Transport struct {
 	raftCut  bool                 // whether Raft streams are refused; guarded by mu
 	streams  map[*stream]struct{} // guarded by mu
 	handlers map[string]Handler   // guarded by mu
-	callers  map[string]*caller   // guarded by mu
+	callers  map[route]*caller    // guarded by mu
 }
 
 // New starts listening and serving. A call to a method that has no handler fails with CodeUnknownMethod, or with
@@ -159,7 +172,7 @@ func New(cfg Config) (*Transport, error) {
 		handshakes:  connlimit.New(maxHandshakes),
 		streams:     map[*stream]struct{}{},
 		handlers:    map[string]Handler{},
-		callers:     map[string]*caller{},
+		callers:     map[route]*caller{},
 	}
 	t.creds.Store(newCredentials(cfg.Cert, cfg.CA))
 	t.raft = newRaftLayer(t)
@@ -323,7 +336,7 @@ func (t *Transport) serve(raw net.Conn, handshakeDone func()) {
 	switch s.peer.Channel {
 	case ChannelRaft:
 		t.raft.offer(s)
-	case ChannelRPC:
+	case ChannelRPC, ChannelRejoin:
 		t.serveCalls(s)
 	case ChannelGossip:
 		t.serveGossip(s)

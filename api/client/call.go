@@ -48,7 +48,7 @@ func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest, *wire.CancelUnsealRequest:
 		return target{firstAddrOnly: true, retry: retryIfUnsent}
-	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
+	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest, *ceremony.RejoinSiteRequest:
 		return target{retry: retryIfUnsent}
 	case *UnsealRequest:
 		return target{firstAddrOnly: !r.Cluster, retry: retryIfUnsent}

@@ -120,7 +120,7 @@ func (d *Door) prepareCall(in *door.Admission, w http.ResponseWriter, q *http.Re
 		}
 		call.Timeout = cmp.Or(call.Timeout, longestWait)
 		door.Extend(w, call.Timeout)
-		if call.Operation == kms.OpMergeSnapshot || call.Operation == kms.OpRestoreSnapshot {
+		if op := call.Operation; op == kms.OpMergeSnapshot || op == kms.OpRestoreSnapshot || op == kms.OpRejoinSite {
 			door.Extend(w, door.MaxResponseTime+call.Timeout) // The work itself may take long.
 		}
 	}

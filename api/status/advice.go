@@ -47,6 +47,8 @@ var Advice = map[string]string{
 	"unplaced":  "give each node the setting site; restart and unseal one at a time",
 	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
 
+	"unmerged": "run 'lockstep operator site rejoin {}'. Until then, keep the old data directories of these nodes, " +
+		"and the key shares that they had",
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
 		"'lockstep operator reset-key-policy KEY'",
 	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +

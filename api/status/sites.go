@@ -91,6 +91,7 @@ func (r *Report) JudgeSites(now time.Time) {
 	}
 	for _, s := range r.Sites.Sites {
 		r.judgeSite(s, now)
+		r.judgeUnmerged(s)
 	}
 	if names := r.Sites.Unplaced; len(names) > 0 {
 		r.Warn("unplaced", "%s %s no site", strings.Join(names, ", "), text.Plural(len(names), "has", "have"))
@@ -109,6 +110,7 @@ func (r *Report) judgeSite(s kms.Site, now time.Time) {
 	case len(s.LeftBehind) > 0:
 		r.Warn("left_behind", "a failover left %s at site %s behind", strings.Join(s.LeftBehind, ", "), s.Name)
 	case r.Sites.Leader == "": // Only a leader knows how the sites are.
+	case len(s.Nodes) == 0 && s.ServesUntil == nil: // Only its unmerged changes remain.
 	case s.Away && s.ServesUntil != nil && s.ServesUntil.After(now):
 		r.Warn("site_away", "site %s is away (behind: %s), and may serve for another %s", s.Name, Behind(s),
 			Span(s.ServesUntil.Sub(now).Seconds()))

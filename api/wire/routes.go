@@ -230,6 +230,8 @@ func clusterRoutes() []Route {
 			"Sets how long the nodes of a site serve while they are cut off."),
 		opRoute(kms.OpSwitchoverSite, "POST", "/v1/sys/sites/{site}/switchover",
 			"Starts to move the votes and the leadership to a site. ListSites shows when that is done."),
+		opRoute(kms.OpRejoinSite, "POST", "/v1/sys/sites/{site}/rejoin",
+			"Merges what only the nodes have that a failover left behind at a site, and lets them join."),
 		opRoute(kms.OpGetLevel, "GET", "/v1/sys/level",
 			"Returns the cluster's format level and the progress of an upgrade."),
 		opRoute(kms.OpTakeLevel, "POST", "/v1/sys/level/take",

@@ -65,6 +65,7 @@ var specialRoutes = map[*kms.Operation][]string{
 	kms.OpTransferLeadership:  {"POST /v1/sys/transfer-leadership"},
 	kms.OpListSites:           {"GET /v1/sys/sites"},
 	kms.OpSetSiteBound:        {"PUT /v1/sys/sites/{site}/bound"},
+	kms.OpRejoinSite:          {"POST /v1/sys/sites/{site}/rejoin"},
 	kms.OpSwitchoverSite:      {"POST /v1/sys/sites/{site}/switchover"},
 	kms.OpTakeLevel:           {"POST /v1/sys/level/take"},
 	kms.OpHoldLevel:           {"POST /v1/sys/level/hold"},

@@ -88,7 +88,18 @@ func printDeletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 			fmt.Fprintf(w, "\n%s keeps the state from before a restore until %s:\n  %s\n",
 				n.Node, p.Until.Format(time.DateOnly), cli.Cell(p.File))
 		}
+		for _, f := range n.FormerStates {
+			fmt.Fprintf(w, "\n%s keeps the state from before it rejoined until %s:\n  %s\n",
+				n.Node, formerStateEnd(f), cli.Cell(f.Path))
+		}
 	}
+}
+
+func formerStateEnd(f ceremony.FormerState) string {
+	if f.Until == nil {
+		return "it is merged"
+	}
+	return f.Until.Format(time.DateOnly)
 }
 
 func describeRemainingCopies(k ceremony.DeletedKey, unknown int) string {
@@ -151,6 +162,10 @@ func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeC
 			cli.Row(w, n.Node, "saved state", p.SavedAt, "may be there until "+p.Until.Format(time.DateOnly))
 			ends = append(ends, string(ceremony.CopyPreviousState))
 		}
+		for _, f := range n.FormerStates {
+			cli.Row(w, n.Node, "former state", f.Since, "may be there until "+formerStateEnd(f))
+			ends = append(ends, string(ceremony.CopyFormerState))
+		}
 	}
 	if k.InUse {
 		ends = append(ends, "use")
@@ -178,6 +193,7 @@ other; unseal each before you stop the next.`},
 those from before: 'lockstep operator snapshot verify FILE'.`},
 	{string(ceremony.CopyPreviousState), `A state that was saved before a restore goes after 30 days. It may be the
 last copy of other keys: 'lockstep operator snapshot merge FILE --dry-run'.`},
+	{string(ceremony.CopyFormerState), `A former state goes 30 days after 'lockstep operator site rejoin' has merged it.`},
 	{string(ceremony.KeyringPresent), `A rekey replaces the keys of the keyring, and a week later no share opens what
 was sealed under them but with a copy from before: 'lockstep operator rekey'.`},
 	{string(ceremony.KeyringGone), `Logs, snapshots and backups from before the keys were lost still have them.`},

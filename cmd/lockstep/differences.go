@@ -29,7 +29,7 @@ func listDifferences(w io.Writer, heading string, all []ceremony.Difference, oth
 		if len(name)+len(d.How) < 80 {
 			fmt.Fprintln(w, name, cli.Cell(d.How))
 		} else {
-			fmt.Fprintf(w, "%s\n    %s\n", name, cli.Cell(d.How))
+			fmt.Fprintf(w, "%s\n    %s\n", name, strings.Join(cli.Wrap(cli.Cell(d.How), 76), "\n    "))
 		}
 	}
 	if others > 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/storage"
 )
 
 func (a commands) snapshotMerge() *cobra.Command {
@@ -46,8 +47,9 @@ command fails if it leaves a part of a named key or secret in the backup.`,
 			if err != nil {
 				return err
 			}
-			r.Unsigned = offline.IsDataDir(args[0])
-			f, s, closeFile, err := a.openToMerge(cmd.Context(), args[0], r.Unsigned)
+			local := offline.IsDataDir(args[0])
+			r.Unsigned = local || isFormerState(args[0])
+			f, s, closeFile, err := a.openToMerge(cmd.Context(), args[0], local)
 			if err != nil {
 				return err
 			}
@@ -108,6 +110,12 @@ func bufferBackup(name string, write func(io.Writer) error) (store.Content, erro
 // file that a node saves before a restore.
 func isPreviousState(at string) bool {
 	_, named := archive.ParsePreviousName(filepath.Base(at))
+	return named || isFormerState(at)
+}
+
+// isFormerState reports whether a path is named like a directory that a rejoin has set aside.
+func isFormerState(at string) bool {
+	_, named := storage.AsideID(filepath.Base(at))
 	return named
 }
 

@@ -261,6 +261,10 @@ keep such copies.`,
 				if len(answer.Missed) > 0 {
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
 				}
+				for _, site := range answer.Unmerged {
+					fmt.Fprintf(w, "\nKeep the old shares: site %[1]s is not merged yet, and only they open its state.\n"+
+						"  lockstep operator site rejoin %[1]s\n", cli.Cell(site))
+				}
 				if len(answer.AutoUnsealEnded) > 0 {
 					fmt.Fprint(w, "\nNodes do not unseal by themselves any more: 'lockstep operator auto-unseal add', with the new shares.\n")
 				}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -87,17 +88,31 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		ballast := make([]byte, min(ballastSize, debug.SetMemoryLimit(-1)/16))
 		defer runtime.KeepAlive(ballast)
 		go paceGarbage(ctx)
-		s, err := server.New(cfg, server.TestHooks{Version: version})
-		if err != nil {
-			return err
+		for {
+			if err := runNode(ctx, cfg, hangups, stops, cancel); !errors.Is(err, server.ErrRestart) {
+				return err
+			}
+			if ctx.Err() != nil {
+				return nil
+			}
 		}
-		go onHangup(ctx, hangups, func() { s.ReopenAudit(); s.Renew() })
-		ended := make(chan struct{})
-		defer close(ended)
-		go handleStopSignals(ended, stops, cancel, s.StopNow)
-		return s.Run(ctx)
 	}
 	return cmd
+}
+
+// runNode runs a node until it stops, and passes it the signals meanwhile. The function stop ends ctx.
+func runNode(ctx context.Context, cfg server.Config, hangups, stops chan os.Signal, stop func()) error {
+	s, err := server.New(cfg, server.TestHooks{Version: version})
+	if err != nil {
+		return err
+	}
+	running, end := context.WithCancel(context.Background())
+	defer end()
+	serving, endServing := context.WithCancel(ctx)
+	defer endServing()
+	go onHangup(serving, hangups, func() { s.ReopenAudit(); s.Renew() })
+	go handleStopSignals(running.Done(), stops, stop, s.StopNow)
+	return s.Run(ctx)
 }
 
 // handleStopSignals calls stop() on the first signal and hurry() on the second. It then stops catching signals, so that

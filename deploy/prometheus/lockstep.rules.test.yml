@@ -1574,6 +1574,30 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 61m
         exp_samples: []
+  - name: LockstepSiteUnmerged fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_unmerged_nodes{job="lockstep",instance="a",site="b"}'
+        values: '3x61'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples:
+          - labels: '{alertname="LockstepSiteUnmerged"}'
+            value: 1
+  - name: LockstepSiteUnmerged is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_site_unmerged_nodes{job="lockstep",instance="a",site="b"}'
+        values: '3x50 0x11'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples: []
   - name: LockstepKeyVersionsWait fires
     interval: 15s
     input_series:

@@ -173,6 +173,14 @@ groups:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} has nodes that a failover left behind"
           description: "They get no changes and cannot take over. They may have keys that the cluster lacks."
           runbook: "Stop each, move its data directory aside and keep it, and run 'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it."
+      - alert: LockstepSiteUnmerged
+        expr: max by (job, site) (lockstep_site_unmerged_nodes) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.site }} of {{ $labels.job }} may have changes that are not merged"
+          description: "Acknowledged keys and revocations may exist only in the data directories that a failover left behind."
+          runbook: "Run 'lockstep operator site rejoin SITE'. Until then, keep those directories and the key shares that open them."
   - name: lockstep-audit
     rules:
       - alert: LockstepAuditBlocked

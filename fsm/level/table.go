@@ -38,6 +38,7 @@ var Table = []*Feature{
 	Sites,
 	KeyStores,
 	MountContents,
+	Rejoins,
 	BoundedStorage,
 }
 
@@ -110,6 +111,13 @@ var Sites = &Feature{Name: "Sites", Level: fsm.FailoverLevel, Schemas: []string{
 		"membership.retiredNode.LeftBehind", "auth.Session.NotAfter"},
 	Calls: []string{"site.list", "site.bound", "site.switchover", "site.await", "site.survey", "site.pledge",
 		"site.failover"}}
+
+// Rejoins covers the record of what became of the states that were left behind, and the calls to their nodes.
+var Rejoins = &Feature{Name: "Rejoining a site", Level: 4,
+	Fields: []string{"membership.Node.Former", "membership.Former.ID", "membership.Former.Site",
+		"membership.Former.Settled", "membership.Former.GivenUp", "membership.Former.Merged", "membership.Reach.Epoch",
+		"membership.Reach.Term", "membership.Reach.Index"},
+	Calls: []string{"rejoin.list", "rejoin.read", "rejoin.set_aside"}}
 
 // RestoreFence is the record that blocks new key material while a restore saves the state that it will replace.
 var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}

@@ -277,7 +277,17 @@ func (n *Node) startInProcess(log *os.File) error {
 	n.cancel, n.done, n.renew = cancel, done, s.Renew
 	go func() {
 		defer log.Close()
-		n.markExited(s.Run(ctx), done)
+		err := s.Run(ctx)
+		for errors.Is(err, server.ErrRestart) {
+			hooks.Probe = n.c.raft.Probe(n.Name)
+			if s, err = server.New(n.Config, hooks); err == nil {
+				n.mu.Lock()
+				n.renew = s.Renew
+				n.mu.Unlock()
+				err = s.Run(ctx)
+			}
+		}
+		n.markExited(err, done)
 	}()
 	return nil
 }

@@ -22,6 +22,7 @@ const (
 	KindRestore        Kind = "snapshot-restore"
 	KindMerge          Kind = "snapshot-merge"
 	KindFailover       Kind = "site-failover"
+	KindRejoin         Kind = "site-rejoin"
 )
 
 // TicketPrefix begins every ticket. A ticket is a token that stands in for a threshold of key shares that a node has
@@ -54,12 +55,13 @@ type (
 		// serves.
 		Region string `json:"region,omitempty"`
 
-		Site string `json:"site,omitempty"` // the site that takes over, for a failover
+		Site   string   `json:"site,omitempty"`    // the site that takes over or rejoins
+		GiveUp []string `json:"give_up,omitempty"` // the nodes whose changes a rejoin gives up
 
 		Proof []byte `json:"proof,omitempty"` // the backup's manifest and its MAC, for a restore or merge
 		// the backup's seal configuration, against which the shares are checked
 		SealConfig []byte `json:"seal_config,omitempty"`
-		// whether the shares are valid only for a trial run of a restore, merge or failover
+		// whether the shares are valid only for a trial run of a restore, merge, failover or rejoin
 		Drill   bool     `json:"drill,omitempty"`
 		Keys    []string `json:"keys,omitempty"`    // the keys to which a merge is limited
 		Secrets []string `json:"secrets,omitempty"` // the secrets to which a merge is limited

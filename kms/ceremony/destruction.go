@@ -53,6 +53,8 @@ type (
 
 		// The backups that this node saved automatically before restores, oldest first.
 		PreviousStates []PreviousState `json:"previous_states,omitempty"`
+		// What this node had when a failover or recovery left it behind.
+		FormerStates []FormerState `json:"former_states,omitempty"`
 	}
 
 	// PreviousState is a backup that a node saved before a restore replaced the cluster's state.
@@ -83,6 +85,7 @@ const (
 	CopyBackups   CopyKind = "backups"
 
 	CopyPreviousState CopyKind = "previous_state" // saved before a restore
+	CopyFormerState   CopyKind = "former_state"   // set aside by a rejoin
 )
 
 // Copies reports the times of the oldest copies of records that a node keeps. Each time is in Unix milliseconds, or 0
@@ -97,4 +100,5 @@ type Copies struct {
 	Kept      int64  `cbor:"6,keyasint,omitempty"` // time of the oldest backup that is not removed automatically
 
 	Previous []PreviousState `cbor:"7,keyasint,omitempty"` // backups saved before restores, oldest first
+	Former   []FormerState   `cbor:"8,keyasint,omitempty"`
 }

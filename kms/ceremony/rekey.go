@@ -84,5 +84,8 @@ type (
 		// AutoUnsealEnded is the list of auto-unseal keys that stopped working because of the rekey. Each must be added
 		// again.
 		AutoUnsealEnded []string `json:"auto_unseal_ended,omitempty"`
+
+		// Unmerged is the list of sites whose changes from before a failover are not merged. That takes the old shares.
+		Unmerged []string `json:"unmerged,omitempty"`
 	}
 )

@@ -13,8 +13,8 @@ const StagedBytes = 5 * 128_000
 type (
 	// SaveSnapshotRequest asks for a backup.
 	SaveSnapshotRequest struct {
-		// The file name of a backup that a node saved automatically before a restore. If it is set, that backup is
-		// returned instead of a new backup.
+		// The file name of a backup that a node saved automatically before a restore, or the name of the directory in
+		// which a rejoin set a state aside. If it is set, that state is returned instead of a new backup.
 		PreviousState string `json:"-" query:"previous_state" is:"noted,PreviousState"`
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -61,7 +62,13 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 	if err != nil {
 		return nil, err
 	}
-	state, manifest, err := archive.Load(now.OpenStaged(s.id, s.parts), q.Proof)
+	return k.open(ctx, s, now.OpenStaged(s.id, s.parts), q, unsigned)
+}
+
+// open loads and decrypts a backup's state into s, which it returns.
+func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, q *ceremony.RestoreSnapshotRequest,
+	unsigned bool) (*stagedBackup, error) {
+	state, manifest, err := archive.Load(snapshot, q.Proof)
 	if err != nil {
 		return nil, notWholeError(err)
 	}
@@ -182,4 +189,19 @@ func (k *Keeper) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotReques
 		k.dropStage(ctx, q.Stage)
 	}
 	return k.FSM.View().Index(), err
+}
+
+// ReadUnsigned is like ReadStaged, for the backup of a data directory that this node has in full.
+func (k *Keeper) ReadUnsigned(ctx context.Context, f *archive.File, shares []kms.SensitiveString,
+	read func(*catalog.View) error) error {
+	if err := checkRestoreAllowed(k.FSM.View()); err != nil {
+		return err
+	}
+	q := &ceremony.RestoreSnapshotRequest{Proof: f.Proof, KeyShares: shares}
+	from, err := k.open(ctx, &stagedBackup{}, f.Snapshot(), q, true)
+	if err != nil {
+		return err
+	}
+	defer from.close()
+	return read(from.catalog.View())
 }

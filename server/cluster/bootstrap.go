@@ -126,6 +126,9 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 // formOrJoin forms a new cluster or joins an existing cluster. It is for a node that has no state.
 func (n *Node) formOrJoin() error {
 	peers := n.askStatus()
+	if len(n.id.cfg.Sponsors) > 0 {
+		return n.joinAnywhere(peers)
+	}
 	servers, err := initialServers(n.id.cfg.Peers, n.name, n.status(), peers)
 	switch {
 	case err != nil:
@@ -226,7 +229,7 @@ func (n *Node) askStatus() map[string]statusAnswer {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	names := map[string]bool{}
-	for _, p := range n.id.cfg.Peers {
+	for _, p := range slices.Concat(n.id.cfg.Peers, n.id.cfg.Sponsors) {
 		names[p.Name] = true
 	}
 	for name := range membership.All(n.fsm.View()) {
@@ -265,7 +268,11 @@ func (n *Node) status() statusAnswer {
 	}
 	return statusAnswer{
 		NodeID: n.nodeID, List: n.id.listHash(), Leader: n.raft.LeaderName(), Replica: n.id.cfg.Replica,
-		HasState: len(n.raft.Servers()) > 0 || n.raft.LastIndex() > 0 || n.id.cfg.Dir.ClusterID() != "",
+		HasState: n.hasState() || len(n.id.cfg.Sponsors) > 0,
 		Doubt:    n.raft.Doubt(), Failover: failover,
 	}
+}
+
+func (n *Node) hasState() bool {
+	return len(n.raft.Servers()) > 0 || n.raft.LastIndex() > 0 || n.id.cfg.Dir.ClusterID() != ""
 }

@@ -136,7 +136,7 @@ func (n *Node) meetLaterEpoch(epoch uint64, from string) (entered bool) {
 // gives that epoch to the data directory. The node will receive the entries from before the failover first, and must
 // not take itself for left behind then.
 func (n *Node) epochToJoin(peers map[string]statusAnswer) (epoch uint64, err error) {
-	if n.status().HasState {
+	if n.hasState() {
 		return 0, nil
 	}
 	for _, answer := range peers {
@@ -162,6 +162,9 @@ func (n *Node) quarantineOutdated(latest uint64, from string) {
 	if from != "" {
 		why += ", as node " + from + " says"
 	}
-	n.quarantine(why + ", and the cluster goes on without it (if the node had another directory since, start it with " +
-		"that one)")
+	why += ", and the cluster goes on without it (if the node had another directory since, start it with that one)"
+	if site := n.id.cfg.Site; site != "" {
+		why += "; after a failover, leave it running for 'lockstep operator site rejoin " + site + "'"
+	}
+	n.quarantine(why)
 }

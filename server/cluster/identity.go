@@ -22,6 +22,7 @@ type IdentityConfig struct {
 	APIAddr, PeerAddr string
 	Version           string
 	Peers             []Peer // nodes expected to form the cluster; includes this node unless it is a replica
+	Sponsors          []Peer // members that had this node join anew; with any, it never forms a cluster
 	Replica           bool   // whether this node joins without a vote
 	Site              string
 	Dir               *storage.Dir
@@ -91,8 +92,12 @@ func (i *Identity) Check(p transport.Peer) error {
 	if own := i.cfg.Dir.ClusterID(); own != "" && p.ClusterID != "" && own != p.ClusterID {
 		return rpc.Errorf(rpc.KindRefused, "node %s belongs to another cluster", p.Name)
 	}
-	if err := i.checkPeerEpoch(p); err != nil {
-		return err
+	outdated := i.checkPeerEpoch(p)
+	if p.Channel == transport.ChannelRejoin { // It is for nodes that were left behind, and each call checks its peer.
+		return nil
+	}
+	if outdated != nil {
+		return outdated
 	}
 	if p.NodeID == i.cfg.Dir.NodeID() {
 		return rpc.Errorf(rpc.KindRefused, "node %s has the node id of node %s: a data directory was copied", p.Name, i.cfg.Name)
@@ -128,7 +133,7 @@ func (i *Identity) Resolve(name string) (string, error) {
 	if n, _, ok := membership.Find(i.cfg.FSM.View(), name); ok {
 		add(n.PeerAddr)
 	}
-	for _, p := range i.cfg.Peers {
+	for _, p := range slices.Concat(i.cfg.Peers, i.cfg.Sponsors) {
 		if p.Name == name {
 			add(p.Addr)
 		}

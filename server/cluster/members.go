@@ -186,6 +186,7 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 		old.Retire(now)
 	}
 	next.Retired, next.Demoted = old.Retired, old.Demoted
+	next.Former = old.FormerAfterJoin(v, next.NodeID)
 	if !level.Taken(v, level.Sites) {
 		next.Site = ""
 	}

@@ -48,6 +48,7 @@ type Site struct {
 	ServesUntil   *time.Time `cbor:"12,keyasint"`
 	LeftBehind    []string   `cbor:"13,keyasint"`
 	Unfenced      []string   `cbor:"14,keyasint"`
+	Unmerged      []string   `cbor:"20,keyasint"`
 }
 
 func (n *Node) registerSites() {
@@ -133,6 +134,9 @@ func (n *Node) describeSites(g *leadership) *Sites {
 				s.Unfenced = append(s.Unfenced, name)
 			}
 		}
+	}
+	for name, nodes := range membership.Unmerged(v, records) {
+		site(name).Unmerged = nodes
 	}
 	for name, until := range n.absentLeaseEnds(g) {
 		site(name).ServesUntil = &until

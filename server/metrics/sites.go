@@ -43,6 +43,8 @@ var siteMetrics = []metricDef{
 		func(s kms.Site) float64 { return s.BoundSeconds }),
 	siteGauge("left_behind_nodes", "Nodes that a failover left out, and that have not joined again",
 		func(s kms.Site) int { return len(s.LeftBehind) }),
+	siteGauge("unmerged_nodes", "Nodes that were left behind, and whose changes were neither merged nor given up",
+		func(s kms.Site) int { return len(s.Unmerged) }),
 	siteGauge("unfenced_nodes", "Left-behind nodes that may not know of the failover",
 		func(s kms.Site) int { return len(s.Unfenced) }),
 }

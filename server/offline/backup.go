@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
@@ -17,8 +18,14 @@ func Backup(dir string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	return WriteUnsigned(w, kept.view, kept.NodeID)
+}
+
+// WriteUnsigned writes a state as Backup does. The manifest has the node's id in place of its name, by which a merge
+// knows whose state it has added.
+func WriteUnsigned(w io.Writer, v *fsm.View, nodeID string) error {
 	unsigned := func(seal.Config, []byte) ([32]byte, error) { return [32]byte{}, nil }
-	_, err = archive.Write(w, kept.view, time.UnixMilli(kept.view.LogTime()), "", "", unsigned)
+	_, err := archive.Write(w, v, time.UnixMilli(v.LogTime()), nodeID, "", unsigned)
 	return err
 }
 

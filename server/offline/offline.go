@@ -26,6 +26,9 @@ type State struct {
 	view   *fsm.View
 }
 
+// View returns the records.
+func (k State) View() *fsm.View { return k.view }
+
 // Keys returns the number of keys.
 func (k State) Keys() int { return k.view.Count(fsm.KindKey) }
 

@@ -74,12 +74,18 @@ type Cluster interface {
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
 	// SaveSnapshot returns a backup of this node's current state, in a form that the client with this User-Agent keeps.
 	SaveSnapshot(userAgent string) *ceremony.SnapshotAnswer
-	// OpenPrevious returns the backup with the given file name, which this node saved before a restore.
-	OpenPrevious(file string) (*ceremony.SnapshotAnswer, error)
+	// OpenPrevious returns the backup with the given file name, which this node saved before a restore. It also takes
+	// the name of a state that a rejoin has set aside.
+	OpenPrevious(ctx context.Context, file string) (*ceremony.SnapshotAnswer, error)
 	// ReadStaged uses a backup's key shares to decrypt the backup that StageSnapshot uploaded. It passes the contents
 	// to the function read. Afterwards it discards the upload, unless that function asks to keep it.
 	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
+	// NoteMerged records that all of a data directory was merged. The proof is that of the directory's backup.
+	NoteMerged(ctx context.Context, proof []byte) error
+	// Rejoin reads the states that were left behind at a site, passes them to merge, and lets their nodes join.
+	Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge Merge) (
+		answer *ceremony.RejoinSiteAnswer, index uint64, err error)
 	// StageSnapshot uploads one part of a backup to the cluster. RestoreSnapshot replaces the cluster's state with the
 	// uploaded backup.
 	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
@@ -92,6 +98,9 @@ type Cluster interface {
 	// Seal seals this node, or all nodes if cluster is true. It returns after this node's catalog has been wiped.
 	Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error)
 }
+
+// Merge merges a state that was left behind into the cluster's. Unless commit is true, it only lists the changes.
+type Merge func(from *catalog.View, commit bool) (*ceremony.MergeSnapshotAnswer, error)
 
 // Trail is this node's part of the audit trail.
 type Trail interface {

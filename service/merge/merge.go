@@ -34,9 +34,10 @@ const (
 	eventMergeKey = "MergeKey"
 )
 
-// Bind registers the handler for MergeSnapshot.
+// Bind registers the handlers for MergeSnapshot and RejoinSite.
 func Bind(t *gate.Table) {
 	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.AuditResponse(auditResponse))
+	t.Handlers[kms.OpRejoinSite] = gate.Admin(nil, rejoinSite, gate.AuditResponse(auditRejoin))
 }
 
 func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pair {
@@ -56,6 +57,9 @@ func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapsh
 		// After a preview, keep the uploaded backup, because the caller may still confirm the merge.
 		return !answer.Merged && !q.DryRun, nil
 	})
+	if err == nil {
+		err = noteMerged(ctx, r, q, answer)
+	}
 	if err != nil {
 		return nil, 0, err
 	}

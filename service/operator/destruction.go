@@ -102,6 +102,9 @@ func remainingCopies(c *ceremony.Copies, deleted, restoredAt int64) (all []cerem
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState,
 			Until: &c.Previous[n-1].Until})
 	}
+	for _, s := range c.Former { // The same holds for a state that was left behind.
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyFormerState, Until: s.Until})
+	}
 	return all
 }
 
@@ -141,6 +144,7 @@ func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.No
 			n.Log, n.Snapshots, n.Backups = optionalTime(c.Log), optionalTime(c.Snapshots),
 				optionalTime(oldest(c.Backups, c.Kept))
 			n.PreviousStates = c.Previous
+			n.FormerStates = c.Former
 		case i >= 0:
 			n.Reason = "its log says why"
 		case m.Sealed:

@@ -394,6 +394,7 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &ceremony.RekeyFinishAnswer{RekeyID: pending.ID,
 		Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: unprovenShares(pending, next),
 		Missed:          given.unreachable,
+		Unmerged:        unmergedSites(r),
 		AutoUnsealEnded: pending.AutoUnseal})
 	if err == nil {
 		c.Writes = append(c.Writes, r.View.PutSealConfig(pending.Config))
@@ -404,7 +405,8 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 // finishedRekeyAnswer builds the response to a retried request to finish a rekey. It uses the current seal
 // configuration.
 func finishedRekeyAnswer(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinishAnswer {
-	answer := &ceremony.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal}
+	answer := &ceremony.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal,
+		Unmerged: unmergedSites(r)}
 	if present, err := r.View.SealConfig(); err == nil {
 		answer.Threshold, answer.Shares, answer.Missing = int(present.Threshold), int(present.Shares),
 			unprovenShares(ended, present)

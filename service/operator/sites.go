@@ -64,3 +64,13 @@ func checkSitesPresent(r *gate.Request) error {
 	}
 	return nil
 }
+
+// unmergedSites returns the sites with a state that was left behind, which only the shares from before a rekey open.
+func unmergedSites(r *gate.Request) (names []string) {
+	for _, s := range r.Cluster.Sites(r.Ctx).Sites {
+		if len(s.Unmerged)+len(s.LeftBehind) > 0 {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}

@@ -9,11 +9,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func saveSnapshot(_ context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (any, uint64, error) {
+func saveSnapshot(ctx context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (any, uint64, error) {
 	if q.PreviousState == "" {
 		return r.Cluster.SaveSnapshot(r.Call.UserAgent), 0, nil
 	}
-	answer, err := r.Cluster.OpenPrevious(q.PreviousState)
+	answer, err := r.Cluster.OpenPrevious(ctx, q.PreviousState)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -184,8 +184,19 @@ func (m fakeCluster) SaveSnapshot(string) *ceremony.SnapshotAnswer {
 }
 
 // OpenPrevious implements gate.Cluster.
-func (m fakeCluster) OpenPrevious(string) (*ceremony.SnapshotAnswer, error) {
+func (m fakeCluster) OpenPrevious(context.Context, string) (*ceremony.SnapshotAnswer, error) {
 	return m.SaveSnapshot(""), nil
+}
+
+// NoteMerged implements gate.Cluster.
+func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
+
+// Rejoin implements gate.Cluster, for a site that has nothing to merge.
+func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge) (
+	*ceremony.RejoinSiteAnswer, uint64, error) {
+	index, err := m.AllowMember(ctx, "")
+	return &ceremony.RejoinSiteAnswer{Site: q.Site, Done: true, Merges: []ceremony.MergeSnapshotAnswer{},
+		Joined: []string{"a1"}, Unfinished: []ceremony.Difference{}}, index, err
 }
 
 // ReadStaged implements gate.Cluster. Without Faults.ReadStaged, the backup is the node's own state.

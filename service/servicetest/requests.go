@@ -305,6 +305,9 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpRemoveAutoUnseal: {Request: func(*Subject) any { return &ceremony.RemoveAutoUnsealRequest{Name: "file:a"} }},
 	kms.OpRekeyCancel:      {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpSaveSnapshot:     {Request: func(*Subject) any { return &ceremony.SaveSnapshotRequest{} }},
+	kms.OpRejoinSite: {Request: func(*Subject) any {
+		return &ceremony.RejoinSiteRequest{Site: "a", KeyShares: []kms.SensitiveString{"a key share"}}
+	}},
 	kms.OpMergeSnapshot: {Request: func(*Subject) any {
 		return &ceremony.MergeSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"),
 			KeyShares: []kms.SensitiveString{"share"}}

@@ -277,6 +277,7 @@ var shapes = map[string]*Shape{
 	"HeldList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Message: "To confirm what a release may destroy, give the list id from an earlier response: 32 hexadecimal " +
 			"digits."},
+	"NodeNames":     {Max: 250, Each: "NodeName"},
 	"MergedNames":   {Max: 1000, Each: "MergedName"},
 	"MergedName":    {Min: 1, Max: 2048},
 	"PreviousState": {Min: 1, Max: 255},
@@ -302,7 +303,7 @@ var enumerations = map[reflect.Type]*Shape{
 		ceremony.KeyringReplaced, ceremony.KeyringGone}),
 	reflect.TypeFor[ceremony.CopyKind](): enumShape([]ceremony.CopyKind{ceremony.CopyLog, ceremony.CopySnapshots,
 		ceremony.CopyBackups,
-		ceremony.CopyPreviousState}),
+		ceremony.CopyPreviousState, ceremony.CopyFormerState}),
 	reflect.TypeFor[ceremony.AutoUnseal]():        enumShape(ceremony.AutoUnsealStates),
 	reflect.TypeFor[kms.KeyManager]():             enumShape([]kms.KeyManager{kms.ManagerCustomer, kms.ManagerAWS}),
 	reflect.TypeFor[kms.Origin]():                 enumShape(kms.Origins),
@@ -327,7 +328,7 @@ var enumerations = map[reflect.Type]*Shape{
 	reflect.TypeFor[kms.Lock](): enumShape([]kms.Lock{kms.LockNow, kms.LockLater, kms.LockConditional}),
 	reflect.TypeFor[ceremony.Kind](): enumShape([]ceremony.Kind{ceremony.KindRekey, ceremony.KindRekeyFinish,
 		ceremony.KindRootAccessKey, ceremony.KindAutoUnsealAdd, ceremony.KindResetKeyPolicy, ceremony.KindRestore,
-		ceremony.KindMerge}),
+		ceremony.KindMerge, ceremony.KindFailover, ceremony.KindRejoin}),
 }
 
 // macAlgorithms has the values of kms.MacAlgorithms in the order in which AWS KMS lists them in a validation error.

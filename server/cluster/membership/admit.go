@@ -33,3 +33,9 @@ func Admit(v *fsm.View, n Node, nodeID string, keyHash []byte) error {
 	}
 	return nil
 }
+
+// CheckMachine returns an error if the peer could not join even with an empty data directory.
+func CheckMachine(v *fsm.View, p transport.Peer) error {
+	p.NodeID = "new"
+	return CheckPeer(v, p)
+}

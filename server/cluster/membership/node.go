@@ -20,7 +20,7 @@ import (
 //	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
 //	 7: feature level, 8: removed, 9: allowed,
 //	 10: [{1: node id, 2: log time ms, 3: site, 4: fenced, 5: left behind}, ...],
-//	 13: demoted, 14: replica, 15: site, 16: vote, 17: left behind, 18: fenced}
+//	 13: demoted, 14: replica, 15: site, 16: vote, 17: left behind, 18: fenced, 19: [Former, ...]}
 type Node struct {
 	Schema       uint8         `cbor:"0,keyasint"`
 	Name         string        `cbor:"1,keyasint"`
@@ -39,6 +39,7 @@ type Node struct {
 	Vote         Vote          `cbor:"16,keyasint,omitempty"`
 	LeftBehind   bool          `cbor:"17,keyasint,omitempty"` // a failover or recovery went on without this node
 	Fenced       bool          `cbor:"18,keyasint,omitempty"` // knows that it was removed or left behind
+	Former       []Former      `cbor:"19,keyasint,omitempty"` // read it through FormerStates
 }
 
 // retiredNode identifies a node that was replaced by another node with the same name and a new node id.
@@ -70,7 +71,7 @@ func (n *Node) IsRetired(id string) bool {
 	return slices.ContainsFunc(n.Retired, func(r retiredNode) bool { return r.ID == id })
 }
 
-// Same reports whether two records describe a member identically. It ignores Retired, Demoted, Vote and Fenced.
+// Same reports whether two records describe a member identically. It ignores Retired, Demoted, Vote, Fenced and Former.
 func (n Node) Same(m Node) bool {
 	if n.Site != m.Site || n.LeftBehind != m.LeftBehind {
 		return false

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -150,22 +149,13 @@ const sharesPipe = "echo $SHARES | "
 // wayBack returns the commands that make left-behind nodes members again, without losing what only they have.
 func (d *cluster) wayBack(nodes []int) string {
 	site, self := d.siteOf(nodes[0]), selfCommand(d.executable)
-	targets := strings.Trim(fmt.Sprint(nodes), "[]")
-	if slices.Equal(nodes, d.nodesAt(site)) {
-		targets = site
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "A failover left %s behind. %s nothing.\nThe way back:\n\n  %s\n", nodeNames(nodes),
-		text.Plural(len(nodes), "It serves", "They serve"), d.userCommandLine("kill "+targets))
-	aside := "old-" + time.Now().Format("150405") // The directories of an earlier failover may still be there.
-	for _, i := range nodes {
-		dir := filepath.Join(d.dir, nodeNames([]int{i}))
-		kept := cli.QuoteForShell(filepath.Join(dir, aside))
-		fmt.Fprintf(&b, "  mv %s %s\n  %s%s operator snapshot merge --yes %[2]s\n",
-			cli.QuoteForShell(filepath.Join(dir, "data")), kept, sharesPipe, self)
-	}
-	fmt.Fprintf(&b, "  %s\n  %s operator site switchover %s", d.userCommandLine("restart "+targets), self, site)
-	return b.String()
+	return fmt.Sprintf(`A failover left %[1]s behind. %[2]s nothing.
+The way back:
+
+  %[3]s%[4]s operator site rejoin %[5]s --yes
+  %[3]s%[4]s operator unseal --cluster
+  %[4]s operator site switchover %[5]s`,
+		nodeNames(nodes), text.Plural(len(nodes), "It serves", "They serve"), sharesPipe, self, site)
 }
 
 // printSitesWelcome is printWelcome for a cluster with several sites.

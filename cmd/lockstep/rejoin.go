@@ -1,0 +1,170 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+func (a commands) siteRejoin() *cobra.Command {
+	var r ceremony.RejoinSiteRequest
+	g := &shareCollector{commands: a, skipConfirmation: &r.Yes}
+	cmd := &cobra.Command{
+		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site that a failover left behind", Args: cli.AtLeast("SITE"),
+		Long: `Reads from the nodes of SITE what only they have. It adds their keys and
+secrets, repeats their revocations in a form that can be undone, and lets them
+join without votes. Start them as they are, with their old data directories.
+
+It reads a threshold of the key shares that were valid at SITE, lists the
+changes, and asks. It is safe to interrupt and to repeat, and exits with 1 while
+a node is not merged or has not joined.
+
+Each node keeps its former state until 30 days after that was merged or given
+up. Keys that only a node named by --give-up has are then lost for good.`,
+		Example: `  lockstep operator site rejoin a --dry-run
+  lockstep operator site rejoin a --yes < shares.txt`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			ctx := cmd.Context()
+			if r.Site = args[0]; !transport.ValidName(r.Site) { // A share in its place must not be sent in a path.
+				return cli.UsageErrorf("the first argument is the name of the site that comes back")
+			}
+			q := ceremony.CollectRequest{Ceremony: ceremony.KindRejoin, Site: r.Site, GiveUp: r.GiveUp, Drill: r.DryRun}
+			r.KeyShares, err = g.shares(ctx, c, args[1:], q, func() (int, error) {
+				asked, err := c.RejoinSite(ctx, &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true},
+					client.WaitAll(rejoinWait), client.NoTimeout())
+				if err != nil {
+					return 0, err
+				}
+				return asked.Threshold, nil
+			})
+			if err != nil {
+				return err
+			}
+			answer, err := a.rejoin(ctx, c, &r)
+			if err != nil {
+				return err
+			}
+			if err := a.Print(answer, func(w io.Writer) { printRejoin(w, answer) }); err != nil {
+				return err
+			}
+			return checkRejoined(&r, answer)
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
+	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
+	f.StringSliceVar(&r.GiveUp, "give-up", nil, "give up the changes that only this `NODE` has; repeatable")
+	return g.addFlags(cli.Calls(cmd, "RejoinSite"))
+}
+
+// rejoinWait limits the wait for repeated revocations to bind everywhere, because a node may be away for days.
+const rejoinWait = 5 * time.Second
+
+// rejoin asks for the rejoin, and again once the user has agreed to its changes.
+func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest) (
+	*ceremony.RejoinSiteAnswer, error) {
+	for {
+		done := a.printIfSlow("Working with the nodes of site " + r.Site + ". If you interrupt this, run it again.")
+		answer, err := c.RejoinSite(ctx, r, client.WaitAll(rejoinWait), client.NoTimeout())
+		done()
+		if responseLost(err) && !r.DryRun {
+			return nil, fmt.Errorf("the rejoin may have begun, and repeating the command is safe: %w", err)
+		}
+		if err != nil || answer.Done || r.DryRun || !a.CanAsk() {
+			return answer, err
+		}
+		agreed, err := a.confirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "Type yes to go on: ")
+		if err != nil {
+			return nil, err
+		}
+		if !agreed {
+			return nil, errors.New("nothing was changed")
+		}
+		r.Agreed = answer.List
+	}
+}
+
+func checkRejoined(r *ceremony.RejoinSiteRequest, answer *ceremony.RejoinSiteAnswer) error {
+	var names []string
+	for _, d := range answer.Unfinished {
+		names = append(names, d.Name)
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	switch {
+	case !answer.Done && !r.DryRun:
+		return errors.New("nothing was changed: add --yes to agree to these changes")
+	case len(names) > 0:
+		return fmt.Errorf("site %s cannot come back whole yet: see what is listed for %s", r.Site,
+			strings.Join(names, ", "))
+	}
+	return nil
+}
+
+func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
+	added, joined, givenUp := "WOULD ADD", "WOULD BE MEMBERS", "WOULD GIVE UP WHAT ONLY THESE HAVE"
+	if answer.Done {
+		added, joined, givenUp = "ADDED", "MEMBERS AGAIN", "GIVEN UP"
+	}
+	for _, m := range answer.Merges {
+		fmt.Fprintf(w, "Site %s has the state of %s.\n", answer.Site, m.At.Format(time.RFC3339))
+		if len(m.Added)+len(m.Left)+len(m.Repeated)+len(m.Missing)+m.Unreadable == 0 {
+			fmt.Fprintln(w, "The cluster has all its keys, secrets and revocations.")
+		}
+		if m.Unreadable > 0 {
+			fmt.Fprintf(w, "%s of it cannot be opened.\n", text.Count(m.Unreadable, "record"))
+		}
+		printMergeDifferences(w, &m, added)
+	}
+	if len(answer.Merges) == 0 {
+		fmt.Fprintf(w, "No node of site %s has offered anything to merge.\n", answer.Site)
+	}
+	for _, list := range []struct {
+		heading string
+		names   []string
+	}{{givenUp, answer.GivenUp}, {joined, answer.Joined}} {
+		if len(list.names) > 0 {
+			fmt.Fprintf(w, "\n%s\n  %s\n", list.heading, cli.Cell(strings.Join(list.names, ", ")))
+		}
+	}
+	listDifferences(w, "NOT FINISHED", answer.Unfinished, 0)
+}
+
+func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
+	printRejoinChanges(w, answer)
+	if !answer.Done {
+		fmt.Fprint(w, "\nNothing was changed.\n")
+		return
+	}
+	if len(answer.Merges) > 0 {
+		fmt.Fprint(w, "\nUsers, roles and rights that were added there are not merged: add them again.\n")
+	}
+	if slices.ContainsFunc(answer.Merges, func(m ceremony.MergeSnapshotAnswer) bool { return len(m.Missing) > 0 }) {
+		fmt.Fprint(w, "Repeat the missing revocations by hand, and keep this list until you have.\n")
+	}
+	for _, name := range answer.GivenUp {
+		if !slices.Contains(answer.Joined, name) {
+			fmt.Fprintf(w, "\nStart %[1]s with an empty data directory, or if its machine is gone:\n"+
+				"  lockstep operator remove %[1]s\n", cli.Cell(name))
+		}
+	}
+	if len(answer.Joined) > 0 {
+		fmt.Fprintf(w, "\nTo unseal the nodes, and to move the votes to them:\n"+
+			"  lockstep operator unseal --cluster\n  lockstep operator site switchover %s\n", answer.Site)
+	}
+}

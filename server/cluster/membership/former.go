@@ -1,0 +1,77 @@
+package membership
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+)
+
+// Former records the fate of the state of a node that was left behind. It outlasts that node's replacement and removal,
+// because the state may have the only copy of an acknowledged key.
+//
+//	{1: node id, 2: site, 3: settled, 4: given up, 5: {1: epoch, 2: term, 3: index}}
+type Former struct {
+	ID      string `cbor:"1,keyasint"`
+	Site    string `cbor:"2,keyasint"`
+	Settled int64  `cbor:"3,keyasint,omitempty"` // when it was merged or given up, in Unix ms; 0 if neither
+	GivenUp bool   `cbor:"4,keyasint,omitempty"`
+	Merged  Reach  `cbor:"5,keyasint"` // what was merged; the term is 0 after a merge by hand
+}
+
+// Reach says how far a state goes.
+type Reach struct {
+	Epoch uint64 `cbor:"1,keyasint" json:"epoch"`
+	Term  uint64 `cbor:"2,keyasint" json:"term"`  // the term of the log's last entry
+	Index uint64 `cbor:"3,keyasint" json:"index"` // the index of the last command
+}
+
+// Compare orders states by epoch, and within one as Raft orders the logs of candidates.
+func (r Reach) Compare(s Reach) int {
+	return cmp.Or(cmp.Compare(r.Epoch, s.Epoch), cmp.Compare(r.Term, s.Term), cmp.Compare(r.Index, s.Index))
+}
+
+// Covers reports whether a merge of r makes one of s needless. The furthest log of an epoch has all its acknowledged
+// changes, and an earlier state would bring back what was revoked after it.
+func (r Reach) Covers(s Reach) bool { return r.Epoch == s.Epoch && r.Compare(s) >= 0 }
+
+// FormerStates returns what nodes of this name had when they were left behind. A node that is still left behind needs
+// no stored entry, so failovers and recoveries write nothing for it, and those of level 3 count too.
+func (n Node) FormerStates(v *fsm.View) []Former {
+	all := slices.Clone(n.Former)
+	noted := slices.ContainsFunc(all, func(f Former) bool { return f.ID == n.NodeID })
+	if n.LeftBehind && !noted && level.Taken(v, level.Rejoins) {
+		all = append(all, Former{ID: n.NodeID, Site: n.Site})
+	}
+	return all
+}
+
+// NoteFormer stores f in place of the entry with its id. Beyond maxRetired entries it forgets the oldest settled one.
+func (n *Node) NoteFormer(f Former) {
+	all := slices.DeleteFunc(slices.Clone(n.Former), func(old Former) bool { return old.ID == f.ID })
+	if i := slices.IndexFunc(all, func(old Former) bool { return old.Settled != 0 }); i >= 0 && len(all) >= maxRetired {
+		all = slices.Delete(all, i, i+1)
+	}
+	n.Former = append(all, f)
+}
+
+// FormerAfterJoin returns the entries that remain when the node with the given id joins under this name. If that node
+// was left behind and is taken in as it is, its state is no former one any more.
+func (n Node) FormerAfterJoin(v *fsm.View, id string) []Former {
+	return slices.DeleteFunc(n.FormerStates(v), func(f Former) bool { return f.ID == id })
+}
+
+// Unmerged returns, by site, the sorted names of the nodes with a former state that was neither merged nor given up.
+func Unmerged(v *fsm.View, records map[string]Node) map[string][]string {
+	names := map[string][]string{}
+	for _, n := range records {
+		for _, f := range n.FormerStates(v) {
+			if f.Settled == 0 && !slices.Contains(names[f.Site], n.Name) {
+				names[f.Site] = append(names[f.Site], n.Name)
+				slices.Sort(names[f.Site])
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// This file has what package rejoin needs of a node.
+
+// LeftBehindState returns everything in this node's log if it knows that the cluster went on without it, and otherwise
+// nil. Its last entries may have been acknowledged although it has not applied them.
+func (n *Node) LeftBehindState(ctx context.Context) (*fsm.View, membership.Reach, error) {
+	if began, latest := n.id.cfg.Dir.Epochs(); latest <= began {
+		return nil, membership.Reach{}, nil
+	}
+	term := n.raft.Position().LastTerm
+	v, err := n.replays.Ask(ctx)
+	if err != nil {
+		return nil, membership.Reach{}, err
+	}
+	return v, membership.Reach{Epoch: v.Epoch(), Term: term, Index: v.Index()}, nil
+}
+
+// CheckRejoiner returns an error unless the peer is in the latest epoch, and could have joined the cluster as v has it.
+// Such a node would have been sent the state anyway. A node that was left behind cannot know the present members.
+func (n *Node) CheckRejoiner(v *fsm.View, p transport.Peer) error {
+	if _, latest := n.id.cfg.Dir.Epochs(); p.Epoch < latest {
+		return rpc.Errorf(rpc.KindRefused, "it knows of a later failover or recovery than node %s does", p.Name)
+	}
+	if _, _, known := membership.Find(v, p.Name); !known && !n.id.isExpectedPeer(p.Name) {
+		return rpc.Errorf(rpc.KindRefused, "it does not know node %s; ask a node from before the failover", p.Name)
+	}
+	return membership.CheckMachine(v, p)
+}
+
+// AmendRecord applies change to the record of the named node, and again if another change came first.
+func (n *Node) AmendRecord(ctx context.Context, name, event string, change func(*membership.Node)) error {
+	for {
+		if err := n.Confirm(ctx); err != nil {
+			return err
+		}
+		v := n.fsm.View()
+		record, revision, known := membership.Find(v, name)
+		if !known {
+			return rpc.Errorf(rpc.KindNotFound, "there is no node called %s", name)
+		}
+		change(&record)
+		if _, err := n.writeNodeRecord(ctx, v, record, revision, event); rpc.KindOf(err) != rpc.KindNotLeader {
+			return err
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package rejoin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/storage"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// These are the only calls that a node answers once it was left behind. They need level.Rejoins.
+const (
+	methodList     = "rejoin.list"      // describe its former states
+	methodRead     = "rejoin.read"      // send a part of one, in the format of a backup
+	methodSetAside = "rejoin.set_aside" // set its state aside, and start as a new node
+)
+
+const (
+	partSize      = 128 << 10 // A part takes about a second on the slowest link that sites may have.
+	maxStateBytes = 4 << 30
+	callTimeout   = 2 * time.Minute // The first call makes the node replay its log.
+)
+
+// offer describes a former state of a node.
+type offer struct {
+	ID         string           `cbor:"1,keyasint"` // the node id that it belongs to
+	Reach      membership.Reach `cbor:"2,keyasint"`
+	Running    bool             `cbor:"3,keyasint"` // the node still runs with it
+	SealConfig []byte           `cbor:"4,keyasint"` // empty if the state has no keys
+	Path       string           `cbor:"5,keyasint"` // where it is once it has been set aside
+}
+
+type listRequest struct {
+	Settled []string `cbor:"1,keyasint"` // the ids of states that need not be listed if they were set aside
+}
+
+type readRequest struct {
+	ID     string `cbor:"1,keyasint"`
+	Offset int    `cbor:"2,keyasint"`
+}
+
+type setAsideRequest struct {
+	ID    string           `cbor:"1,keyasint"`
+	Reach membership.Reach `cbor:"2,keyasint"` // what the caller has dealt with
+	Now   int64            `cbor:"3,keyasint"` // the cluster's time, in Unix ms
+}
+
+// outgoing is a former state that is being sent.
+type outgoing struct {
+	id   string
+	data []byte
+}
+
+// Register makes the node answer the calls of a rejoin.
+func (n *Node) Register() {
+	handle(n, methodList, n.serveList)
+	handle(n, methodRead, n.serveRead)
+	handle(n, methodSetAside, n.serveSetAside)
+}
+
+type handler[Q, A any] func(context.Context, transport.Peer, Q) (A, error)
+
+// handle registers a method behind the check of its caller, which the transport leaves to the calls of a rejoin.
+func handle[Q, A any](n *Node, method string, serve handler[Q, A]) {
+	rpc.Handle(n.Transport, method, func(ctx context.Context, p transport.Peer, q Q) (none A, _ error) {
+		v, _, err := n.Cluster.LeftBehindState(ctx)
+		if err != nil {
+			return none, err
+		}
+		if v == nil {
+			v = n.FSM.View()
+		}
+		if err := n.Cluster.CheckRejoiner(v, p); err != nil {
+			return none, err
+		}
+		return serve(ctx, p, q)
+	})
+}
+
+// call calls a method of the named node, which may be this one. It believes no machine that was removed.
+func call[Q, A any](ctx context.Context, n *Node, name, method string, q Q, serve handler[Q, A]) (none A, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if name == n.Name {
+		return serve(ctx, transport.Peer{}, q)
+	}
+	payload, err := n.Transport.CallPeer(ctx, name, method, rpc.Encode(q), func(p transport.Peer) error {
+		return membership.CheckMachine(n.FSM.View(), p)
+	})
+	if err != nil {
+		return none, err
+	}
+	return rpc.Decode[A](payload)
+}
+
+func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (all []offer, err error) {
+	add := func(id string, reach membership.Reach, v *fsm.View) {
+		config, _ := v.Get(fsm.KindSealConfig, catalog.SealConfigID)
+		all = append(all, offer{ID: id, Reach: reach, Running: id == n.Dir.NodeID(), SealConfig: config.Body,
+			Path: n.Dir.AsidePath(id)})
+	}
+	v, reach, err := n.Cluster.LeftBehindState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if v != nil {
+		add(n.Dir.NodeID(), reach, v)
+	}
+	// A damaged state is not offered, so it stays unmerged, and does not stand in the way of the others.
+	states, damage := keptIn(n.Dir)
+	for _, k := range states {
+		if slices.Contains(q.Settled, k.aside.NodeID) {
+			continue
+		}
+		s, err := offline.ReadState(k.aside.Path)
+		if damage = errors.Join(damage, err); err == nil {
+			add(k.aside.NodeID, k.Reach, s.View())
+		}
+	}
+	if damage != nil {
+		n.Logger.Error("a state that this node has set aside cannot be read", "error", damage)
+	}
+	return all, nil
+}
+
+// serveRead returns the part at an offset. The last part is shorter than partSize. A state always gives the same bytes,
+// so concurrent readers only cost time.
+func (n *Node) serveRead(ctx context.Context, _ transport.Peer, q readRequest) ([]byte, error) {
+	out := n.sending.Load()
+	if out == nil || out.id != q.ID || q.Offset == 0 {
+		v, err := n.formerView(ctx, q.ID)
+		if err != nil {
+			return nil, err
+		}
+		var b bytes.Buffer
+		if err := offline.WriteUnsigned(&b, v, q.ID); err != nil {
+			return nil, err
+		}
+		out = &outgoing{q.ID, b.Bytes()}
+		n.sending.Store(out)
+	}
+	if q.Offset < 0 || q.Offset > len(out.data) {
+		return nil, rpc.Errorf(rpc.KindInvalid, "the state has no such part")
+	}
+	part := out.data[q.Offset:min(q.Offset+partSize, len(out.data))]
+	if len(part) < partSize {
+		n.sending.CompareAndSwap(out, nil)
+	}
+	return part, nil
+}
+
+func (n *Node) formerView(ctx context.Context, id string) (*fsm.View, error) {
+	if v, _, err := n.Cluster.LeftBehindState(ctx); err != nil || v != nil && id == n.Dir.NodeID() {
+		return v, err
+	}
+	states, _ := keptIn(n.Dir)
+	i := slices.IndexFunc(states, func(k kept) bool { return k.aside.NodeID == id })
+	if i < 0 {
+		return nil, rpc.Errorf(rpc.KindNotFound, "it has no such state")
+	}
+	s, err := offline.ReadState(states[i].aside.Path)
+	return s.View(), err
+}
+
+// fetch returns a former state of the named node as a backup.
+func (n *Node) fetch(ctx context.Context, name, id string) (data []byte, _ error) {
+	for int64(len(data)) < maxStateBytes {
+		part, err := call(ctx, n, name, methodRead, readRequest{ID: id, Offset: len(data)}, n.serveRead)
+		if err != nil {
+			return nil, err
+		}
+		if data = append(data, part...); len(part) < partSize {
+			return data, nil
+		}
+	}
+	return nil, rpc.Errorf(rpc.KindRefused, "its state is larger than 4 GiB")
+}
+
+func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRequest) (done struct{}, _ error) {
+	if q.ID != n.Dir.NodeID() { // An earlier call has had its effect.
+		return done, nil
+	}
+	v, reach, err := n.Cluster.LeftBehindState(ctx)
+	if err != nil {
+		return done, err
+	}
+	if v == nil || reach != q.Reach {
+		return done, rpc.Errorf(rpc.KindRefused, "its state is not the one that was read")
+	}
+	note, err := json.Marshal(kept{Since: q.Now, Reach: reach, Sponsor: cluster.Peer{Name: p.Name, Addr: p.PeerAddr}})
+	if err != nil {
+		return done, err
+	}
+	// An operator who sealed the whole old site meant this node, but not the nodes that it is about to meet.
+	write := n.Dir.Hold(func(h storage.Held) storage.Held { return storage.Held{Node: h.Node || h.Cluster} })
+	if err := write(); err != nil {
+		return done, err
+	}
+	if err := n.Dir.SetAside(note); err != nil {
+		return done, err
+	}
+	n.Restart(p.Name, n.Dir.AsidePath(q.ID))
+	return done, nil
+}

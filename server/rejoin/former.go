@@ -1,0 +1,131 @@
+package rejoin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/storage"
+)
+
+// kept is a former state that this node has set aside. Its exported fields are the note of the storage.Aside.
+type kept struct {
+	aside   storage.Aside
+	Since   int64            `json:"since"` // in Unix ms, by the cluster's clock
+	Reach   membership.Reach `json:"reach"`
+	Sponsor cluster.Peer     `json:"sponsor"` // the member that had this node join
+}
+
+// keptIn lists the former states in a data directory. Beside an error it returns those that it could read.
+func keptIn(dir *storage.Dir) (all []kept, err error) {
+	asides, err := dir.Asides()
+	for _, a := range asides {
+		k := kept{aside: a}
+		failed := json.Unmarshal(a.Note, &k)
+		if err = errors.Join(err, failed); failed == nil {
+			all = append(all, k)
+		}
+	}
+	return all, err
+}
+
+// Sponsors returns the members that had this node join again. Its configuration may name no node of their site.
+func Sponsors(dir *storage.Dir) (all []cluster.Peer) {
+	states, _ := keptIn(dir) // The configured peers remain, and FormerStates reports the damage.
+	for _, k := range states {
+		all = append(all, k.Sponsor)
+	}
+	return all
+}
+
+// settledAt returns the time from which the state's last 30 days count, or 0 while it must stay.
+func (k kept) settledAt(v *fsm.View, name string) int64 {
+	record, _, _ := membership.Find(v, name)
+	for _, f := range record.Former {
+		whole := f.Merged.Epoch == k.Reach.Epoch && f.Merged.Index >= k.Reach.Index // An older copy has the same id.
+		if f.ID == k.aside.NodeID && f.Settled != 0 && (f.GivenUp || whole) {
+			return max(f.Settled, k.Since)
+		}
+	}
+	return 0
+}
+
+// FormerStates lists the states that this node has set aside.
+func (n *Node) FormerStates() (all []ceremony.FormerState, err error) {
+	states, err := keptIn(n.Dir)
+	v := n.FSM.View()
+	for _, k := range states {
+		s := ceremony.FormerState{Path: k.aside.Path, Since: kms.Time(k.Since)}
+		if from := k.settledAt(v, n.Name); from != 0 {
+			s.Until = new(kms.Time(v.Clock().End(from, from+backup.KeepPrevious.Milliseconds())))
+		}
+		all = append(all, s)
+	}
+	return all, err
+}
+
+// RemoveExpired removes the former states whose time the cluster has seen pass, and returns their paths. A restore may
+// have undone the merge, so nothing goes before an operator has released it. The node must be up to date.
+func (n *Node) RemoveExpired() (removed []string, err error) {
+	states, err := keptIn(n.Dir)
+	v := n.FSM.View()
+	for _, k := range states {
+		from := k.settledAt(v, n.Name)
+		if from == 0 || v.Held() || v.Clock().End(from, from+backup.KeepPrevious.Milliseconds()) > v.Clock().Seen {
+			continue
+		}
+		if failed := n.Dir.RemoveAside(k.aside); failed != nil {
+			return removed, failed
+		}
+		removed = append(removed, k.aside.Path)
+	}
+	return removed, err
+}
+
+// OpenFormer returns a backup of the former state with the given node id, from whichever node has it.
+func (n *Node) OpenFormer(ctx context.Context, id string) (*ceremony.SnapshotAnswer, error) {
+	name, _ := findFormer(n.FSM.View(), id)
+	if name == "" {
+		return nil, kms.Errorf(kms.CodeNotFound, "No node has such a state; 'lockstep operator destruction status' "+
+			"lists those that are kept.")
+	}
+	data, err := n.fetch(ctx, name, id)
+	if err != nil {
+		return nil, kms.Errorf(kms.CodeUnavailable, "That state is kept on %s, which does not send it: %v.", name, err)
+	}
+	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}}, nil
+}
+
+// findFormer returns the entry with the given node id, and the name of its node. The name is "" if there is none.
+func findFormer(v *fsm.View, id string) (name string, f membership.Former) {
+	for name, record := range membership.All(v) {
+		all := record.FormerStates(v)
+		if i := slices.IndexFunc(all, func(f membership.Former) bool { return f.ID == id }); i >= 0 {
+			return name, all[i]
+		}
+	}
+	return "", f
+}
+
+// NoteMerged records that an operator has merged a whole backup, if that was made of a former state.
+func (n *Node) NoteMerged(ctx context.Context, m *archive.Manifest) error {
+	name, f := findFormer(n.FSM.View(), m.Node)
+	if name == "" || f.Settled != 0 && f.Merged.Index >= m.Index {
+		return nil
+	}
+	f.Settled = n.Cluster.Clock()
+	f.Merged = membership.Reach{Epoch: m.Epoch, Index: m.Index}
+	return n.Cluster.AmendRecord(ctx, name, eventSettled, func(record *membership.Node) { record.NoteFormer(f) })
+}

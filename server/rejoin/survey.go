@@ -1,0 +1,145 @@
+package rejoin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// state is a former state as the cluster's records and its node describe it.
+type state struct {
+	node   string
+	record membership.Former
+	offer  *offer // nil unless the node has listed it
+	silent error  // why the node has listed nothing, or nil
+	// awaited is true if the cluster still has this state's node id for the name, and has not removed it.
+	awaited bool
+}
+
+// isOpen reports whether a rejoin has to merge the state. A node that still runs with it is read even after it was
+// given up or merged by hand: it has turned up after all, or its revocations were only named.
+func (s *state) isOpen() bool { return s.record.Settled == 0 || s.isRunning() }
+
+func (s *state) isRunning() bool { return s.offer != nil && s.offer.Running }
+
+// survey returns the former states of a site. Those that can be read come first, and among them the furthest.
+func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
+	v := n.FSM.View()
+	if err := level.Allow(v, level.Rejoins); err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	var all []*state
+	for _, record := range membership.All(v) {
+		if slices.ContainsFunc(record.FormerStates(v), func(f membership.Former) bool { return f.Site == site }) {
+			asking.Go(func() {
+				found := n.ask(ctx, v, record, site)
+				mu.Lock()
+				defer mu.Unlock()
+				all = append(all, found...)
+			})
+		}
+	}
+	asking.Wait()
+	if len(all) == 0 {
+		return nil, errNothingBehind(v, site)
+	}
+	slices.SortFunc(all, func(a, b *state) int {
+		return cmp.Or(b.reach().Compare(a.reach()), cmp.Compare(a.node, b.node), cmp.Compare(a.record.ID, b.record.ID))
+	})
+	return all, nil
+}
+
+func (s *state) reach() membership.Reach {
+	if s.offer == nil {
+		return membership.Reach{}
+	}
+	return s.offer.Reach
+}
+
+// ask matches a node's offers with its record. The node may offer a state that the record lacks, if it was replaced
+// while its site was cut off.
+func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, site string) (all []*state) {
+	var q listRequest
+	formers := record.FormerStates(v)
+	for _, f := range formers {
+		if f.Settled != 0 {
+			q.Settled = append(q.Settled, f.ID)
+		}
+	}
+	offers, err := call(ctx, n, record.Name, methodList, q, n.serveList)
+	for _, f := range formers {
+		all = append(all, &state{node: record.Name, record: f, silent: err,
+			awaited: f.ID == record.NodeID && (!record.Removed || record.Allowed)})
+	}
+	for _, o := range offers {
+		if i := slices.IndexFunc(all, func(s *state) bool { return s.record.ID == o.ID }); i >= 0 {
+			all[i].offer = &o
+		} else {
+			all = append(all, &state{node: record.Name, record: membership.Former{ID: o.ID, Site: site}, offer: &o})
+		}
+	}
+	return all
+}
+
+func errNothingBehind(v *fsm.View, site string) error {
+	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
+		return kms.Errorf(kms.CodeConflict, "No node of site %s was left behind. Name the site that comes back: %s.",
+			site, strings.Join(sites, " or "))
+	}
+	return kms.Errorf(kms.CodeConflict, "This node knows of no failover that left site %s behind. If there was one, "+
+		"ask the site that took over. A site that was only cut off catches up by itself.", site)
+}
+
+// whyUnread says why a state was not read, and what the operator can do.
+func (s *state) whyUnread() string {
+	byHand := fmt.Sprintf("merge its old data directory with 'lockstep operator snapshot merge DIR "+
+		"--repeat-revocations'. Only if that is lost for good, add --give-up %s", s.node)
+	if s.silent == nil {
+		return "does not have the state that was left behind: " + byHand
+	}
+	return describe(s.silent) + ". Then run this again, or " + byHand
+}
+
+// describe words the failure of a call for an operator.
+func describe(err error) string {
+	if e, ok := errors.AsType[*rpc.Error](err); ok {
+		return "is refused: " + e.Msg
+	}
+	if e, ok := errors.AsType[*transport.RemoteError](err); ok {
+		return "refuses: " + e.Message
+	}
+	return "does not respond: start it with this release, and check the link"
+}
+
+// ShareSets returns the seal configurations of the site's states that are still to be merged.
+func (n *Node) ShareSets(ctx context.Context, site string) ([]seal.Config, error) {
+	states, err := n.survey(ctx, site)
+	return shareSets(states), err
+}
+
+func shareSets(states []*state) (sets []seal.Config) {
+	for _, s := range states {
+		if s.offer == nil {
+			continue
+		}
+		if c, err := seal.DecodeConfig(s.offer.SealConfig); err == nil {
+			sets = append(sets, c)
+		}
+	}
+	return sets
+}

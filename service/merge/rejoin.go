@@ -1,0 +1,47 @@
+package merge
+
+import (
+	"context"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
+	answer, index, err := r.Cluster.Rejoin(ctx, q,
+		func(from *catalog.View, commit bool) (*ceremony.MergeSnapshotAnswer, error) {
+			m := &merger{request: r, backup: from, rejoining: true}
+			return m.run(ctx, &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit})
+		})
+	if err != nil {
+		return nil, 0, err
+	}
+	return answer, index, nil
+}
+
+func auditRejoin(_ *gate.Request, a *ceremony.RejoinSiteAnswer) []audit.Pair {
+	var added, repeated, missing int
+	for _, m := range a.Merges {
+		added += len(m.Added) + m.OthersAdded
+		repeated += len(m.Repeated) + m.OthersRepeated
+		missing += len(m.Missing)
+	}
+	all := []audit.Pair{audit.Bool("done", a.Done), audit.Int("added", int64(added)),
+		audit.Int("repeated", int64(repeated)), audit.Int("missing", int64(missing)),
+		audit.Int("unfinished", int64(len(a.Unfinished)))}
+	return audit.AppendList(all, "joined", a.Joined)
+}
+
+// noteMerged tells the cluster of a merge that left nothing in a data directory, which ends the reminders of it.
+func noteMerged(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest,
+	a *ceremony.MergeSnapshotAnswer) error {
+	if !q.Unsigned || len(q.Keys)+len(q.Secrets) > 0 || !a.Merged || a.Incomplete || a.Unreadable > 0 {
+		return nil
+	}
+	if err := r.Cluster.NoteMerged(ctx, q.Proof); err != nil {
+		return errUnfinished(err)
+	}
+	return nil
+}
