@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,17 +38,6 @@ func startTwoSites(t *testing.T, processes bool) (r *rekeying, a, b []*testclust
 	return r, r.c.Nodes[:3], r.c.Nodes[3:]
 }
 
-func waitSites(c *testcluster.Cluster, at *testcluster.Node, ok func(a, b kms.Site) bool) {
-	c.TB.Helper()
-	c.Eventually(time.Minute, "the sites", func(ctx context.Context) error {
-		seen, err := at.Client().ListSites(ctx)
-		if err == nil && (seen.Leader == "" || len(seen.Sites) != 2 || !ok(seen.Sites[0], seen.Sites[1])) {
-			err = fmt.Errorf("%+v", seen)
-		}
-		return err
-	})
-}
-
 // keepCalling repeats a call until the returned function is called. No call may fail.
 func keepCalling(t *testing.T, call func() error) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
@@ -65,13 +53,6 @@ func keepCalling(t *testing.T, call func() error) (stop func()) {
 	stop = func() { cancel(); wg.Wait() }
 	t.Cleanup(stop)
 	return stop
-}
-
-func (r *rekeying) mustRefuse(line string, shares []string, want string) {
-	r.t.Helper()
-	if said, err := r.run(line, shares); err == nil || !strings.Contains(said, want) {
-		r.t.Fatalf("%s: %v: %s", line, err, said)
-	}
 }
 
 // TestSitesByThePage runs every command of docs/operations/sites.md. The link fails before the first site does, so
@@ -96,12 +77,12 @@ func TestSitesByThePage(t *testing.T) {
 		defer keepCalling(t, func() error { return roundTrip(ctx, key, app, app) })()
 	}
 
-	back := pageBlock(t, sitesPage, "move the votes back:")
+	back := pageBlock(t, sitesPage, "## The way back")
 	stop := keepCalling(t, func() error {
 		_, err := a[0].Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		return err
 	})
-	run(pageBlock(t, sitesPage, "## A planned switch")[0], back[1])
+	run(pageBlock(t, sitesPage, "## A planned switch")[0], back[2])
 	stop()
 
 	takeOver := pageBlock(t, sitesPage, "## Taking over")
@@ -153,16 +134,12 @@ func TestSitesByThePage(t *testing.T) {
 		if h, err := n.Client().Health(ctx); err != nil || h.CanServeCrypto || h.Reason != "quarantined" {
 			t.Errorf("%s says %+v, %v", n.Name, h, err)
 		}
-		check(t, errors.Join(n.Stop(), os.Rename(n.DataDir(), n.DataDir()+".kept")))
 	}
-	for _, n := range a {
-		run(strings.Replace(pageBlock(t, sitesPage, "## The way back")[0], "/kept/a1", n.DataDir()+".kept", 1))
-	}
-	for _, n := range a {
-		n.Start()
-	}
-	waitSites(c, b[0], func(a, _ kms.Site) bool { return a.Up == 3 && a.Voters == 0 })
-	run(back[0], back[1], "lockstep key enable "+late+" --wait all --timeout 20s")
+	kept := a[0].DataDir() + ".kept"
+	check(t, errors.Join(a[0].Stop(), os.Rename(a[0].DataDir(), kept)))
+	run(strings.Replace(pageBlock(t, sitesPage, "### A node that cannot be reached")[0], "/kept/a1", kept, 1) + " --yes")
+	a[0].Start()
+	run(back[0]+" --yes", back[1], back[2], "lockstep key enable "+key+" --wait all --timeout 20s")
 	for _, n := range c.Nodes {
 		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: lost.CiphertextBlob})
 		check(t, err)

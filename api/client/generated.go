@@ -479,6 +479,11 @@ func (c *Client) SwitchoverSite(ctx context.Context, r *kms.SwitchoverSiteReques
 	return do[kms.SitesAnswer](ctx, c, c.routes["SwitchoverSite"][0], r, opts)
 }
 
+// RejoinSite merges what only the nodes have that a failover left behind at a site, and lets them join.
+func (c *Client) RejoinSite(ctx context.Context, r *ceremony.RejoinSiteRequest, opts ...Option) (*ceremony.RejoinSiteAnswer, error) {
+	return do[ceremony.RejoinSiteAnswer](ctx, c, c.routes["RejoinSite"][0], r, opts)
+}
+
 // GetLevel returns the cluster's format level and the progress of an upgrade.
 func (c *Client) GetLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer, error) {
 	return do[kms.LevelAnswer](ctx, c, c.routes["GetLevel"][0], nil, opts)

@@ -261,6 +261,9 @@ func TestClientCommands(t *testing.T) {
 	ran := map[string]bool{"lockstep operator seal": true, "lockstep audit tail": true, "lockstep operator snapshot save": true}
 	ran["lockstep file encrypt"], ran["lockstep file decrypt"] = true, true // covered by file_test.go
 	ran["lockstep volume open"] = true                                      // covered by volume_linux_test.go
+	// TestRejoin, in package integration, covers this one.
+	called[kms.OpRejoinSite] = true
+	ran["lockstep operator site rejoin"] = true
 	root := newRootCommand(cli.SystemStreams())
 	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), useCommands(), identityCommands(), policyCommands(), sessionCommands(), secretCommands()} {
 		for name, tt := range tests {
