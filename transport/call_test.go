@@ -455,3 +455,22 @@ func TestCloseEndsHandlersAndCalls(t *testing.T) {
 		t.Errorf("the caller met %v", err)
 	}
 }
+
+// A peer that is admitted to the channel of rejoins alone must reach no other method through it.
+func TestMethodsKeepToTheirChannel(t *testing.T) {
+	nodes := newNetwork(t).nodes("a", "b")
+	for method, want := range map[string]byte{"echo": frameRejection, "rejoin.echo": frameAnswer} {
+		nodes[1].Handle(method, echo)
+		s, err := nodes[0].dial(timeoutContext(t), "b", "", ChannelRejoin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		if _, err := s.Write(appendRequest(nil, 1, request{method: method})); err != nil {
+			t.Fatal(err)
+		}
+		if h, _, err := readFrame(s, 1000); err != nil || h.kind != want {
+			t.Errorf("%s: %+v, %v", method, h, err)
+		}
+	}
+}

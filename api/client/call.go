@@ -48,8 +48,10 @@ func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest, *wire.CancelUnsealRequest:
 		return target{firstAddrOnly: true, retry: retryIfUnsent}
-	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest, *ceremony.RejoinSiteRequest:
+	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
 		return target{retry: retryIfUnsent}
+	case *ceremony.RejoinSiteRequest: // Every step of a rejoin can be repeated.
+		return target{retry: retryAlways}
 	case *UnsealRequest:
 		return target{firstAddrOnly: !r.Cluster, retry: retryIfUnsent}
 	case *RootAccessKeyRequest: // A retry is safe, because a new root access key replaces the previous one.

@@ -124,7 +124,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 	for _, m := range answer.Merges {
 		fmt.Fprintf(w, "Site %s has the state of %s.\n", answer.Site, m.At.Format(time.RFC3339))
 		if len(m.Added)+len(m.Left)+len(m.Repeated)+len(m.Missing)+m.Unreadable == 0 {
-			fmt.Fprintln(w, "The cluster has all its keys, secrets and revocations.")
+			fmt.Fprintln(w, "Nothing of it is left to merge.")
 		}
 		if m.Unreadable > 0 {
 			fmt.Fprintf(w, "%s of it cannot be opened.\n", text.Count(m.Unreadable, "record"))

@@ -41,7 +41,7 @@ type offer struct {
 }
 
 type listRequest struct {
-	Settled []string `cbor:"1,keyasint"` // the ids of states that need not be listed if they were set aside
+	GivenUp []string `cbor:"1,keyasint"` // the ids of states that need not be listed if they were set aside
 }
 
 type readRequest struct {
@@ -119,7 +119,7 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 	// A damaged state is not offered, so it stays unmerged, and does not stand in the way of the others.
 	states, damage := keptIn(n.Dir)
 	for _, k := range states {
-		if slices.Contains(q.Settled, k.aside.NodeID) {
+		if slices.Contains(q.GivenUp, k.aside.NodeID) {
 			continue
 		}
 		s, err := offline.ReadState(k.aside.Path)

@@ -149,6 +149,9 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 			}
 		}
 	}
+	if err := r.recall(ctx, a); err != nil {
+		return nil, err
+	}
 	if commit {
 		joining = r.join(ctx, a, joining)
 	}
@@ -232,6 +235,23 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 		return nil, wrongShares
 	}
 	return all, r.proveShares()
+}
+
+// recall lists again what an earlier run has left to the operator, who may never have seen that run's response. It
+// leaves out what a merge would change now, because that was undone on purpose since.
+func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
+	s := r.states[0]
+	superseded := func(m membership.Reach) bool { return m != s.reach() && m.Covers(s.reach()) }
+	if len(a.Merges) > 0 || s.offer == nil || r.givesUp(s) || slices.ContainsFunc(mergedBefore(r.FSM.View()), superseded) ||
+		r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil {
+		return nil
+	}
+	m, err := r.mergeState(ctx, &ceremony.RejoinSiteAnswer{}, s, false)
+	if err == nil {
+		a.Merges = append(a.Merges, ceremony.MergeSnapshotAnswer{Merged: true, ClusterID: m.ClusterID, At: m.At,
+			Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing})
+	}
+	return err
 }
 
 // proveShares checks the shares of a request that has merged nothing. After a rekey, the old ones still finish a rejoin

@@ -77,8 +77,8 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	var q listRequest
 	formers := record.FormerStates(v)
 	for _, f := range formers {
-		if f.Settled != 0 {
-			q.Settled = append(q.Settled, f.ID)
+		if f.GivenUp {
+			q.GivenUp = append(q.GivenUp, f.ID)
 		}
 	}
 	offers, err := call(ctx, n, record.Name, methodList, q, n.serveList)
@@ -126,7 +126,7 @@ func describe(err error) string {
 	return "does not respond: start it with this release, and check the link"
 }
 
-// ShareSets returns the seal configurations of the site's states that are still to be merged.
+// ShareSets returns the seal configurations of the site's former states.
 func (n *Node) ShareSets(ctx context.Context, site string) ([]seal.Config, error) {
 	states, err := n.survey(ctx, site)
 	return shareSets(states), err
