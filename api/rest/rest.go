@@ -120,9 +120,12 @@ func (d *Door) prepareCall(in *door.Admission, w http.ResponseWriter, q *http.Re
 		}
 		call.Timeout = cmp.Or(call.Timeout, longestWait)
 		door.Extend(w, call.Timeout)
-		if op := call.Operation; op == kms.OpMergeSnapshot || op == kms.OpRestoreSnapshot || op == kms.OpRejoinSite {
+		if call.Operation == kms.OpMergeSnapshot || call.Operation == kms.OpRestoreSnapshot {
 			door.Extend(w, door.MaxResponseTime+call.Timeout) // The work itself may take long.
 		}
+	}
+	if call.Operation == kms.OpRejoinSite { // A state may have to cross a slow link.
+		door.Extend(w, door.MaxResponseTime+call.Timeout)
 	}
 	return call, nil
 }

@@ -47,7 +47,7 @@ up. Keys that only a node named by --give-up has are then lost for good.`,
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRejoin, Site: r.Site, GiveUp: r.GiveUp, Drill: r.DryRun}
 			r.KeyShares, err = g.shares(ctx, c, args[1:], q, func() (int, error) {
 				asked, err := c.RejoinSite(ctx, &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true},
-					client.WaitAll(rejoinWait), client.NoTimeout())
+					client.NoTimeout())
 				if err != nil {
 					return 0, err
 				}
@@ -73,15 +73,12 @@ up. Keys that only a node named by --give-up has are then lost for good.`,
 	return g.addFlags(cli.Calls(cmd, "RejoinSite"))
 }
 
-// rejoinWait limits the wait for repeated revocations to bind everywhere, because a node may be away for days.
-const rejoinWait = 5 * time.Second
-
 // rejoin asks for the rejoin, and again once the user has agreed to its changes.
 func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest) (
 	*ceremony.RejoinSiteAnswer, error) {
 	for {
 		done := a.printIfSlow("Working with the nodes of site " + r.Site + ". If you interrupt this, run it again.")
-		answer, err := c.RejoinSite(ctx, r, client.WaitAll(rejoinWait), client.NoTimeout())
+		answer, err := c.RejoinSite(ctx, r, client.NoTimeout())
 		done()
 		if responseLost(err) && !r.DryRun {
 			return nil, fmt.Errorf("the rejoin may have begun, and repeating the command is safe: %w", err)
