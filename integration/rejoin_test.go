@@ -89,6 +89,8 @@ func TestRejoin(t *testing.T) {
 	t.Parallel()
 	w := startTakenOver(t)
 	shares := w.c.Shares
+	backup := filepath.Join(t.TempDir(), "before.backup")
+	w.mustRun("lockstep operator snapshot save "+backup, nil)
 	w.mustRefuse(rejoinA+" --yes", shares, "does not respond")
 	w.mustRefuse(rejoinA+" --yes --give-up "+w.a[0].Name, shares[:1], "1 of the 3")
 	w.mustRefuse(rejoinA+" --yes --give-up typo", shares, "No node called typo")
@@ -105,7 +107,8 @@ func TestRejoin(t *testing.T) {
 		t.Fatal("a key was merged without consent")
 	}
 
-	w.mustRefuse(rejoinA+" --yes", shares, "listed for "+w.a[2].Name)
+	// A node that can be read is merged, even if it is given up.
+	w.mustRefuse(rejoinA+" --yes --give-up "+w.a[1].Name, shares, "listed for "+w.a[2].Name)
 	w.wantUnmerged(w.a[2])
 	check(t, w.decryptLate(w.b))
 	w.says("lockstep key describe "+w.revoked, nil, "Disabled")
@@ -129,6 +132,15 @@ func TestRejoin(t *testing.T) {
 	w.says("lockstep operator destruction status", nil, kept.Path, kept.Until.Format(time.DateOnly))
 	w.says("lockstep operator recover --dry-run --data-dir "+kept.Path, nil, w.a[1].Name)
 	w.says("lockstep operator snapshot merge --dry-run /on/another/host/"+filepath.Base(kept.Path), shares, "STATE OF")
+
+	// A restore undoes the merge, so the nodes keep their former states until it is repeated.
+	w.mustRun("lockstep operator snapshot restore --yes "+backup, shares)
+	w.mustRun("lockstep operator unseal --cluster", shares[:3])
+	w.b.WaitServing()
+	w.wantUnmerged(w.a...)
+	w.says(rejoinA+" --yes", shares, w.revoked)
+	w.wantUnmerged()
+	check(t, w.decryptLate(w.b))
 }
 
 // Neither replacing a node nor removing it ends the reminder. A merge of its directory does, and so does giving it up.

@@ -137,7 +137,8 @@ func TestSitesByThePage(t *testing.T) {
 	}
 	kept := a[0].DataDir() + ".kept"
 	check(t, errors.Join(a[0].Stop(), os.Rename(a[0].DataDir(), kept)))
-	run(strings.Replace(pageBlock(t, sitesPage, "### A node that cannot be reached")[0], "/kept/a1", kept, 1) + " --yes")
+	byHand := pageBlock(t, sitesPage, "### A node that cannot be reached")[0]
+	run(strings.Replace(byHand, "/kept/a1", kept, 1) + " --yes")
 	a[0].Start()
 	run(back[0]+" --yes", back[1], back[2], "lockstep key enable "+key+" --wait all --timeout 20s")
 	for _, n := range c.Nodes {

@@ -32,10 +32,10 @@ func (s *Server) openRejoins() {
 		Logger:    n.log,
 		Read:      n.ReadUnsigned,
 		Prove:     n.proveShares,
-		Restart: func(member, path string) {
-			n.recordEvent("FormerStateSetAside", audit.Texts("by", member, "path", path)...)
-			s.stop(ErrRestart)
+		Record: func(event, member, path string) {
+			n.recordEvent(event, audit.Texts("by", member, "path", path)...)
 		},
+		Restart: func() { s.stop(ErrRestart) },
 	}
 	n.rejoins.Register()
 	s.runInBackground("former states", func(ctx context.Context) {

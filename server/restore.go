@@ -50,9 +50,9 @@ func (s *Server) managePreRestoreBackups() {
 	}
 	s.runInBackground("states from before restores", func(ctx context.Context) {
 		for tick.Wait(ctx, 10*time.Minute) {
-			if may, _ := n.mayBackUp(); !may {
+			if may, _ := n.mayBackUp(); !may || n.rejoins.KeepsUnsettled() {
 				// These backups are kept until an operator has released the restore. A node that is not up to date
-				// cannot tell whether that has happened.
+				// cannot tell whether that has happened, nor can one whose restore may be part of a former state.
 				continue
 			}
 			removed, err := n.RemovePrevious()

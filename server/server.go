@@ -133,8 +133,8 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 		return nil, err
 	}
 	n.service, n.Keeper = svc, s.newBackupKeeper()
-	s.managePreRestoreBackups()
 	s.openRejoins()
+	s.managePreRestoreBackups()
 	s.startPeerUnsealer(cfg)
 	n.registerPeerHandlers() // Peer calls need the audit log and the service, so they are registered only now.
 	n.cluster.Schedule("keys that are due", svc.RunDue)

@@ -46,6 +46,10 @@ func (d *Dir) SetAside(note []byte) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	to := d.AsidePath(d.node.NodeID)
+	if _, err := os.Stat(to); err == nil { // The node was recovered from a copy of it.
+		return fmt.Errorf("%s is in the way: move it out of the data directory, and keep it", to)
+	}
 	return saveFile(filepath.Join(d.path, asideOrderFile), Aside{NodeID: d.node.NodeID, Note: note})
 }
 

@@ -32,7 +32,8 @@ func TestSetAsideSurvivesCrashes(t *testing.T) {
 		ok(err)
 		all, err := d.Asides()
 		ok(err)
-		if _, newest := d.Epochs(); d.NodeID() == id || newest != 0 || len(all) != 1 || string(all[0].Note) != `"note"` {
+		_, newest := d.Epochs()
+		if d.NodeID() == id || newest != 0 || len(all) != 1 || string(all[0].Note) != `"note"` {
 			t.Fatalf("after %d renames: epoch %d, %+v", moved, newest, all)
 		}
 		kept, err := Open(all[0].Path)

@@ -193,7 +193,8 @@ other; unseal each before you stop the next.`},
 those from before: 'lockstep operator snapshot verify FILE'.`},
 	{string(ceremony.CopyPreviousState), `A state that was saved before a restore goes after 30 days. It may be the
 last copy of other keys: 'lockstep operator snapshot merge FILE --dry-run'.`},
-	{string(ceremony.CopyFormerState), `A former state goes 30 days after 'lockstep operator site rejoin' has merged it.`},
+	{string(ceremony.CopyFormerState), `A former state goes 30 days after it was merged:
+'lockstep operator site rejoin SITE'.`},
 	{string(ceremony.KeyringPresent), `A rekey replaces the keys of the keyring, and a week later no share opens what
 was sealed under them but with a copy from before: 'lockstep operator rekey'.`},
 	{string(ceremony.KeyringGone), `Logs, snapshots and backups from before the keys were lost still have them.`},

@@ -22,7 +22,8 @@ func (a commands) siteRejoin() *cobra.Command {
 	var r ceremony.RejoinSiteRequest
 	g := &shareCollector{commands: a, skipConfirmation: &r.Yes}
 	cmd := &cobra.Command{
-		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site that a failover left behind", Args: cli.AtLeast("SITE"),
+		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site that a failover left behind",
+		Args: cli.AtLeast("SITE"),
 		Long: `Reads from the nodes of SITE what only they have. It adds their keys and
 secrets, repeats their revocations in a form that can be undone, and lets them
 join without votes. Start them as they are, with their old data directories.
@@ -32,7 +33,7 @@ changes, and asks. It is safe to interrupt and to repeat, and exits with 1 while
 a node is not merged or has not joined.
 
 Each node keeps its former state until 30 days after that was merged or given
-up. Keys that only a node named by --give-up has are then lost for good.`,
+up. Keys that were given up are then lost for good.`,
 		Example: `  lockstep operator site rejoin a --dry-run
   lockstep operator site rejoin a --yes < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,8 +47,8 @@ up. Keys that only a node named by --give-up has are then lost for good.`,
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRejoin, Site: r.Site, GiveUp: r.GiveUp, Drill: r.DryRun}
 			r.KeyShares, err = g.shares(ctx, c, args[1:], q, func() (int, error) {
-				asked, err := c.RejoinSite(ctx, &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true},
-					client.NoTimeout())
+				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
+				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
 				if err != nil {
 					return 0, err
 				}
@@ -69,7 +70,7 @@ up. Keys that only a node named by --give-up has are then lost for good.`,
 	f := cmd.Flags()
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	f.StringSliceVar(&r.GiveUp, "give-up", nil, "give up the changes that only this `NODE` has; repeatable")
+	f.StringSliceVar(&r.GiveUp, "give-up", nil, "give up what cannot be merged of this `NODE`; repeatable")
 	return g.addFlags(cli.Calls(cmd, "RejoinSite"))
 }
 
@@ -114,7 +115,7 @@ func checkRejoined(r *ceremony.RejoinSiteRequest, answer *ceremony.RejoinSiteAns
 }
 
 func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
-	added, joined, givenUp := "WOULD ADD", "WOULD BE MEMBERS", "WOULD GIVE UP WHAT ONLY THESE HAVE"
+	added, joined, givenUp := "WOULD ADD", "WOULD BE MEMBERS", "WOULD GIVE UP WHAT IS NOT MERGED OF"
 	if answer.Done {
 		added, joined, givenUp = "ADDED", "MEMBERS AGAIN", "GIVEN UP"
 	}
@@ -129,7 +130,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		printMergeDifferences(w, &m, added)
 	}
 	if len(answer.Merges) == 0 {
-		fmt.Fprintf(w, "No node of site %s has offered anything to merge.\n", answer.Site)
+		fmt.Fprintf(w, "Nothing is merged from site %s now.\n", answer.Site)
 	}
 	for _, list := range []struct {
 		heading string

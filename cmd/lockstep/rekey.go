@@ -262,7 +262,7 @@ keep such copies.`,
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
 				}
 				for _, site := range answer.Unmerged {
-					fmt.Fprintf(w, "\nKeep the old shares: site %[1]s is not merged yet, and only they open its state.\n"+
+					fmt.Fprintf(w, "\nKeep the old shares: site %[1]s is not merged yet, and only they open it.\n"+
 						"  lockstep operator site rejoin %[1]s\n", cli.Cell(site))
 				}
 				if len(answer.AutoUnsealEnded) > 0 {

@@ -116,7 +116,7 @@ var Sites = &Feature{Name: "Sites", Level: fsm.FailoverLevel, Schemas: []string{
 var Rejoins = &Feature{Name: "Rejoining a site", Level: 4,
 	Fields: []string{"membership.Node.Former", "membership.Former.ID", "membership.Former.Site",
 		"membership.Former.Settled", "membership.Former.GivenUp", "membership.Former.Merged", "membership.Reach.Epoch",
-		"membership.Reach.Term", "membership.Reach.Index"},
+		"membership.Reach.Term", "membership.Reach.Index", "membership.Former.Restore", "membership.Former.Name"},
 	Calls: []string{"rejoin.list", "rejoin.read", "rejoin.set_aside"}}
 
 // RestoreFence is the record that blocks new key material while a restore saves the state that it will replace.

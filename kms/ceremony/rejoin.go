@@ -15,7 +15,7 @@ type (
 		// A threshold of the key shares that were valid at that site. A dry run without shares only asks the nodes
 		// which shares they need.
 		KeyShares []redact.SensitiveString `json:"key_shares,omitempty" is:"KeyShares"`
-		// The nodes whose changes are given up instead of merged.
+		// The nodes of which whatever cannot be merged is given up.
 		GiveUp []string `json:"give_up,omitempty" is:"noted,NodeNames"`
 		// Report what would change, and change nothing.
 		DryRun bool `json:"dry_run,omitempty" is:"noted"`

@@ -183,8 +183,10 @@ const quarantineAdvice = "its data directory may be the only one that has what t
 	"'lockstep operator snapshot merge' brings over keys that only the old one has"
 
 // quarantine takes this node out of service until the process ends.
-func (n *Node) quarantine(why string) {
-	why += "; " + quarantineAdvice
+func (n *Node) quarantine(why string) { n.quarantineWith(why, quarantineAdvice) }
+
+func (n *Node) quarantineWith(why, advice string) {
+	why += "; " + advice
 	if n.quarantineReason.CompareAndSwap(nil, &why) {
 		n.log.Error("this node is quarantined", "reason", why)
 		n.emit(Event{Name: EventQuarantined, Reason: why})

@@ -164,7 +164,9 @@ func (n *Node) quarantineOutdated(latest uint64, from string) {
 	}
 	why += ", and the cluster goes on without it (if the node had another directory since, start it with that one)"
 	if site := n.id.cfg.Site; site != "" {
-		why += "; after a failover, leave it running for 'lockstep operator site rejoin " + site + "'"
+		n.quarantineWith(why, "its data directory may be the only one that has what the others lack: keep it, leave "+
+			"the node running, and run 'lockstep operator site rejoin "+site+"'")
+		return
 	}
 	n.quarantine(why)
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
@@ -31,7 +32,8 @@ func (n *Node) CheckRejoiner(v *fsm.View, p transport.Peer) error {
 	if _, latest := n.id.cfg.Dir.Epochs(); p.Epoch < latest {
 		return rpc.Errorf(rpc.KindRefused, "it knows of a later failover or recovery than node %s does", p.Name)
 	}
-	if _, _, known := membership.Find(v, p.Name); !known && !n.id.isExpectedPeer(p.Name) {
+	sponsor := slices.ContainsFunc(n.id.cfg.Sponsors, func(s Peer) bool { return s.Name == p.Name })
+	if _, _, known := membership.Find(v, p.Name); !known && !n.id.isExpectedPeer(p.Name) && !sponsor {
 		return rpc.Errorf(rpc.KindRefused, "it does not know node %s; ask a node from before the failover", p.Name)
 	}
 	return membership.CheckMachine(v, p)
@@ -47,6 +49,14 @@ func (n *Node) AmendRecord(ctx context.Context, name, event string, change func(
 		record, revision, known := membership.Find(v, name)
 		if !known {
 			return rpc.Errorf(rpc.KindNotFound, "there is no node called %s", name)
+		}
+		// The lease of a removed node counts from its record's last change, and must not begin again.
+		stored, _ := v.Get(fsm.KindNode, fsm.ID(name))
+		now := min(n.Clock(), v.LogTime())
+		bound := max(n.cfg.LongestRevocationBound(), n.noteCommonBound(),
+			membership.LongestSiteBound(v, record.Site, now))
+		if record.Removed && membership.LeaseLeft(v, stored.Stamp, bound, now) == 0 {
+			record.Fenced = true
 		}
 		change(&record)
 		if _, err := n.writeNodeRecord(ctx, v, record, revision, event); rpc.KindOf(err) != rpc.KindNotLeader {

@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/offline"
-	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -73,18 +72,27 @@ type handler[Q, A any] func(context.Context, transport.Peer, Q) (A, error)
 // handle registers a method behind the check of its caller, which the transport leaves to the calls of a rejoin.
 func handle[Q, A any](n *Node, method string, serve handler[Q, A]) {
 	rpc.Handle(n.Transport, method, func(ctx context.Context, p transport.Peer, q Q) (none A, _ error) {
-		v, _, err := n.Cluster.LeftBehindState(ctx)
-		if err != nil {
-			return none, err
-		}
-		if v == nil {
-			v = n.FSM.View()
-		}
-		if err := n.Cluster.CheckRejoiner(v, p); err != nil {
+		if err := n.checkCaller(ctx, p); err != nil {
 			return none, err
 		}
 		return serve(ctx, p, q)
 	})
+}
+
+func (n *Node) checkCaller(ctx context.Context, p transport.Peer) error {
+	left, _, err := n.Cluster.LeftBehindState(ctx)
+	switch now := n.FSM.View(); {
+	case err != nil:
+		return err
+	case left != nil:
+		return n.Cluster.CheckRejoiner(left, p)
+	case !n.Cluster.Status().Member: // It is still joining.
+		return n.Cluster.CheckRejoiner(now, p)
+	}
+	if err := n.Cluster.Confirm(ctx); err != nil {
+		return err
+	}
+	return n.Cluster.Trusted(p)
 }
 
 // call calls a method of the named node, which may be this one. It believes no machine that was removed.
@@ -104,9 +112,8 @@ func call[Q, A any](ctx context.Context, n *Node, name, method string, q Q, serv
 }
 
 func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (all []offer, err error) {
-	add := func(id string, reach membership.Reach, v *fsm.View) {
-		config, _ := v.Get(fsm.KindSealConfig, catalog.SealConfigID)
-		all = append(all, offer{ID: id, Reach: reach, Running: id == n.Dir.NodeID(), SealConfig: config.Body,
+	add := func(id string, reach membership.Reach, config []byte) {
+		all = append(all, offer{ID: id, Reach: reach, Running: id == n.Dir.NodeID(), SealConfig: config,
 			Path: n.Dir.AsidePath(id)})
 	}
 	v, reach, err := n.Cluster.LeftBehindState(ctx)
@@ -114,17 +121,17 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 		return nil, err
 	}
 	if v != nil {
-		add(n.Dir.NodeID(), reach, v)
+		add(n.Dir.NodeID(), reach, sealConfigOf(v))
 	}
 	// A damaged state is not offered, so it stays unmerged, and does not stand in the way of the others.
 	states, damage := keptIn(n.Dir)
 	for _, k := range states {
-		if slices.Contains(q.GivenUp, k.aside.NodeID) {
+		if slices.Contains(q.GivenUp, k.aside.NodeID) || k.aside.NodeID == n.Dir.NodeID() {
 			continue
 		}
-		s, err := offline.ReadState(k.aside.Path)
+		config, err := n.sealConfigOfKept(k)
 		if damage = errors.Join(damage, err); err == nil {
-			add(k.aside.NodeID, k.Reach, s.View())
+			add(k.aside.NodeID, k.Reach, config)
 		}
 	}
 	if damage != nil {
@@ -135,7 +142,7 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 
 // serveRead returns the part at an offset. The last part is shorter than partSize. A state always gives the same bytes,
 // so concurrent readers only cost time.
-func (n *Node) serveRead(ctx context.Context, _ transport.Peer, q readRequest) ([]byte, error) {
+func (n *Node) serveRead(ctx context.Context, p transport.Peer, q readRequest) ([]byte, error) {
 	out := n.sending.Load()
 	if out == nil || out.id != q.ID || q.Offset == 0 {
 		v, err := n.formerView(ctx, q.ID)
@@ -146,6 +153,7 @@ func (n *Node) serveRead(ctx context.Context, _ transport.Peer, q readRequest) (
 		if err := offline.WriteUnsigned(&b, v, q.ID); err != nil {
 			return nil, err
 		}
+		n.Record("FormerStateRead", p.Name, n.Dir.AsidePath(q.ID))
 		out = &outgoing{q.ID, b.Bytes()}
 		n.sending.Store(out)
 	}
@@ -168,8 +176,7 @@ func (n *Node) formerView(ctx context.Context, id string) (*fsm.View, error) {
 	if i < 0 {
 		return nil, rpc.Errorf(rpc.KindNotFound, "it has no such state")
 	}
-	s, err := offline.ReadState(states[i].aside.Path)
-	return s.View(), err
+	return n.readKept(states[i])
 }
 
 // fetch returns a former state of the named node as a backup.
@@ -209,6 +216,7 @@ func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRe
 	if err := n.Dir.SetAside(note); err != nil {
 		return done, err
 	}
-	n.Restart(p.Name, n.Dir.AsidePath(q.ID))
+	n.Record("FormerStateSetAside", p.Name, n.Dir.AsidePath(q.ID))
+	n.Restart()
 	return done, nil
 }

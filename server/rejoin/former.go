@@ -10,10 +10,11 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -50,7 +51,7 @@ func Sponsors(dir *storage.Dir) (all []cluster.Peer) {
 // settledAt returns the time from which the state's last 30 days count, or 0 while it must stay.
 func (k kept) settledAt(v *fsm.View, name string) int64 {
 	record, _, _ := membership.Find(v, name)
-	for _, f := range record.Former {
+	for _, f := range record.FormerStates(v) {
 		whole := f.Merged.Epoch == k.Reach.Epoch && f.Merged.Index >= k.Reach.Index // An older copy has the same id.
 		if f.ID == k.aside.NodeID && f.Settled != 0 && (f.GivenUp || whole) {
 			return max(f.Settled, k.Since)
@@ -66,11 +67,43 @@ func (n *Node) FormerStates() (all []ceremony.FormerState, err error) {
 	for _, k := range states {
 		s := ceremony.FormerState{Path: k.aside.Path, Since: kms.Time(k.Since)}
 		if from := k.settledAt(v, n.Name); from != 0 {
-			s.Until = new(kms.Time(v.Clock().End(from, from+backup.KeepPrevious.Milliseconds())))
+			s.Until = new(kms.Time(v.Clock().End(from, from+membership.KeepFormer.Milliseconds())))
 		}
 		all = append(all, s)
 	}
 	return all, err
+}
+
+// KeepsUnsettled reports whether this node may have a former state that was neither merged nor given up.
+func (n *Node) KeepsUnsettled() bool {
+	all, err := n.FormerStates()
+	return err != nil || slices.ContainsFunc(all, func(s ceremony.FormerState) bool { return s.Until == nil })
+}
+
+// readKept reads a state that was set aside. Reading locks its directory, so readers take turns.
+func (n *Node) readKept(k kept) (*fsm.View, error) {
+	n.reading.Lock()
+	defer n.reading.Unlock()
+	s, err := offline.ReadState(k.aside.Path)
+	return s.View(), err
+}
+
+// sealConfigOfKept remembers its result, because a share holder without an identity can make a member ask for it.
+func (n *Node) sealConfigOfKept(k kept) ([]byte, error) {
+	if config, ok := n.sealConfigs.Load(k.aside.NodeID); ok {
+		return config.([]byte), nil
+	}
+	v, err := n.readKept(k)
+	if err != nil {
+		return nil, err
+	}
+	n.sealConfigs.Store(k.aside.NodeID, sealConfigOf(v))
+	return sealConfigOf(v), nil
+}
+
+func sealConfigOf(v *fsm.View) []byte {
+	config, _ := v.Get(fsm.KindSealConfig, catalog.SealConfigID)
+	return config.Body
 }
 
 // RemoveExpired removes the former states whose time the cluster has seen pass, and returns their paths. A restore may
@@ -80,7 +113,7 @@ func (n *Node) RemoveExpired() (removed []string, err error) {
 	v := n.FSM.View()
 	for _, k := range states {
 		from := k.settledAt(v, n.Name)
-		if from == 0 || v.Held() || v.Clock().End(from, from+backup.KeepPrevious.Milliseconds()) > v.Clock().Seen {
+		if from == 0 || v.Held() || v.Clock().End(from, from+membership.KeepFormer.Milliseconds()) > v.Clock().Seen {
 			continue
 		}
 		if failed := n.Dir.RemoveAside(k.aside); failed != nil {
@@ -108,7 +141,7 @@ func (n *Node) OpenFormer(ctx context.Context, id string) (*ceremony.SnapshotAns
 	}}, nil
 }
 
-// findFormer returns the entry with the given node id, and the name of its node. The name is "" if there is none.
+// findFormer returns the entry with the given node id, and the name of its record. That is "" if there is none.
 func findFormer(v *fsm.View, id string) (name string, f membership.Former) {
 	for name, record := range membership.All(v) {
 		all := record.FormerStates(v)
@@ -125,7 +158,7 @@ func (n *Node) NoteMerged(ctx context.Context, m *archive.Manifest) error {
 	if name == "" || f.Settled != 0 && f.Merged.Index >= m.Index {
 		return nil
 	}
+	f = f.MergedInto(n.FSM.View(), membership.Reach{Epoch: m.Epoch, Index: m.Index})
 	f.Settled = n.Cluster.Clock()
-	f.Merged = membership.Reach{Epoch: m.Epoch, Index: m.Index}
 	return n.Cluster.AmendRecord(ctx, name, eventSettled, func(record *membership.Node) { record.NoteFormer(f) })
 }

@@ -39,6 +39,7 @@ func rejoined(t *testing.T, reach membership.Reach) (*Node, string) {
 
 func TestFormerStateGoesOnlyAfterItWasSettled(t *testing.T) {
 	reach := membership.Reach{Epoch: 1, Term: 2, Index: 9}
+	early := membership.Reach{Epoch: 1, Index: 8}
 	merged := membership.Former{Settled: start, Merged: reach}
 	for name, tt := range map[string]struct {
 		former   membership.Former
@@ -49,12 +50,13 @@ func TestFormerStateGoesOnlyAfterItWasSettled(t *testing.T) {
 	}{
 		"merged":                {former: merged, days: 31, removed: true},
 		"given up":              {former: membership.Former{Settled: start, GivenUp: true}, days: 31, removed: true},
+		"a restore since":       {former: membership.Former{Settled: start, Merged: reach, Restore: 5}, days: 31},
 		"too early":             {former: merged, days: 29},
 		"not merged":            {days: 1000},
 		"merged later":          {former: membership.Former{Settled: start + 5*day, Merged: reach}, days: 31},
 		"given up beforehand":   {former: membership.Former{Settled: start - 90*day, GivenUp: true}, days: 29},
 		"another state":         {former: membership.Former{ID: "other", Settled: start, GivenUp: true}, days: 31},
-		"an older copy":         {former: membership.Former{Settled: start, Merged: membership.Reach{Epoch: 1}}, days: 31},
+		"an older copy":         {former: membership.Former{Settled: start, Merged: early}, days: 31},
 		"the clocks jumped":     {former: merged, days: 31, gaps: []fsm.Gap{{From: start + day, To: start + 30*day}}},
 		"an unreleased restore": {former: merged, days: 31, restored: true},
 	} {
@@ -66,7 +68,8 @@ func TestFormerStateGoesOnlyAfterItWasSettled(t *testing.T) {
 			clock, _ := v.PutClock(fsm.Clock{Seen: start + tt.days*day, Gaps: tt.gaps})
 			writes := append(membership.Replace(v, record, 0, "", 0).Writes, clock)
 			if tt.restored {
-				writes = append(writes, fsm.Write{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: 1, Body: []byte{0}})
+				writes = append(writes,
+					fsm.Write{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: 1, Body: []byte{0}})
 			}
 			n.FSM.BeginEpoch(2, writes...)
 			_, err := n.RemoveExpired()

@@ -6,7 +6,6 @@
 package rejoin
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,10 +49,14 @@ type Node struct {
 	Read func(ctx context.Context, f *archive.File, shares []kms.SensitiveString, read func(*catalog.View) error) error
 	// Prove returns an error unless the shares open the given seal configuration.
 	Prove func(config []byte, shares []kms.SensitiveString) error
-	// Restart stops the node and starts it again, because the named member has had its state set aside at path.
-	Restart func(member, path string)
+	// Record writes an audit event about the former state at path, which the named member has caused.
+	Record func(event, member, path string)
+	// Restart stops the node and starts it again.
+	Restart func()
 
-	sending atomic.Pointer[outgoing]
+	sending     atomic.Pointer[outgoing]
+	reading     sync.Mutex
+	sealConfigs sync.Map // of the states that were set aside, by node id
 }
 
 // Rejoin carries out the request. Unless the request agrees to everything, it first makes a dry run.
@@ -89,28 +93,15 @@ type run struct {
 	files   map[string]*archive.File // the states that were fetched, by node id
 }
 
-func (r *run) sealConfig() []byte {
-	own, _ := r.FSM.View().Get(fsm.KindSealConfig, catalog.SealConfigID)
-	return own.Body
-}
-
 func (r *run) givesUp(s *state) bool { return slices.Contains(r.request.GiveUp, s.node) }
 
 func (r *run) newAnswer() *ceremony.RejoinSiteAnswer {
-	set, _ := seal.DecodeConfig(r.sealConfig()) // An unsealed node has decoded it before.
+	set, _ := seal.DecodeConfig(sealConfigOf(r.FSM.View())) // An unsealed node has decoded it before.
 	if old := shareSets(slices.DeleteFunc(slices.Clone(r.states), r.givesUp)); len(old) > 0 {
 		set = old[0]
 	}
 	return &ceremony.RejoinSiteAnswer{Site: r.request.Site, Threshold: int(set.Threshold),
 		Merges: []ceremony.MergeSnapshotAnswer{}, Joined: []string{}, Unfinished: []ceremony.Difference{}}
-}
-
-// outcome is what a pass has decided about a state.
-type outcome struct {
-	record membership.Former
-	// stays is true if the state's revocations are not here. Its node then stays out, where status keeps showing it.
-	stays   bool
-	problem string
 }
 
 // pass goes through the whole rejoin. Unless commit is true, it changes nothing.
@@ -133,7 +124,7 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 		if r.givesUp(s) && o.record.GivenUp {
 			a.GivenUp = append(a.GivenUp, s.node)
 		}
-		if s.silent == nil {
+		if s.silent == nil && s.record.Name == "" {
 			joining = append(joining, s)
 		} else if s.awaited && !o.record.GivenUp {
 			leave(a, s.node, "is merged, but "+describe(s.silent))
@@ -182,150 +173,15 @@ func identify(a *ceremony.RejoinSiteAnswer) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// mergeStates merges the furthest state of each epoch, and returns an outcome for every state. It fails unless the key
-// shares have opened one of them or open the cluster.
-func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, commit bool) ([]outcome, error) {
-	merged := mergedBefore(r.FSM.View())
-	tried := map[uint64]outcome{} // by epoch: what became of the furthest state, unless it was merged whole
-	var wrongShares error
-	var all []outcome
-	for _, s := range r.states {
-		o := outcome{record: s.record}
-		settled := membership.Former{ID: s.record.ID, Site: s.record.Site, Settled: r.Cluster.Clock(), Merged: s.reach()}
-		furthest, follows := tried[s.reach().Epoch]
-		switch {
-		case !s.isOpen():
-		case s.offer != nil && (len(s.offer.SealConfig) == 0 ||
-			slices.ContainsFunc(merged, func(m membership.Reach) bool { return m.Covers(s.reach()) })):
-			o.record = settled
-		case r.givesUp(s):
-			o.record = membership.Former{ID: settled.ID, Site: settled.Site, Settled: settled.Settled, GivenUp: true}
-		case s.offer == nil:
-			o = outcome{stays: true, problem: s.whyUnread()}
-		case follows:
-			o = outcome{record: membership.Former{ID: settled.ID, Site: settled.Site}, stays: furthest.stays,
-				problem: "has the same changes as another of these nodes, or fewer"}
-		default:
-			m, err := r.mergeState(ctx, a, s, commit)
-			switch {
-			case kms.CodeOf(err) == kms.CodeShareSuperseded:
-				wrongShares = err
-				o = outcome{stays: true, problem: "needs other key shares: run this again with those that it had"}
-			case err != nil:
-				return nil, err
-			case m.Incomplete || m.Unreadable > 0:
-				o = outcome{record: membership.Former{ID: settled.ID, Site: settled.Site}, problem: fmt.Sprintf(
-					"keeps keys or secrets that are not merged. Name those that you need to 'lockstep operator "+
-						"snapshot merge %s', and run this again; --give-up %s gives up the rest", s.offer.Path, s.node)}
-			default:
-				o.record = settled
-				merged = append(merged, s.reach())
-			}
-			if err == nil {
-				a.Merges = append(a.Merges, *m)
-			}
-			tried[s.reach().Epoch] = o
-		}
-		all = append(all, o)
-	}
-	switch {
-	case len(a.Merges) > 0:
-		return all, nil
-	case wrongShares != nil:
-		return nil, wrongShares
-	}
-	return all, r.proveShares()
-}
-
-// recall lists again what an earlier run has left to the operator, who may never have seen that run's response. It
-// leaves out what a merge would change now, because that was undone on purpose since.
-func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
-	s := r.states[0]
-	superseded := func(m membership.Reach) bool { return m != s.reach() && m.Covers(s.reach()) }
-	if len(a.Merges) > 0 || s.offer == nil || r.givesUp(s) || slices.ContainsFunc(mergedBefore(r.FSM.View()), superseded) ||
-		r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil {
-		return nil
-	}
-	m, err := r.mergeState(ctx, &ceremony.RejoinSiteAnswer{}, s, false)
-	if err == nil {
-		a.Merges = append(a.Merges, ceremony.MergeSnapshotAnswer{Merged: true, ClusterID: m.ClusterID, At: m.At,
-			Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing})
-	}
-	return err
-}
-
-// proveShares checks the shares of a request that has merged nothing. After a rekey, the old ones still finish a rejoin
-// that was interrupted, but give up nothing.
-func (r *run) proveShares() error {
-	opens := func(s *state) bool { return s.offer != nil && r.Prove(s.offer.SealConfig, r.request.KeyShares) == nil }
-	if len(r.request.GiveUp) == 0 && slices.ContainsFunc(r.states, opens) {
-		return nil
-	}
-	return r.Prove(r.sealConfig(), r.request.KeyShares)
-}
-
-// mergedBefore returns how far earlier rejoins have merged, at any site.
-func mergedBefore(v *fsm.View) (all []membership.Reach) {
-	for _, record := range membership.All(v) {
-		for _, f := range record.Former {
-			all = append(all, f.Merged)
-		}
-	}
-	return all
-}
-
-func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *state, commit bool) (
-	m *ceremony.MergeSnapshotAnswer, err error) {
-	// The transfer may take minutes, so a mistyped share is refused before it.
-	if err := r.Prove(s.offer.SealConfig, r.request.KeyShares); kms.CodeOf(err) == kms.CodeShareSuperseded {
-		return nil, kms.Errorf(kms.CodeShareSuperseded, "One of the sites was rekeyed. Give the key shares that were "+
-			"valid at %s when it was left behind. Nothing was changed.", s.node)
-	} else if err != nil {
-		return nil, err
-	}
-	f, err := r.open(ctx, s)
-	if err != nil {
-		return nil, kms.Errorf(kms.CodeUnavailable, "The state of %s could not be read (%v). Run the command again.",
-			s.node, err)
-	}
-	err = r.Read(ctx, f, r.request.KeyShares, func(from *catalog.View) (err error) {
-		for name, there := range membership.All(from.State()) {
-			if here, _, _ := membership.Find(r.FSM.View(), name); here.NodeID == "" && there.NodeID != "" && !there.Removed {
-				leave(a, name, "joined the old site after the sites parted, and is not known here: stop it, and run "+
-					"'lockstep operator snapshot merge DIR --repeat-revocations' on its data directory")
-			}
-		}
-		m, err = r.merge(from, commit)
-		return err
-	})
-	return m, err
-}
-
-// open fetches a state, once for each request.
-func (r *run) open(ctx context.Context, s *state) (*archive.File, error) {
-	if f := r.files[s.offer.ID]; f != nil {
-		return f, nil
-	}
-	data, err := r.fetch(ctx, s.node, s.offer.ID)
-	if err != nil {
-		return nil, err
-	}
-	f, err := archive.Open(bytes.NewReader(data), int64(len(data)))
-	if err != nil {
-		return nil, err
-	}
-	if f.Manifest.Epoch != s.reach().Epoch || f.Manifest.Index != s.reach().Index {
-		return nil, errors.New("it has changed meanwhile")
-	}
-	r.files[s.offer.ID] = f
-	return f, nil
-}
-
 // store records what became of a state. A node that offers a state has stopped serving from it, so revocations need
 // not wait for its lease.
 func (r *run) store(ctx context.Context, s *state, f membership.Former) error {
-	return r.Cluster.AmendRecord(ctx, s.node, eventSettled, func(record *membership.Node) {
-		if record.NoteFormer(f); s.offer != nil {
+	return r.Cluster.AmendRecord(ctx, s.host, eventSettled, func(record *membership.Node) {
+		_, now := findFormer(r.FSM.View(), f.ID)
+		if now == s.record || now.Settled == 0 { // Otherwise a concurrent rejoin has settled it.
+			record.NoteFormer(f)
+		}
+		if s.offer != nil {
 			record.Fence(f.ID)
 		}
 	})

@@ -21,12 +21,12 @@ import (
 
 // state is a former state as the cluster's records and its node describe it.
 type state struct {
-	node   string
-	record membership.Former
-	offer  *offer // nil unless the node has listed it
-	silent error  // why the node has listed nothing, or nil
-	// awaited is true if the cluster still has this state's node id for the name, and has not removed it.
-	awaited bool
+	node    string
+	host    string // the node whose record has the entry; see membership.Former.Name
+	record  membership.Former
+	offer   *offer // nil unless the node has listed it
+	silent  error  // why the node has listed nothing, or nil
+	awaited bool   // the node is meant to be a member
 }
 
 // isOpen reports whether a rejoin has to merge the state. A node that still runs with it is read even after it was
@@ -39,13 +39,15 @@ func (s *state) isRunning() bool { return s.offer != nil && s.offer.Running }
 func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
 	v := n.FSM.View()
 	if err := level.Allow(v, level.Rejoins); err != nil {
-		return nil, err
+		return nil, kms.Errorf(kms.CodeOf(err), "%s %s", kms.AsError(err).Message, stepsByHand)
 	}
+	// A node without a site could not be named otherwise.
+	belongs := func(f membership.Former) bool { return f.Site == site || f.Site == "" }
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	var all []*state
 	for _, record := range membership.All(v) {
-		if slices.ContainsFunc(record.FormerStates(v), func(f membership.Former) bool { return f.Site == site }) {
+		if slices.ContainsFunc(record.FormerStates(v), belongs) {
 			asking.Go(func() {
 				found := n.ask(ctx, v, record, site)
 				mu.Lock()
@@ -83,18 +85,22 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	}
 	offers, err := call(ctx, n, record.Name, methodList, q, n.serveList)
 	for _, f := range formers {
-		all = append(all, &state{node: record.Name, record: f, silent: err,
-			awaited: f.ID == record.NodeID && (!record.Removed || record.Allowed)})
+		all = append(all, &state{node: cmp.Or(f.Name, record.Name), host: record.Name, record: f, silent: err,
+			awaited: f.Name == "" && (!record.Removed || record.Allowed)})
 	}
 	for _, o := range offers {
 		if i := slices.IndexFunc(all, func(s *state) bool { return s.record.ID == o.ID }); i >= 0 {
 			all[i].offer = &o
 		} else {
-			all = append(all, &state{node: record.Name, record: membership.Former{ID: o.ID, Site: site}, offer: &o})
+			all = append(all, &state{node: record.Name, host: record.Name,
+				record: membership.Former{ID: o.ID, Site: site}, offer: &o})
 		}
 	}
 	return all
 }
+
+const stepsByHand = "Without it, stop each node that was left behind, move its data directory aside, " +
+	"give that to 'lockstep operator snapshot merge', and start the node empty."
 
 func errNothingBehind(v *fsm.View, site string) error {
 	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
@@ -102,15 +108,19 @@ func errNothingBehind(v *fsm.View, site string) error {
 			site, strings.Join(sites, " or "))
 	}
 	return kms.Errorf(kms.CodeConflict, "This node knows of no failover that left site %s behind. If there was one, "+
-		"ask the site that took over. A site that was only cut off catches up by itself.", site)
+		"ask the site that took over. A site that was only cut off catches up by itself. After a restore into empty "+
+		"nodes there is no rejoin. %s", site, stepsByHand)
 }
 
 // whyUnread says why a state was not read, and what the operator can do.
 func (s *state) whyUnread() string {
 	byHand := fmt.Sprintf("merge its old data directory with 'lockstep operator snapshot merge DIR "+
 		"--repeat-revocations'. Only if that is lost for good, add --give-up %s", s.node)
+	if s.record.Name != "" {
+		return "joined the old site after the sites parted, and is not known here: stop it, and " + byHand
+	}
 	if s.silent == nil {
-		return "does not have the state that was left behind: " + byHand
+		return "has no readable state from before it was left behind: " + byHand
 	}
 	return describe(s.silent) + ". Then run this again, or " + byHand
 }

@@ -99,8 +99,8 @@ type Cluster interface {
 	Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error)
 }
 
-// Merge merges a state that was left behind into the cluster's. Unless commit is true, it only lists the changes.
-type Merge func(from *catalog.View, commit bool) (*ceremony.MergeSnapshotAnswer, error)
+// Merge merges a state that was left behind into the cluster's. Of the request, only the options count.
+type Merge func(from *catalog.View, q *ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error)
 
 // Trail is this node's part of the audit trail.
 type Trail interface {

@@ -11,9 +11,9 @@ import (
 
 func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
 	answer, index, err := r.Cluster.Rejoin(ctx, q,
-		func(from *catalog.View, commit bool) (*ceremony.MergeSnapshotAnswer, error) {
-			m := &merger{request: r, backup: from, rejoining: true}
-			return m.run(ctx, &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit})
+		func(from *catalog.View, how *ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error) {
+			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations}
+			return m.run(ctx, how)
 		})
 	if err != nil {
 		return nil, 0, err

@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -11,13 +12,40 @@ import (
 // Former records the fate of the state of a node that was left behind. It outlasts that node's replacement and removal,
 // because the state may have the only copy of an acknowledged key.
 //
-//	{1: node id, 2: site, 3: settled, 4: given up, 5: {1: epoch, 2: term, 3: index}}
+//	{1: node id, 2: site, 3: settled, 4: given up, 5: {1: epoch, 2: term, 3: index}, 6: restore, 7: name}
 type Former struct {
 	ID      string `cbor:"1,keyasint"`
 	Site    string `cbor:"2,keyasint"`
 	Settled int64  `cbor:"3,keyasint,omitempty"` // when it was merged or given up, in Unix ms; 0 if neither
 	GivenUp bool   `cbor:"4,keyasint,omitempty"`
-	Merged  Reach  `cbor:"5,keyasint"` // what was merged; the term is 0 after a merge by hand
+	Merged  Reach  `cbor:"5,keyasint"`           // what was merged; the term is 0 after a merge by hand
+	Restore uint64 `cbor:"6,keyasint,omitempty"` // the epoch of the cluster's last restore before the merge
+	// Name is set if the state is that of another node, which joined the old site and has no record here.
+	Name string `cbor:"7,keyasint,omitempty"`
+}
+
+// KeepFormer is how long a node keeps a former state after it was settled. It equals the default waiting period for
+// deleting a key.
+const KeepFormer = 30 * 24 * time.Hour
+
+// Unsettled returns the entry as it is before anything was merged or given up.
+func (f Former) Unsettled() Former { return Former{ID: f.ID, Site: f.Site, Name: f.Name} }
+
+// MergedInto returns the entry after the given part of its state was merged into v.
+func (f Former) MergedInto(v *fsm.View, r Reach) Former {
+	last, _ := v.Restored()
+	f = f.Unsettled()
+	f.Merged = r
+	f.Restore = last.Epoch
+	return f
+}
+
+// mayBeUndone reports whether a restore came after the merge, while the node still kept the state. Records of nodes
+// outlast a restore, but what was merged may not.
+func (f Former) mayBeUndone(v *fsm.View) bool {
+	last, _ := v.Restored()
+	end := v.Clock().End(f.Settled, f.Settled+KeepFormer.Milliseconds())
+	return !f.GivenUp && last.Epoch != f.Restore && (f.Settled == 0 || v.RestoredAt() < end)
 }
 
 // Reach says how far a state goes.
@@ -40,6 +68,11 @@ func (r Reach) Covers(s Reach) bool { return r.Epoch == s.Epoch && r.Compare(s) 
 // no stored entry, so failovers and recoveries write nothing for it, and those of level 3 count too.
 func (n Node) FormerStates(v *fsm.View) []Former {
 	all := slices.Clone(n.Former)
+	for i, f := range all {
+		if f.mayBeUndone(v) {
+			all[i] = f.Unsettled()
+		}
+	}
 	noted := slices.ContainsFunc(all, func(f Former) bool { return f.ID == n.NodeID })
 	if n.LeftBehind && !noted && level.Taken(v, level.Rejoins) {
 		all = append(all, Former{ID: n.NodeID, Site: n.Site})
@@ -67,8 +100,8 @@ func Unmerged(v *fsm.View, records map[string]Node) map[string][]string {
 	names := map[string][]string{}
 	for _, n := range records {
 		for _, f := range n.FormerStates(v) {
-			if f.Settled == 0 && !slices.Contains(names[f.Site], n.Name) {
-				names[f.Site] = append(names[f.Site], n.Name)
+			if name := cmp.Or(f.Name, n.Name); f.Settled == 0 && !slices.Contains(names[f.Site], name) {
+				names[f.Site] = append(names[f.Site], name)
 				slices.Sort(names[f.Site])
 			}
 		}

@@ -1,0 +1,186 @@
+package rejoin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// outcome is what a pass has decided about a state.
+type outcome struct {
+	record membership.Former
+	// stays is true if the state's revocations are not here. Its node then stays out, where status keeps showing it.
+	stays   bool
+	problem string // why the state is not settled, or ""
+}
+
+// mergeStates merges the furthest state of each epoch, and returns an outcome for every state. Whatever can be read is
+// merged, so only the rest is ever given up.
+func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, commit bool) ([]outcome, error) {
+	if err := r.proveShares(); err != nil {
+		return nil, err
+	}
+	v := r.FSM.View()
+	var all []outcome
+	for i := 0; i < len(r.states); i++ { // A merge may find further states.
+		s := r.states[i]
+		o := outcome{record: s.record.MergedInto(v, s.reach())}
+		furthest := slices.IndexFunc(r.states, func(t *state) bool { return t.isOpen() && t.reach().Covers(s.reach()) })
+		switch {
+		case !s.isOpen():
+			all = append(all, outcome{record: s.record})
+			continue
+		case s.offer == nil:
+			o = outcome{stays: true, problem: s.whyUnread()}
+		case len(s.offer.SealConfig) == 0 || slices.ContainsFunc(covering(v, s), isMergedWhole):
+		case furthest < i && isMergedWhole(all[furthest].record):
+		case r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil:
+			o = outcome{stays: true, problem: "needs the key shares that it had, because one site was rekeyed: " +
+				"run this again with those"}
+		case furthest < i:
+			o.problem = "has no more than " + r.states[furthest].node + ", and is merged or given up in the same way"
+		default:
+			var err error
+			if o.problem, err = r.mergeState(ctx, a, s, commit); err != nil {
+				return nil, err
+			}
+		}
+		if o.problem != "" && r.givesUp(s) {
+			o = outcome{record: s.record.MergedInto(v, o.record.Merged)}
+			o.record.GivenUp = true
+		}
+		if o.problem == "" {
+			o.record.Settled = r.Cluster.Clock()
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+func isMergedWhole(f membership.Former) bool { return f.Settled != 0 && !f.GivenUp }
+
+// covering returns the entries, of any site, for which an earlier rejoin has merged at least as much as s has.
+func covering(v *fsm.View, s *state) (all []membership.Former) {
+	for _, record := range membership.All(v) {
+		all = append(all, record.FormerStates(v)...)
+	}
+	return slices.DeleteFunc(all, func(f membership.Former) bool { return !f.Merged.Covers(s.reach()) })
+}
+
+// proveShares returns an error unless the shares open the cluster or one of the former states.
+func (r *run) proveShares() error {
+	err := r.Prove(sealConfigOf(r.FSM.View()), r.request.KeyShares)
+	for _, s := range r.states {
+		if kms.CodeOf(err) == kms.CodeShareSuperseded && s.offer != nil && len(s.offer.SealConfig) > 0 {
+			err = r.Prove(s.offer.SealConfig, r.request.KeyShares)
+		}
+	}
+	return err
+}
+
+// mergeState merges a state, and says what remains of it. Revocations are repeated only the first time, because the
+// operator may have undone them since.
+func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *state, commit bool) (
+	problem string, err error) {
+	v := r.FSM.View()
+	q := &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit, RepeatRevocations: len(covering(v, s)) == 0}
+	err = r.read(ctx, s, func(from *catalog.View) error {
+		m, err := r.merge(from, q)
+		if err != nil {
+			return err
+		}
+		a.Merges = append(a.Merges, *m)
+		if m.Incomplete || m.Unreadable > 0 {
+			problem = fmt.Sprintf("keeps keys or secrets that are not merged. Once it has joined, name those that "+
+				"you need to 'lockstep operator snapshot merge %s', and run this again; --give-up %s gives up the rest",
+				s.offer.Path, s.node)
+		} else if from.State().Held() && from.RestoreEpoch() != v.RestoreEpoch() {
+			problem = fmt.Sprintf("was restored from a backup. Once its site is unsealed, merge the state from before "+
+				"that, which 'lockstep operator destruction status' lists. Then add --give-up %s", s.node)
+		}
+		return r.noteStrangers(ctx, s, from.State(), commit)
+	})
+	return problem, err
+}
+
+// noteStrangers adds the nodes that only the old site knows. One of them may have its furthest log.
+func (r *run) noteStrangers(ctx context.Context, s *state, old *fsm.View, commit bool) error {
+	v := r.FSM.View()
+	for name, there := range membership.All(old) {
+		here, _, _ := membership.Find(v, name)
+		if host, _ := findFormer(v, there.NodeID); host != "" || here.NodeID != "" || there.NodeID == "" ||
+			there.Removed || !transport.ValidName(name) {
+			continue
+		}
+		f := membership.Former{ID: there.NodeID, Site: s.record.Site, Name: name}
+		stranger := &state{node: name, host: s.host, record: f}
+		if !slices.ContainsFunc(r.states, func(t *state) bool { return t.record.ID == f.ID }) {
+			r.states = append(r.states, stranger)
+		}
+		if commit {
+			if err := r.store(ctx, stranger, f); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// recall lists again what an earlier run has left to the operator, who may never have seen that run's response. It
+// leaves out what a merge would change now, because that was undone on purpose since.
+func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
+	s := r.states[0]
+	if len(a.Merges) > 0 || s.offer == nil || r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil {
+		return nil
+	}
+	if slices.ContainsFunc(covering(r.FSM.View(), s), func(f membership.Former) bool { return f.Merged != s.reach() }) {
+		return nil
+	}
+	return r.read(ctx, s, func(from *catalog.View) error {
+		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true, RepeatRevocations: true})
+		if err == nil {
+			a.Merges = append(a.Merges, ceremony.MergeSnapshotAnswer{Merged: true, ClusterID: m.ClusterID, At: m.At,
+				Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing})
+		}
+		return err
+	})
+}
+
+func (r *run) read(ctx context.Context, s *state, use func(*catalog.View) error) error {
+	f, err := r.open(ctx, s)
+	if err != nil {
+		return kms.Errorf(kms.CodeUnavailable, "The state of %s could not be read (%v). Run the command again.",
+			s.node, err)
+	}
+	return r.Read(ctx, f, r.request.KeyShares, use)
+}
+
+// open fetches a state, once for each request.
+func (r *run) open(ctx context.Context, s *state) (*archive.File, error) {
+	if f := r.files[s.offer.ID]; f != nil {
+		return f, nil
+	}
+	data, err := r.fetch(ctx, s.node, s.offer.ID)
+	if err != nil {
+		return nil, err
+	}
+	f, err := archive.Open(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return nil, err
+	}
+	if f.Manifest.Epoch != s.reach().Epoch || f.Manifest.Index != s.reach().Index {
+		return nil, errors.New("it has changed meanwhile")
+	}
+	r.files[s.offer.ID] = f
+	return f, nil
+}
