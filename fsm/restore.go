@@ -133,6 +133,7 @@ func (s *state) beginEpoch(epoch uint64) {
 		}
 	}
 	s.markLogStart()
+	s.countEpoch(0)
 	s.holdAfterRecovery()
 }
 
@@ -303,6 +304,7 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 		return nil, fmt.Errorf("the staged state has level %d, and the cluster has not taken it", n.level)
 	}
 	floor := max(s.highestRevision(), n.highestRevision(), w.Epoch)
+	epochs, _ := n.epochCount()
 	known := max(n.level, KindRestore.level())
 	n.epoch, n.index, n.logTime, n.level = w.Epoch, s.index, max(s.logTime, n.logTime), 0
 	for kind := Kind(1); kind.valid(); kind++ {
@@ -321,6 +323,7 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	}
 	n.floors[0] = 0 // A snapshot has a floor for this number, although no kind has it.
 	n.scopes.Snapshot().All(func(id ScopeID, _ scope) bool { n.updateScope(id, 0); return true })
+	n.countEpoch(epochs)
 	if !s.hasKeys() {
 		n.markLogStart()
 	}

@@ -38,6 +38,20 @@ func member(name ID, body string, revision uint64) Write {
 	return Write{Kind: KindNode, ID: name, Revision: revision, Body: []byte(body)}
 }
 
+func TestEpochsAreCounted(t *testing.T) {
+	for level, want := range map[uint32]uint64{EpochCountLevel - 1: 0, EpochCountLevel: 2} {
+		recovered := newNode(t)
+		recovered.commit(Applied, txn(1, levelWrite(level, 1)))
+		recovered.BeginEpoch(NextEpoch(recovered.now, 1, FirstEpoch))
+		n := newNode(t)
+		n.commit(Applied, txn(1, levelWrite(level, 1)))
+		n.commit(Applied, n.switchTxn(n.stage(StageID{1}, persist(t, recovered.FSM))))
+		if count, _ := n.View().EpochCount(); count != want {
+			t.Errorf("at level %d, a recovery and a restore into new nodes count as %d", level, count)
+		}
+	}
+}
+
 func TestRestoreThroughTheLog(t *testing.T) {
 	old := newNode(t)
 	old.commit(Applied, txn(1, levelWrite(NewestLevel, 1), key("kept", 5, scopeID(1)),
@@ -77,7 +91,7 @@ func TestRestoreThroughTheLog(t *testing.T) {
 	if r, _ := v.Get(KindKey, "changed later"); r.Revision != 6 || string(r.Body) != "sealed changed later" {
 		t.Errorf("%+v", r)
 	}
-	if r, _ := v.Get(KindNode, "a"); string(r.Body) != "new" || v.Count(KindNode) != 2 {
+	if r, _ := v.Get(KindNode, "a"); string(r.Body) != "new" || v.Count(KindNode) != 3 {
 		t.Errorf("nodes are restored: %q", r.Body)
 	}
 	if v.Count(KindStaged) != 0 || v.Count(KindAuditAnchor) != 1 || v.Level() != NewestLevel {

@@ -1,6 +1,9 @@
 package kms
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // AllMaterials returns a new slice of all the key's materials: its versions, the materials that were merged in from a
 // backup, and any imported material that awaits the next rotation.
@@ -30,4 +33,15 @@ func (k *Key) DecryptingMaterial(version uint32) (Material, bool) {
 		}
 	}
 	return Material{}, false
+}
+
+// ListedVersions returns the versions that Vault's clients see, in ascending order. Those clients take the highest for
+// the one to use, so the list ends with the current version. It has the merged versions that fill a gap.
+func (k *Key) ListedVersions() []Material {
+	current := k.Current().Version
+	all := slices.DeleteFunc(slices.Concat(k.Materials, k.Merged), func(m Material) bool {
+		return m.Version > current || m.Version < k.Materials[0].Version
+	})
+	slices.SortStableFunc(all, func(a, b Material) int { return cmp.Compare(a.Version, b.Version) })
+	return slices.CompactFunc(all, func(a, b Material) bool { return a.Version == b.Version })
 }

@@ -21,16 +21,63 @@ type Secret struct {
 	MaxVersions int               `cbor:"6,keyasint,omitempty"`
 	CASRequired bool              `cbor:"7,keyasint,omitempty"`
 	Metadata    map[string]string `cbor:"8,keyasint,omitempty"`
+
+	// Gaps holds the numbers that were skipped, in ascending order. Any other number that Versions omits was destroyed.
+	Gaps []Gap `cbor:"9,keyasint,omitempty"`
+	// NameFreed is the time at which an earlier secret of this name was destroyed, or 0 if none is known.
+	NameFreed int64 `cbor:"10,keyasint,omitempty"`
+	// Ended is the time at which a merged history destroyed the whole secret. No merge adds an older value unasked.
+	Ended int64 `cbor:"11,keyasint,omitempty"`
 }
+
+// Gap is a range of version numbers that a secret has never had.
+type Gap struct {
+	First int `cbor:"1,keyasint"`
+	Last  int `cbor:"2,keyasint"`
+}
+
+// MaxGaps is the number of gaps that a secret remembers.
+const MaxGaps = 64
+
+// Skip notes the gap, if any, between the secret's newest version and the number of its next.
+func (s *Secret) Skip(next int) {
+	if first := s.Current().Version + 1; first < next {
+		s.Gaps = append(s.Gaps, Gap{first, next - 1})
+		s.Gaps = s.Gaps[max(0, len(s.Gaps)-MaxGaps):]
+	}
+}
+
+// Had reports whether the secret has, or once had, a version with the number n.
+func (s *Secret) Had(n int) bool {
+	return n > 0 && n <= s.Current().Version &&
+		!slices.ContainsFunc(s.Gaps, func(g Gap) bool { return g.First <= n && n <= g.Last })
+}
+
+// Destroyer says what destroyed a version of a secret. It is 0 if that is unknown.
+type Destroyer uint8
+
+// A version is destroyed by a request that names it, which is a revocation, or by a write under max_versions.
+const (
+	ByRequest Destroyer = iota + 1
+	ByLimit
+)
 
 // SecretVersion describes one value of a secret.
 type SecretVersion struct {
-	Version   int    `cbor:"1,keyasint"` // 1, 2, 3, ...
+	Version   int    `cbor:"1,keyasint"` // 1, 2, 3, ..., apart from Secret.Gaps
 	KeyID     string `cbor:"2,keyasint"` // the encrypting key, which is in the secret's scope
 	Created   int64  `cbor:"3,keyasint"`
 	Deleted   int64  `cbor:"4,keyasint,omitempty"` // time of the soft delete; 0 if not deleted
 	Destroyed bool   `cbor:"5,keyasint,omitempty"` // the value's record has been removed
 	Imported  bool   `cbor:"6,keyasint,omitempty"` // the version and its times come from another system
+
+	// Epoch names the history that wrote the value. It is 0 before a cluster's first restore, recovery or failover.
+	Epoch uint64 `cbor:"7,keyasint,omitempty"`
+	// MergedFrom is set if a merge added the version to a secret that had others. It is the value's original number.
+	MergedFrom  int       `cbor:"8,keyasint,omitempty"`
+	DestroyedBy Destroyer `cbor:"9,keyasint,omitempty"`
+	// Undeleted is the value that Deleted had when it was last undone, so that no merge repeats that deletion.
+	Undeleted int64 `cbor:"10,keyasint,omitempty"`
 }
 
 // SecretValue is the record that holds the encrypted value of one version of a secret. The encryption context ties the

@@ -44,7 +44,7 @@ type Scope struct {
 // Material describes one version of a key's material. The material itself is stored in a separate record, which the
 // related keys of a multi-Region key share.
 type Material struct {
-	// 1, 2, 3, ... in order of creation; written in the ciphertext header
+	// ascending in order of creation, with a gap after a lost history; written in the ciphertext header
 	Version uint32 `cbor:"1,keyasint"`
 	ID      string `cbor:"2,keyasint"` // 64 hex digits, the AWS KeyMaterialId
 	// Unix milliseconds; for imported material, the time of the latest import
@@ -58,6 +58,8 @@ type Material struct {
 	Vault       *VaultForm `cbor:"9,keyasint,omitempty"` // nil unless the material was migrated from Vault
 	// WaitingSince is the time at which the version was stored, for as long as it waits for other sites; see Waits.
 	WaitingSince int64 `cbor:"10,keyasint,omitempty"`
+	// Epoch is like SecretVersion.Epoch. The next rotation clears it.
+	Epoch uint64 `cbor:"11,keyasint,omitempty"`
 }
 
 // RotationType is the kind of rotation, automatic or on demand, that made a version of key material current.
@@ -183,7 +185,7 @@ func (k *Key) MaterialVersion(version uint32) (Material, bool) {
 	return Material{}, false
 }
 
-// NextVersion returns the version number for the key's next material.
+// NextVersion returns the lowest version number that the key's next material can have.
 func (k *Key) NextVersion() uint32 {
 	next := k.Newest().Version + 1
 	if k.Announced != nil {

@@ -37,6 +37,7 @@ var Table = []*Feature{
 	TransitKeys,
 	Sites,
 	KeyStores,
+	VersionGaps,
 	MountContents,
 	Rejoins,
 	BoundedStorage,
@@ -155,6 +156,14 @@ var Mounts = &Feature{Name: "Mounts", Level: 3, Records: []fsm.Kind{fsm.KindMoun
 // MountContents are the scopes by which a change of a mount notices a concurrent new key or secret in it.
 var MountContents = &Feature{Name: "Guards on the contents of mounts", Level: 4,
 	Schemas: []string{"kms.Secret in the scopes of its folders", "kms.Alias in the scope of its mount"}}
+
+// VersionGaps covers the numbers that versions skip in a new epoch, and what a merge must know of a secret's past.
+// Release 3 would take the skipped numbers for versions, and destroy real ones under max_versions.
+var VersionGaps = &Feature{Name: "Version numbers that are never used twice", Level: fsm.EpochCountLevel,
+	Schemas: []string{"fsm count of epochs"},
+	Fields: []string{"kms.Material.Epoch", "kms.Secret.Gaps", "kms.Gap.First", "kms.Gap.Last", "kms.Secret.NameFreed",
+		"kms.SecretVersion.Epoch", "kms.SecretVersion.MergedFrom", "kms.SecretVersion.DestroyedBy",
+		"kms.SecretVersion.Undeleted", "kms.Secret.Ended"}}
 
 // ImportedSecrets marks the versions of a secret that were copied from another system.
 var ImportedSecrets = &Feature{Name: "Imported secrets", Level: 3, Fields: []string{"kms.SecretVersion.Imported"}}

@@ -101,7 +101,7 @@ func (f *folder) newCall(rng *rand.Rand, action check.FolderAction) check.Folder
 	case check.PutSecret:
 		c.Next = pick(rng, 0, f.newest+1)
 	case check.DestroyVersion:
-		c.Version = 1 + rng.IntN(f.newest+1)
+		c.Version = f.newest + 1 - rng.IntN(min(f.newest+1, 12)) // Numbers far below may lie in a gap.
 	case check.TuneSecret: // Its limit is mostly below the mount's, so that a wrong mount destroys versions.
 		c.Settings = check.Settings{MaxVersions: pick(rng, 0, 1, 1, 1, 2), CASRequired: rng.IntN(8) == 0}
 	case check.TuneOuter, check.TuneInner, check.MountInner:

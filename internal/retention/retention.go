@@ -20,15 +20,40 @@ func Of(own int, m *kms.Mount) Limit {
 	return Limit(keep)
 }
 
-// Doomed returns the versions of a secret that its next write destroys, oldest first.
+// Doomed returns the versions of a secret that its next write destroys, oldest first. It counts versions, because
+// their numbers can have gaps. Merged versions do not count, so that they displace none of the secret's own unless its
+// list is full. They end with the version after them.
 func (l Limit) Doomed(s *kms.Secret) (versions []int) {
-	next := s.Current().Version + 1
-	for _, v := range s.Versions {
-		if l > 0 && v.Version <= next-int(l) && !v.Destroyed {
+	if l == 0 {
+		return nil
+	}
+	end := len(s.Versions)
+	for room := l - 1; end > 0; end-- {
+		if s.Versions[end-1].MergedFrom != 0 {
+			continue
+		}
+		if room == 0 {
+			break
+		}
+		room--
+	}
+	for _, v := range s.Versions[:max(end, len(s.Versions)+1-MaxVersions)] {
+		if !v.Destroyed {
 			versions = append(versions, v.Version)
 		}
 	}
 	return versions
+}
+
+// Outlived reports whether so many versions have followed version n of a secret that the limit no longer keeps it.
+func (l Limit) Outlived(s *kms.Secret, n int) bool {
+	later := s.Current().Version - n
+	for _, g := range s.Gaps {
+		if g.First > n {
+			later -= g.Last - g.First + 1
+		}
+	}
+	return l > 0 && later >= int(l)
 }
 
 // DestroysMore reports whether writes under l can destroy a version that the other limit keeps.

@@ -30,9 +30,14 @@ func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*ma
 			plaintext, err = open(opened)
 		}
 	}
+	var expired *kms.Material
 	for i := 0; i < len(k.Merged) && needsOtherMaterial(err); i++ {
 		m := k.Merged[i]
-		if m.Version != version || m.Missing || m.Expires > 0 && now() >= m.Expires {
+		if m.Version != version {
+			continue
+		}
+		if m.Missing || m.Expires > 0 && now() >= m.Expires {
+			expired = &k.Merged[i]
 			continue
 		}
 		if opened, err = v.mergedMaterial(k, m); err != nil {
@@ -42,7 +47,34 @@ func (v *View) DecryptAt(now func() int64, k *Key, version uint32, open func(*ma
 			return plaintext, m, nil
 		}
 	}
+	switch {
+	case expired != nil && (err == ErrNotFound || kms.CodeOf(err) == kms.CodeInvalidCiphertext):
+		err = kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext names version %d of %s, whose merged material %s "+
+			"has expired or was deleted. Import it again with 'lockstep key import'.", version, k.ARN, expired.ID)
+	case err == ErrNotFound && k.ImportsRotations() && int(version) >= k.MinDecryption:
+		return v.decryptSkipped(k, version, open)
+	}
 	return plaintext, own, err
+}
+
+// decryptSkipped tries the later versions of an imported key on a ciphertext whose version number the key has skipped.
+// The owner may have imported the material of a lost history again, which gave it a new number.
+func (v *View) decryptSkipped(k *Key, version uint32, open func(*material.Key) ([]byte, error)) (
+	[]byte, kms.Material, error) {
+	for _, m := range k.AllMaterials() {
+		if m.Version <= version {
+			continue
+		}
+		opened, err := v.Material(k, m.Version)
+		var plaintext []byte
+		if err == nil {
+			plaintext, err = open(opened)
+		}
+		if !needsOtherMaterial(err) {
+			return plaintext, m, err
+		}
+	}
+	return nil, kms.Material{}, ErrNotFound
 }
 
 // needsOtherMaterial reports whether err means that the material did not make the ciphertext, signature or MAC.

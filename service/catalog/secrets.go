@@ -117,3 +117,12 @@ func (v *View) SecretsFit(account string, limit, largestWrite int64) bool {
 	_, stored := v.state.Scope(values)
 	return left >= 0 && v.HasFewer(values, stored+1+uint64(left/largestWrite))
 }
+
+// DeletedAt returns the time, in ms, of a record's tombstone, or 0 if it has none.
+func (v *View) DeletedAt(ref fsm.Ref) int64 {
+	if v.Has(ref) {
+		return 0
+	}
+	tombstone, _ := v.state.GetAny(ref.Kind, ref.ID)
+	return tombstone.Stamp
+}

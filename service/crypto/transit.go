@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -282,8 +283,8 @@ func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, act
 	if err := checkTransitContext(k, q); err != nil {
 		return nil, err
 	}
-	_, known := k.DecryptingMaterial(uint32(q.Ciphertext.Version))
-	if q.Ciphertext.Version > int(k.Newest().Version) && (!known || len(k.Merged) == 0) {
+	merged := func(m kms.Material) bool { return int(m.Version) == q.Ciphertext.Version }
+	if q.Ciphertext.Version > int(k.Newest().Version) && !slices.ContainsFunc(k.Merged, merged) {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid ciphertext: version is too new")
 	}
 	if k.Spec != kms.SymmetricDefault {

@@ -44,15 +44,13 @@ func transitPublicKeys(r *gate.Request, q *TransitPublicKeysRequest) (any, error
 	if wanted == LatestVersion {
 		wanted = int(k.Current().Version)
 	}
+	publicKey := func(m *material.Key) ([]byte, error) { return withSigner(m, context, (*material.Key).PublicKey) }
 	answer := &TransitPublicKeys{KeyARN: k.ARN, Spec: k.Spec, Versions: map[uint32][]byte{}}
-	for _, entry := range k.Materials {
+	for _, entry := range k.ListedVersions() {
 		if n := int(entry.Version); n < k.MinDecryption || entry.Waits() || wanted != 0 && n != wanted {
 			continue
 		}
-		m, err := r.View.Material(k, entry.Version)
-		if err == nil {
-			answer.Versions[entry.Version], err = withSigner(m, context, (*material.Key).PublicKey)
-		}
+		answer.Versions[entry.Version], _, err = r.View.Decrypt(k, entry.Version, publicKey)
 		if err != nil {
 			return nil, err
 		}

@@ -203,16 +203,21 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 		return nil, err
 	}
 	m := kms.Material{ID: id, Created: r.LogNow(), Expires: expires, Description: q.KeyMaterialDescription}
-	if q.KeyMaterialID != "" && q.KeyMaterialID != m.ID {
+	changed := k.Key
+	merged := reimportMerged(r, &changed, m)
+	if q.KeyMaterialID != "" && q.KeyMaterialID != m.ID && !containsMaterial(merged, q.KeyMaterialID) {
 		return nil, errIncorrectMaterial()
 	}
-	changed := k.Key
 	changed.Materials = slices.Clone(k.Materials)
 	added := false
-	if q.Vault != nil {
+	switch {
+	case q.Vault != nil:
 		err = importVaultVersion(r, k, &changed, &m, record, q.Vault)
-	} else {
-		added, err = addImportedMaterial(k, &changed, &m, q.ImportType)
+	case len(merged) > 0 && q.ImportType != kms.ImportNewMaterial && !containsMaterial(k.AllMaterials(), m.ID):
+		m = merged[0]
+		merged = merged[1:]
+	default:
+		added, err = addImportedMaterial(r, k, &changed, &m, q.ImportType)
 	}
 	if err != nil {
 		return nil, err
@@ -227,8 +232,13 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 			return nil, err
 		}
 	}
-	record.Version = m.Version
-	return c, c.Put(r, r.View.IDs().Material(m.ID), record)
+	for _, one := range slices.Insert(merged, 0, m) {
+		record.Version = one.Version
+		if err := c.Put(r, r.View.IDs().Material(one.ID), record); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
 }
 
 // importedID returns the ID of imported material. The same material in the same key always gets the same ID, regardless
@@ -274,8 +284,8 @@ func errIncorrectMaterial() error {
 // addImportedMaterial adds imported material m to a copy of k (the parameter changed), and sets m's version. The result
 // added is true if the material is new to the key, and false if it is imported again. For a multi-Region key, the
 // caller must also add new material to the key's counterparts in the other regions.
-func addImportedMaterial(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool,
-	err error) {
+func addImportedMaterial(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (
+	added bool, err error) {
 	if how == "" {
 		how = kms.ImportExistingMaterial
 		if len(k.Materials) == 0 {
@@ -306,7 +316,9 @@ func addImportedMaterial(k *catalog.Key, changed *kms.Key, m *kms.Material, how 
 		return false, kms.Errorf(kms.CodeInvalidState, "New key material (id: %s) cannot be imported into KMS key %s, "+
 			"because another key material (id: %s) is pending rotation.", m.ID, k.ARN, k.Announced.ID)
 	}
-	m.Version = k.NextVersion()
+	if err := assignVersion(r, k, m); err != nil {
+		return false, err
+	}
 	addNewMaterial(changed, *m)
 	return true, nil
 }
@@ -420,11 +432,13 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	}
 	changed.Materials = slices.Clone(k.Materials)
 	var version uint32
+	var copies []kms.Material
 	forgets := announced && !k.Replica()
 	switch {
 	case at >= 0:
 		markNotImported(&changed.Materials[at])
 		version = changed.Materials[at].Version
+		copies = changeMerged(r, changed, id, markNotImported)
 	case merged >= 0:
 		changed.Merged = slices.Clone(k.Merged)
 		markNotImported(&changed.Merged[merged])
@@ -452,10 +466,12 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 			return err
 		}
 	}
-	if kept {
-		return nil
+	if !kept {
+		if err := deleteMaterial(r, c, k.Raw, version, id); err != nil {
+			return err
+		}
 	}
-	return deleteMaterial(r, c, k.Raw, version, id)
+	return deleteUnheld(r, c, k, related, copies)
 }
 
 // deleteMaterial deletes a material record if it exists. The tombstone contains no key material.

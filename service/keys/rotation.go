@@ -159,15 +159,17 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 		return err
 	}
 	now := r.LogNow()
-	m := kms.Material{Version: k.NextVersion(), ID: newMaterialID(), Created: now}
+	m := kms.Material{ID: newMaterialID(), Created: now}
 	if k.ImportsRotations() {
 		if k.Announced == nil || !isMaterialUsable(k.Announced, now) {
 			return kms.Errorf(kms.CodeInvalidState, "No available key material pending rotation for the key: %s.", k.ARN)
 		}
 		m = *k.Announced
+	} else if err := assignVersion(r, k, &m); err != nil {
+		return err
 	}
 	m.Rotated, m.Rotation, m.WaitingSince = now, how, StartWaiting(r)
-	changed.Materials = append(slices.Clone(k.Materials), m)
+	changed.Materials = withVersion(k.Materials, m)
 	changed.Announced = nil
 	if err := writeKey(r, c, changed); err != nil {
 		return err
@@ -181,7 +183,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 			}
 			their.Created, their.Expires, their.Description = other.Announced.Created, other.Announced.Expires, other.Announced.Description
 		}
-		theirs.Materials = append(slices.Clone(other.Materials), their)
+		theirs.Materials = withVersion(other.Materials, their)
 		theirs.Announced = nil
 		if err := writeKey(r, c, &theirs); err != nil {
 			return err
@@ -195,6 +197,24 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 		return err
 	}
 	return writeMaterial(r, c, changed, m, kms.Sensitive(plain))
+}
+
+// assignVersion gives the new material m of k its version number.
+func assignVersion(r *gate.Request, k *catalog.Key, m *kms.Material) (err error) {
+	numbering := r.View.Numbering()
+	m.Epoch = numbering.Epoch
+	m.Version, err = numbering.NextOfKey(&k.Key, r.LogNow())
+	return err
+}
+
+// withVersion returns a copy of a key's versions that ends with m. The others lose their epochs, which would take the
+// room of further versions.
+func withVersion(versions []kms.Material, m kms.Material) []kms.Material {
+	versions = slices.Clone(versions)
+	for i := range versions {
+		versions[i].Epoch = 0
+	}
+	return append(versions, m)
 }
 
 // allMaterial is the value of IncludeKeyMaterial that lists all of a key's material. By default, ListKeyRotations lists

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -127,9 +126,7 @@ func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Vault's clients take the highest version that is listed for the one to use, so those that wait are left out.
-	inUse := k.Materials[:slices.Index(k.Materials, k.Current())+1]
-	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: inUse,
+	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: k.ListedVersions(),
 		Transit: *cmp.Or(k.Transit, &kms.Transit{}), RotationPeriod: cmp.Or(primary, k).Rotation.Interval(),
 		VersionsLeft: versionsLeft(k, related),
 		Derived:      k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true",

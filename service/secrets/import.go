@@ -103,10 +103,15 @@ func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []k
 	if err != nil {
 		return err
 	}
+	// The source has chosen the numbers, so a gap that is due is left to the next write.
+	epoch := r.View.Numbering().Epoch
+	if len(s.Versions) > 0 {
+		epoch = s.Current().Epoch
+	}
 	size, values := 0, uint64(0)
 	for _, from := range versions {
 		v := kms.SecretVersion{Version: from.Version, KeyID: k.ID, Created: from.CreatedAt.UnixMilli(),
-			Destroyed: len(from.Value) == 0, Imported: true}
+			Destroyed: len(from.Value) == 0, Imported: true, Epoch: epoch}
 		if from.DeletedAt != nil {
 			v.Deleted = from.DeletedAt.UnixMilli()
 		}

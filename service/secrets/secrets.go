@@ -46,7 +46,7 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", undeleteVersion),
 		replayEmpty)
 	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions,
-		eachVersion("secret.versions_destroyed", destroyValue), replayEmpty)
+		eachVersion("secret.versions_destroyed", destroyVersion), replayEmpty)
 	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replayEmpty)
 	t.Irreplaceable(nil, kms.OpPutSecret, kms.OpImportSecret)
 }
@@ -126,8 +126,11 @@ func findOrCreate(r *gate.Request, name string) (*kms.Secret, error) {
 	if !errors.Is(err, catalog.ErrNotFound) {
 		return s, err
 	}
-	return &kms.Secret{Schema: 1, Scope: r.Scope, Name: name, Created: r.LogNow()},
-		r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
+	s = &kms.Secret{Schema: 1, Scope: r.Scope, Name: name, Created: r.LogNow()}
+	if r.View.Taken(level.VersionGaps) {
+		s.NameFreed = r.View.DeletedAt(r.View.IDs().Secret(r.Scope, name))
+	}
+	return s, r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
 }
 
 // finishChange adds the write of the secret's record to c. It puts that write first, because the gate queues

@@ -163,7 +163,14 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 	if err != nil {
 		return nil, err
 	}
-	v := kms.SecretVersion{Version: s.Current().Version + 1, KeyID: k.ID, Created: r.LogNow()}
+	numbering := r.View.Numbering()
+	v := kms.SecretVersion{Version: 1, KeyID: k.ID, Created: r.LogNow(), Epoch: numbering.Epoch}
+	if r.View.Has(r.View.IDs().Secret(s.Scope, s.Name)) {
+		if v.Version, err = numbering.NextOfSecret(s, v.Created); err != nil {
+			return nil, err
+		}
+	}
+	s.Skip(v.Version)
 	size, err := writeValue(r, c, s, v.Version, k, value)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -43,7 +44,7 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 		c, some := beginChange(event), false
 		for _, n := range numbers {
 			v := s.Version(n)
-			if v == nil && n > 0 && n < s.Current().Version { // Old destroyed versions are not listed.
+			if v == nil && s.Had(n) { // Old destroyed versions are not listed.
 				v = &kms.SecretVersion{Version: n, Destroyed: true}
 			}
 			if v == nil && r.Call.Door != VaultDoor {
@@ -73,20 +74,30 @@ func softDeleteVersion(r *gate.Request, _ *gate.Change, _ *kms.Secret, v *kms.Se
 	return nil
 }
 
-func undeleteVersion(_ *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
+func undeleteVersion(r *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
 	if v.Destroyed {
 		return kms.Errorf(kms.CodeInvalidState, "Version %d of %s is destroyed and cannot be undeleted.", v.Version, s.Name)
+	}
+	if v.Deleted != 0 && r.View.Taken(level.VersionGaps) {
+		v.Undeleted = v.Deleted
 	}
 	v.Deleted = 0
 	return nil
 }
 
+func destroyVersion(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
+	return destroyValue(r, c, s, v, kms.ByRequest)
+}
+
 // destroyValue deletes the record of a version. The tombstone does not contain the value.
-func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
+func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion, by kms.Destroyer) error {
 	if v.Destroyed {
 		return nil
 	}
 	v.Destroyed = true
+	if r.View.Taken(level.VersionGaps) {
+		v.DestroyedBy = by
+	}
 	ref := r.View.IDs().SecretValue(s.Scope, s.Name, v.Version)
 	return c.Destroy(r, ref, &kms.SecretValue{Schema: 1, Version: v.Version})
 }
@@ -101,7 +112,7 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	for i := range s.Versions {
-		if err := destroyValue(r, c, s, &s.Versions[i]); err != nil {
+		if err := destroyVersion(r, c, s, &s.Versions[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -113,7 +124,7 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, limit retention.Limit) (destroyed []int, err error) {
 	destroyed = limit.Doomed(s)
 	for _, n := range destroyed {
-		if err := destroyValue(r, c, s, s.Version(n)); err != nil {
+		if err := destroyValue(r, c, s, s.Version(n), kms.ByLimit); err != nil {
 			return nil, err
 		}
 	}
@@ -146,12 +157,14 @@ func makeRoomInList(s *kms.Secret) error {
 const listedDestroyed = 10
 
 // forgetDestroyed removes all but the newest destroyed versions from a secret's list. Every write stores and replicates
-// the whole list, which for a secret that keeps one version would grow to many times the size of its value.
+// the whole list, which for a secret that keeps one version would grow to many times the size of its value. Those
+// that a request destroyed are counted apart, so that mere writes do not hide a revocation from a merge.
 func forgetDestroyed(s *kms.Secret) {
-	listed := 0
+	listed := map[bool]int{}
 	for i := len(s.Versions) - 1; i >= 0; i-- {
 		if s.Versions[i].Destroyed {
-			if listed++; listed > listedDestroyed {
+			revoked := s.Versions[i].DestroyedBy == kms.ByRequest
+			if listed[revoked]++; listed[revoked] > listedDestroyed {
 				s.Versions = slices.Delete(s.Versions, i, i+1)
 			}
 		}

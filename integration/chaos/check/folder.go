@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // FolderCall is a call about a folder. A folder is one object with three parts that constrain each other: an outer
@@ -12,7 +14,7 @@ type FolderCall struct {
 	Action FolderAction
 	// Version is the version that the call names. For PutSecret it is the version in the response.
 	Version int
-	Next    int // the version that a PutSecret with check-and-set must get, or 0
+	Next    int // one more than the version that a PutSecret with check-and-set expects, or 0
 	Settings
 }
 
@@ -51,7 +53,31 @@ const (
 type folder struct {
 	Outer         Settings
 	Inner, Secret *Settings // nil while they do not exist
-	Values        []string  // by version, from 1 on; "" once destroyed
+	Values        []string  // oldest first; "" once destroyed
+	Numbers       []int     // the version of each value
+	Guessed       bool      // whether the last number is that of a write without a response, which may have left a gap
+}
+
+// minGap is the least by which a version number jumps after a restore, a recovery or a failover.
+const minGap = 10_000
+
+// next returns the number of the next version, unless that leaves a gap.
+func (f *folder) next() int {
+	if len(f.Numbers) == 0 {
+		return 1
+	}
+	return f.Numbers[len(f.Numbers)-1] + 1
+}
+
+// isBeyondGap reports whether a call names or observes a version that is a gap away from the folder's.
+func (f *folder) isBeyondGap(o Op) bool {
+	highest := max(o.Folder.Version, o.Folder.Next)
+	if o.Folder.Action == DescribeSecret {
+		for number := range strings.FieldsSeq(strings.Trim(o.Value, "[]")) {
+			highest, _ = strconv.Atoi(number)
+		}
+	}
+	return f.Secret != nil && highest >= f.next()+minGap
 }
 
 // stepFolder is step for an operation on a folder.
@@ -61,6 +87,10 @@ func (s object) stepFolder(o Op) (bool, object) {
 	}
 	var f folder
 	_ = json.Unmarshal([]byte(s.value), &f) // The initial value "" leaves the folder empty.
+	if f.Guessed && f.isBeyondGap(o) {      // The numbers are unknown from here on, as they are after a merge.
+		s.merged = true
+		return true, s
+	}
 	if o.Verb == Read {
 		return f.shows(o), s
 	}
@@ -68,7 +98,7 @@ func (s object) stepFolder(o Op) (bool, object) {
 		return o.Outcome != Done, s
 	}
 	f.apply(o)
-	if o.Outcome == Refused || o.Outcome == Done && o.Folder.Action == PutSecret && o.Folder.Version != len(f.Values) {
+	if o.Outcome == Refused || o.Outcome == Done && o.Folder.Action == PutSecret && o.Folder.Version != f.next()-1 {
 		return false, s
 	}
 	text, _ := json.Marshal(f) // Every folder can be encoded.
@@ -89,11 +119,11 @@ func (f *folder) accepts(c FolderCall) bool {
 	switch c.Action {
 	case PutSecret:
 		needsCAS := f.mount().CASRequired || f.Secret != nil && f.Secret.CASRequired
-		return !f.mount().Transit && (c.Next == len(f.Values)+1 || c.Next == 0 && !needsCAS)
+		return !f.mount().Transit && (c.Next == f.next() || c.Next == 0 && !needsCAS)
 	case TuneSecret:
 		return !f.mount().Transit
 	case DestroyVersion:
-		return c.Version <= len(f.Values)
+		return slices.Contains(f.Numbers, c.Version)
 	case DestroySecret:
 		return f.Secret != nil
 	case MountInner:
@@ -109,6 +139,12 @@ func (f *folder) accepts(c FolderCall) bool {
 func (f *folder) apply(o Op) {
 	switch c := o.Folder; c.Action {
 	case PutSecret:
+		number := f.next()
+		if f.isBeyondGap(o) {
+			number = c.Version
+		}
+		f.Numbers = append(f.Numbers, number)
+		f.Guessed = o.Outcome != Done
 		if f.Secret == nil {
 			f.Secret = &Settings{}
 		}
@@ -119,10 +155,12 @@ func (f *folder) apply(o Op) {
 	case TuneSecret:
 		f.Secret = &c.Settings
 	case DestroyVersion:
-		f.Values[c.Version-1] = ""
+		f.Values[slices.Index(f.Numbers, c.Version)] = ""
 	case DestroySecret:
 		f.Secret = nil
 		f.Values = nil
+		f.Numbers = nil
+		f.Guessed = false
 	case TuneOuter:
 		f.Outer = c.Settings
 	case MountInner:
@@ -140,7 +178,7 @@ func (f *folder) shows(o Op) bool {
 	var live []int
 	for i, value := range f.Values {
 		if value != "" {
-			live = append(live, i+1)
+			live = append(live, f.Numbers[i])
 		}
 	}
 	switch c := o.Folder; {
@@ -151,7 +189,7 @@ func (f *folder) shows(o Op) bool {
 	case c.Action == DescribeSecret && f.Secret != nil:
 		return c.Settings == *f.Secret && o.Value == fmt.Sprint(live)
 	case c.Action == GetVersion && slices.Contains(live, c.Version):
-		return o.Value == f.Values[c.Version-1]
+		return o.Value == f.Values[slices.Index(f.Numbers, c.Version)]
 	}
 	return o.Outcome == Refused
 }

@@ -38,8 +38,10 @@ func TestMariaDBOutlivesTheFirstSite(t *testing.T) {
 	// MariaDB leaves a table alone that is only one version behind.
 	_, err := s.cluster.Shell(t, strings.Repeat("lockstep secret put mariadb/1 --random data --site b\n", 2))
 	s.must(err)
+	version := s.shell("lockstep secret get mariadb/1 --site b -o json | jq .version.version")
 	s.await("the rotation", func() bool {
-		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")), "shop/orders\t3\t3")
+		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")),
+			"shop/orders\t"+version+"\t"+version)
 	})
 	s.restart(syscall.SIGTERM)
 	works()
