@@ -25,6 +25,7 @@ func TestMergeWhileASiteIsAway(t *testing.T) {
 	materials := w.materials()
 	previous := w.rollBack()
 	w.rotate(diverged)
+	waiting[diverged] = w.describe(diverged).WaitingVersions[:1]
 	w.do(kms.OpPutSetting, &kms.PutSettingRequest{Name: kms.SettingAcknowledgeSites, Value: "2"})
 	w.Advance(day)
 	w.merge(previous)

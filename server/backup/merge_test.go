@@ -194,7 +194,7 @@ func TestMergeOfSecrets(t *testing.T) {
 	w.do(kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: "kv/version", Versions: []int{1}})
 
 	lists(t, w.merge(previous).Left, "kv/destroyed was destroyed on purpose", "version 1 that was destroyed on purpose")
-	w.secretIs("kv/both", "1", "2", "ours 3", "theirs 3", "theirs 4", "ours 3")
+	w.secretIs("kv/both", "1", "2", "theirs 3", "theirs 4", "ours 3")
 	w.secretIs("kv/hidden", "1", "-")
 	w.secretIs("kv/large", large...)
 	w.secretIs("kv/version", "-", "2")
@@ -215,7 +215,7 @@ func TestDestroyedSecretStaysAway(t *testing.T) {
 			w.Advance(day)
 			w.do(kms.OpDestroySecret, &kms.SecretRequest{Name: "kv/a"})
 			then(w)
-			lists(t, w.merge(old).Left, "may have been destroyed")
+			lists(t, w.merge(old).Left, "destroyed on purpose")
 		})
 	}
 }
@@ -224,15 +224,11 @@ func TestSecretDestroyedAfterAFailoverStaysAway(t *testing.T) {
 	w := newWorld(t)
 	w.putSecret("kv/a", "leaked")
 	old := w.save()
-	failover := w.State().PutFailover(fsm.NextEpoch(w.Now(), 1, w.State().Epoch()))
-	o := w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{failover}})
-	if o[0].Status != fsm.Applied {
-		t.Fatalf("%+v", o)
-	}
+	w.beginFailoverEpoch()
 	w.Advance(day)
 	w.do(kms.OpDestroySecret, &kms.SecretRequest{Name: "kv/a"})
 	w.putSecret("kv/a", "new")
-	lists(t, w.merge(old).Left, "may have been destroyed")
+	lists(t, w.merge(old).Left, "was destroyed on purpose")
 	w.secretIs("kv/a", "new")
 }
 

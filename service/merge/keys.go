@@ -146,6 +146,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	} else {
 		offer.trimUnavailable(k)
 		restartWaiting(r, k)
+		markForeign(r, k)
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
 	if k.State = k.AfterCancel(); k.Managed != "" {
@@ -173,7 +174,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		ref := r.View.IDs().Alias(a.Scope, a.Name)
 		switch {
 		case r.View.Peek("an alias that is skipped is only reported").Has(ref):
-			p.noteSkipped("alias", a.Name, "names another key now, and no longer %s", k.ID)
+			p.noteAliasClash(a.Name, k)
 		case len(p.Writes) >= maxAliases:
 			p.noteSkipped("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
 		default:

@@ -2,11 +2,11 @@ package merge
 
 import (
 	"cmp"
-	"encoding/hex"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -49,7 +49,7 @@ func (m *merger) loadBackupMaterial(r *gate.Request, p *plan, keys []*kms.Key) (
 			o.wipe()
 			return nil, err
 		case err != nil:
-			p.noteSkipped("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
+			p.noteStranded("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
 		case record == nil:
 		case one.Expires > 0 && one.Expires <= r.LogNow():
 			record.Wipe()
@@ -101,13 +101,11 @@ func (o *backupMaterial) restrictImports(k, had *kms.Key) {
 	}
 }
 
-// asMerged converts an element of Key.Materials to the form that Key.Merged stores. Imported material gets a new ID.
-// Its original ID is a fingerprint, which would collide if the same material were imported again as another version.
+// asMerged converts an element of Key.Materials to the form that Key.Merged stores.
 func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 	m.WaitingSince = 0 // Merged material never encrypts.
 	if o.key.Origin == kms.OriginExternal {
-		id := o.ids.Hash("merged material", m.ID, strconv.Itoa(int(m.Version)))
-		m.ID = hex.EncodeToString(id[:])
+		m.ID = keys.MergedID(o.ids, m.ID, m.Version)
 	}
 	return m
 }
@@ -203,6 +201,13 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 			merged = o.asMerged(theirs)
 		}
 		switch ours := o.find(k, merged); {
+		case ours == nil && k.ImportsRotations() && k.Spec == kms.SymmetricDefault &&
+			r.View.Taken(level.MergedMaterial) && (!o.canSupply(theirs) || lacksImport(k, theirs.ID)):
+			// Without this entry, the key would not recognize the material when its owner imports it.
+			merged.Missing = true
+			merged.Expires = 0
+			k.Merged = append(k.Merged, merged)
+			p.noteAdded("key", arn, "decrypts with the backup's version %d once that is imported again", theirs.Version)
 		case !o.canSupply(theirs):
 		case ours != nil && !ours.Missing:
 			if addsHMACKey(r, ours.ID, record) {
@@ -210,14 +215,18 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 				p.noteAdded("key", arn, "gets Vault's HMAC key of version %d", theirs.Version)
 			}
 		case ours != nil && !m.selected.keys[arn]:
-			p.noteSkipped("key", arn, "lacks its imported version %d, perhaps on purpose; "+
+			note := p.noteSkipped
+			if theirs.Created > ours.Created { // Nobody here has deleted this later import.
+				note = p.noteStranded
+			}
+			note("key", arn, "lacks its imported version %d, perhaps on purpose; "+
 				"name it (--key) to bring that back",
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
 			p.noteAdded("key", arn, "gets its deleted version %d back", theirs.Version)
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
-			p.noteSkipped("key", arn, "has other imported material in the backup: import that into a new key")
+			p.noteStranded("key", arn, "has other imported material in the backup: import that into a new key")
 		default:
 			if err := r.View.Allow(level.MergedMaterial); err != nil {
 				return err
@@ -232,12 +241,26 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		}
 	}
 	if len(p.added) > added {
+		markForeign(r, k)
 		if k.State == kms.StatePendingImport {
 			k.State = k.AfterCancel() // The key has its material again; like any restored key, it starts out disabled.
 		}
 		p.keys = append(p.keys, k)
 	}
 	return nil
+}
+
+// lacksImport reports whether one of k's own versions had the imported material, which has expired or was deleted.
+func lacksImport(k *kms.Key, id string) bool {
+	return slices.ContainsFunc(k.Materials, func(m kms.Material) bool { return m.ID == id && m.Missing })
+}
+
+// markForeign makes the next rotation of a merged key skip numbers, although the key is younger than the cluster's
+// epoch. The other history may have rotated it further than this backup shows.
+func markForeign(r *gate.Request, k *kms.Key) {
+	if n := r.View.Numbering(); n.Epoch != 0 && k.Created > n.Since && len(k.Materials) > 0 && k.Newest().Epoch == 0 {
+		k.Materials[len(k.Materials)-1].Epoch = fsm.FirstEpoch
+	}
 }
 
 // materialsOf returns the view from which to read the cluster's material records.

@@ -111,28 +111,40 @@ func (m *merger) whyKeyDestroyed(now *catalog.View, k *kms.Key) string {
 	return ""
 }
 
-// isNameReused reports whether the backup's secret (theirs) may have been destroyed, and the cluster's secret (ours)
-// then created under the same name. That cannot have happened if the backup is the final state before a restore or
-// recovery. In that case the two secrets were created independently. A failover continues the log, so the cluster has
-// inherited those of the backup's secrets that were created before the histories parted.
-func (m *merger) isNameReused(now *fsm.View, ours, theirs *kms.Secret) bool {
-	parted, failedOver := now.Get(fsm.KindNode, fsm.FailoverID)
-	if failedOver && m.backup.Epoch() < now.Epoch() && m.backup.RestoreEpoch() == now.RestoreEpoch() {
-		return ours.Created > theirs.Created && theirs.Created <= parted.Stamp
+// noteAliasClash reports that the alias of the restored key k names another key in the cluster. The advice is another
+// alias, because Vault's clients reach a key only by its name.
+func (p *plan) noteAliasClash(alias string, k *kms.Key) {
+	if k.Managed != "" {
+		p.noteSkipped("alias", alias, "names another key now, and no longer %s, which still decrypts", k.ID)
+		return
 	}
-	ended := m.backup.Epoch() < now.Epoch() && m.backup.LogTime()+epochStartSlack >= fsm.EpochTime(now.Epoch())*1000
-	return ours.Created != theirs.Created && ours.Created > m.backup.LogTime() && !ended
+	p.noteSkipped("alias", alias, "names another key now, and no longer %[1]s. It opens only that key's ciphertexts. "+
+		"For the others, name this key by its id, or by a new name: 'lockstep alias create %[2]s-merged %[1]s'",
+		k.ID, alias)
 }
 
-// whySecretDestroyed is like whyKeyDestroyed, but for a secret. Secrets have no waiting period.
-func (m *merger) whySecretDestroyed(now *catalog.View, s *kms.Secret) string {
-	switch {
-	case isDeleted(now, now.IDs().Secret(s.Scope, s.Name)):
-		return "was destroyed on purpose"
-	case now.MayHaveForgotten(fsm.KindSecret, s.Scope.Account, s.Created):
-		return "may have been destroyed on purpose: " + tooManyDeletions
-	case m.backup.LogTime()+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindSecret):
-		return "may have been destroyed on purpose since this old backup"
+// whySecretDestroyed is like whyKeyDestroyed, for a secret of the backup (theirs) that the cluster lacks. The cluster
+// may have another secret of that name (ours). The result known is false for a mere suspicion.
+func (m *merger) whySecretDestroyed(now *catalog.View, ours, theirs *kms.Secret) (why string, known bool) {
+	freed := now.DeletedAt(now.IDs().Secret(theirs.Scope, theirs.Name))
+	if ours != nil {
+		freed = ours.NameFreed
 	}
-	return ""
+	switch {
+	case freed != 0 && freed == theirs.NameFreed: // The backup's secret was made after that destruction.
+	case freed >= max(theirs.Created, theirs.Current().Created):
+		return "was destroyed on purpose", true
+	case freed != 0:
+		return "was destroyed on purpose, but the backup has a later write", false
+	}
+	switch {
+	case ours != nil && ours.Created < theirs.Created && !ours.Current().Imported: // The name was never free for it.
+	case ours != nil && (now.Numbering().Epoch == 0 || m.backup.Epoch() == now.Epoch()):
+		return "may have been destroyed before its name was used again", false
+	case now.MayHaveForgotten(fsm.KindSecret, theirs.Scope.Account, theirs.Created):
+		return "may have been destroyed on purpose: " + tooManyDeletions, false
+	case m.backup.LogTime()+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindSecret):
+		return "may have been destroyed on purpose since this old backup", false
+	}
+	return "", false
 }

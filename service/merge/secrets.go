@@ -1,12 +1,11 @@
 package merge
 
 import (
-	"bytes"
-	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -32,7 +31,7 @@ func (m *merger) secretSteps(now *catalog.View) (all []step) {
 			all = append(all, func(r *gate.Request) (*plan, error) { return m.planSecret(r, s) })
 		}
 	})
-	return all
+	return append(all, m.destroyedSecretSteps(now)...)
 }
 
 func (m *merger) underNamedKey(s *kms.Secret) func(kms.SecretVersion) bool {
@@ -50,47 +49,94 @@ type secretMerge struct {
 	ours, theirs *kms.Secret
 	arn          string
 	valueBytes   int // total bytes of the values that the plan writes
+	// before is ours as it was before the plan.
+	before kms.Secret
 }
 
-// planSecret plans to add the versions of a secret that the cluster lacks. If the cluster and the backup each have
-// versions that the other lacks, the backup's versions get new, higher numbers. The cluster's current value is then
-// written again as the newest version, so that readers still get the same value.
+// isNamesake reports whether the two secrets only share their name, because one of them or both were made anew.
+func (s *secretMerge) isNamesake() bool {
+	return s.ours.Created != s.theirs.Created || s.ours.NameFreed != s.theirs.NameFreed
+}
+
+// planSecret plans to add the versions of a secret that the cluster lacks, and looks for the backup's revocations.
 func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) {
-	p, ids := &plan{Change: gate.Change{Event: "secret.merged"}}, r.View.IDs()
+	p := &plan{Change: gate.Change{Event: "secret.merged"}}
 	s := &secretMerge{merger: m, r: r, p: p, theirs: theirs, arn: m.secretARN(theirs)}
-	ref := ids.Secret(theirs.Scope, theirs.Name)
 	var err error
-	if s.ours, err = openLive[kms.Secret](r.View, ref); err != nil {
+	if s.ours, err = openLive[kms.Secret](r.View, r.View.IDs().Secret(theirs.Scope, theirs.Name)); err != nil {
 		return m.skipUnreadable(p, "secret", s.arn, err)
 	}
 	isNew := s.ours == nil
+	allowed := s.mayAdd()
 	if isNew {
-		if why := m.whySecretDestroyed(r.View, theirs); why != "" && !m.selected.secrets[s.arn] {
-			p.noteSkipped("secret", s.arn, "%s; name it (--secret) to bring it back", why)
-			return p, nil
-		}
 		s.ours = new(*theirs)
 		s.ours.Versions = nil
+		s.ours.Gaps = nil
 	}
-	if m.isNameReused(r.View.State(), s.ours, theirs) && !m.selected.secrets[s.arn] {
-		p.noteSkipped("secret", s.arn, "may have been destroyed before its name was used again; "+
-			"name it (--secret) to add it")
-		return p, nil
+	s.before = cloneSecret(s.ours)
+	if allowed {
+		if err := s.addVersions(); err != nil {
+			return nil, err
+		}
 	}
-	if err := s.addVersions(); err != nil || len(p.Writes) == 0 {
-		return p, err
+	if len(p.Writes) > 0 {
+		if isNew {
+			s.keepLimit()
+		}
+		s.noteDoomed()
 	}
-	if isNew {
-		s.keepLimit()
+	if !p.partial {
+		s.findRevocations()
 	}
-	s.noteDoomed()
+	return p, s.finish()
+}
+
+func cloneSecret(s *kms.Secret) kms.Secret {
+	clone := *s
+	clone.Versions = slices.Clone(s.Versions)
+	clone.Gaps = slices.Clone(s.Gaps)
+	return clone
+}
+
+// mayAdd reports whether the backup's secret may add versions. If not, it records the reason.
+func (s *secretMerge) mayAdd() bool {
+	if s.selected.secrets[s.arn] || s.ours != nil && (!s.isNamesake() || s.hasAll()) {
+		return true
+	}
+	why, known := s.whySecretDestroyed(s.r.View, s.ours, s.theirs)
+	note := s.p.noteStranded
+	if known {
+		note = s.p.noteSkipped
+	}
+	if why != "" {
+		note("secret", s.arn, "%s; name it (--secret) to bring it back", why)
+	}
+	return why == ""
+}
+
+// hasAll reports whether the cluster's secret lists every value of the backup's.
+func (s *secretMerge) hasAll() bool {
+	return !slices.ContainsFunc(s.theirs.Versions, func(v kms.SecretVersion) bool {
+		return !v.Destroyed && s.here(s.ours, v) == nil
+	})
+}
+
+// finish plans the write of the secret's record, if the plan has changed it.
+func (s *secretMerge) finish() error {
+	if len(s.p.added)+len(s.p.repeated) == 0 {
+		return s.r.CheckSealing()
+	}
 	// As in a normal write, the oldest destroyed versions are dropped from the list.
 	for len(s.ours.Versions) > secrets.MaxVersions {
 		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
 		s.ours.Versions = slices.Delete(s.ours.Versions, at, at+1)
 	}
-	s.ours.Updated = r.LogNow()
-	return p, p.Put(r, ref, s.ours, ids.SecretsOf(theirs.Scope.Account))
+	if s.theirs.NameFreed > s.ours.Created && s.r.View.Taken(level.VersionGaps) {
+		s.ours.Ended = max(s.ours.Ended, s.theirs.NameFreed)
+	}
+	s.ours.Updated = s.r.LogNow()
+	ids := s.r.View.IDs()
+	return s.p.Put(s.r, ids.Secret(s.ours.Scope, s.ours.Name), s.ours, ids.SecretsOf(s.ours.Scope.Account))
 }
 
 // keepLimit raises the max_versions of a secret that comes back, if a higher one of its mount held in the backup and
@@ -124,123 +170,6 @@ func (s *secretMerge) noteDoomed() {
 		s.p.noteAdded("secret", s.arn, "loses %d versions at its next write, unless its max_versions is raised",
 			len(doomed))
 	}
-}
-
-func (s *secretMerge) addVersions() error {
-	current := s.ours.Current()
-	theirs := s.theirs.Version(current.Version)
-	diverged := current.Version > 0 && (theirs == nil || !s.sameVersion(current, *theirs))
-	for _, v := range s.theirs.Versions {
-		if v.Destroyed {
-			// Keep the destroyed version in the list, so that an older value does not become current.
-			if !diverged && s.countLiveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version {
-				s.ours.Versions = append(s.ours.Versions, v)
-			}
-			continue
-		}
-		number, why := s.targetVersion(v, diverged)
-		if number == 0 && why == "" {
-			continue
-		}
-		if why == "" && s.valueBytes > maxValueBytes && !s.previewing() {
-			s.p.partial = true
-			break
-		}
-		if why == "" {
-			why = s.write(s.backup, v, number)
-			if why != "" && !s.selected.secrets[s.arn] { // Without this version, an older value might become current.
-				*s.p = plan{}
-				s.p.noteSkipped("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others",
-					v.Version,
-					why)
-				return s.r.CheckSealing()
-			}
-		}
-		switch {
-		case why != "":
-			s.p.noteSkipped("secret", s.arn, "has a version %d that %s", v.Version, why)
-		case number == v.Version:
-			s.p.noteAdded("secret", s.arn, "gets version %d", number)
-		default:
-			s.p.noteAdded("secret", s.arn, "gets the backup's version %d as version %d", v.Version, number)
-		}
-	}
-	if !diverged || s.ours.Current().Version == current.Version {
-		return s.r.CheckSealing()
-	}
-	return s.keepCurrent(current)
-}
-
-// targetVersion returns the number to assign to a version from the backup, or the reason why the version cannot be
-// added. It returns 0 and "" if the cluster already has the version.
-func (s *secretMerge) targetVersion(v kms.SecretVersion, diverged bool) (number int, why string) {
-	at := slices.IndexFunc(s.ours.Versions, func(ours kms.SecretVersion) bool { return s.sameVersion(ours, v) })
-	newest := s.ours.Current().Version
-	switch {
-	case at >= 0 && !s.ours.Versions[at].Destroyed:
-		return 0, ""
-	case s.countLiveVersions()+2 > secrets.MaxVersions && diverged, s.countLiveVersions() >= secrets.MaxVersions:
-		return 0, "is beyond the limit of versions"
-	case at >= 0:
-		number = s.ours.Versions[at].Version
-	case v.Version < newest && s.ours.Version(v.Version) == nil: // Old destroyed versions are no longer listed.
-		number = v.Version
-	case diverged:
-		return newest + 1, ""
-	default:
-		return max(v.Version, newest+1), ""
-	}
-	if !s.selected.secrets[s.arn] {
-		return 0, "was destroyed on purpose; name the secret (--secret) to bring it back"
-	}
-	return number, ""
-}
-
-// countLiveVersions counts the versions that must stay in the secret's list: the newest version and all versions that
-// are not destroyed.
-func (s *secretMerge) countLiveVersions() (n int) {
-	for i, v := range s.ours.Versions {
-		if !v.Destroyed || i == len(s.ours.Versions)-1 {
-			n++
-		}
-	}
-	return n
-}
-
-// sameVersion reports whether a version in the cluster and a version in the backup are the same, possibly under
-// different numbers.
-func (s *secretMerge) sameVersion(ours, theirs kms.SecretVersion) bool {
-	if ours.Created != theirs.Created || ours.KeyID != theirs.KeyID {
-		return false
-	}
-	if ours.Destroyed || theirs.Destroyed {
-		return ours.Version >= theirs.Version // A merge can only increase a version's number.
-	}
-	a, errOurs := s.open(s.r.View, ours)
-	defer secret.Wipe(a.plaintext)
-	b, errTheirs := s.open(s.backup, theirs)
-	defer secret.Wipe(b.plaintext)
-	if errOurs != nil || errTheirs != nil {
-		return ours.Version == theirs.Version
-	}
-	return bytes.Equal(a.plaintext, b.plaintext)
-}
-
-// keepCurrent copies the version that was current before the merge, and adds the copy as the newest version.
-func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
-	number := s.ours.Current().Version + 1
-	if current.Destroyed {
-		current.Version = number
-		s.ours.Versions = append(s.ours.Versions, current)
-		return nil
-	}
-	if why := s.write(s.r.View, current, number); why != "" {
-		*s.p = plan{}
-		s.p.noteSkipped("secret", s.arn, "has a current version that %s", why)
-		return s.r.CheckSealing()
-	}
-	s.p.noteAdded("secret", s.arn, "keeps its current value, as version %d", number)
-	return nil
 }
 
 // decryptedValue is a decrypted version of the secret, with the key material that encrypted it.
@@ -301,10 +230,7 @@ func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (
 		return "cannot be sealed"
 	}
 	s.p.Writes, s.valueBytes = append(s.p.Writes, w), s.valueBytes+len(w.Body)
-	v.Version = number
-	s.ours.Versions = slices.DeleteFunc(s.ours.Versions, func(o kms.SecretVersion) bool { return o.Version == number })
-	s.ours.Versions = append(s.ours.Versions, v)
-	slices.SortFunc(s.ours.Versions, func(a, b kms.SecretVersion) int { return cmp.Compare(a.Version, b.Version) })
+	s.list(v, number)
 	return ""
 }
 
