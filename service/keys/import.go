@@ -454,10 +454,10 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	if err := writeKey(r, c, changed); err != nil {
 		return err
 	}
-	kept := false
+	unused := slices.Insert(copies, 0, kms.Material{ID: id, Version: version})
 	for _, other := range related {
 		if !forgets {
-			kept = kept || other.Holds(id)
+			unused = slices.DeleteFunc(unused, func(m kms.Material) bool { return other.Holds(m.ID) })
 			continue
 		}
 		theirs := other.Key
@@ -466,12 +466,12 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 			return err
 		}
 	}
-	if !kept {
-		if err := deleteMaterial(r, c, k.Raw, version, id); err != nil {
+	for _, m := range unused {
+		if err := deleteMaterial(r, c, k.Raw, m.Version, m.ID); err != nil {
 			return err
 		}
 	}
-	return deleteUnheld(r, c, k, related, copies)
+	return nil
 }
 
 // deleteMaterial deletes a material record if it exists. The tombstone contains no key material.

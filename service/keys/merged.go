@@ -38,16 +38,3 @@ func changeMerged(r *gate.Request, k *kms.Key, id string, change func(*kms.Mater
 func reimportMerged(r *gate.Request, k *kms.Key, m kms.Material) []kms.Material {
 	return changeMerged(r, k, m.ID, func(was *kms.Material) { *was = reimported(*was, &m) })
 }
-
-// deleteUnheld deletes the records of those materials of k that none of its related keys holds.
-func deleteUnheld(r *gate.Request, c *gate.Change, k *catalog.Key, related []*catalog.Key, all []kms.Material) error {
-	for _, m := range all {
-		if slices.ContainsFunc(related, func(other *catalog.Key) bool { return other.Holds(m.ID) }) {
-			continue
-		}
-		if err := deleteMaterial(r, c, k.Raw, m.Version, m.ID); err != nil {
-			return err
-		}
-	}
-	return nil
-}

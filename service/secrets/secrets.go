@@ -46,7 +46,7 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", undeleteVersion),
 		replayEmpty)
 	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions,
-		eachVersion("secret.versions_destroyed", destroyVersion), replayEmpty)
+		eachVersion("secret.versions_destroyed", destroyValue), replayEmpty)
 	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replayEmpty)
 	t.Irreplaceable(nil, kms.OpPutSecret, kms.OpImportSecret)
 }

@@ -85,18 +85,14 @@ func undeleteVersion(r *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.Secr
 	return nil
 }
 
-func destroyVersion(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
-	return destroyValue(r, c, s, v, kms.ByRequest)
-}
-
 // destroyValue deletes the record of a version. The tombstone does not contain the value.
-func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion, by kms.Destroyer) error {
+func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
 	if v.Destroyed {
 		return nil
 	}
 	v.Destroyed = true
 	if r.View.Taken(level.VersionGaps) {
-		v.DestroyedBy = by
+		v.DestroyedBy = kms.ByRequest
 	}
 	ref := r.View.IDs().SecretValue(s.Scope, s.Name, v.Version)
 	return c.Destroy(r, ref, &kms.SecretValue{Schema: 1, Version: v.Version})
@@ -112,7 +108,7 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	for i := range s.Versions {
-		if err := destroyVersion(r, c, s, &s.Versions[i]); err != nil {
+		if err := destroyValue(r, c, s, &s.Versions[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -124,8 +120,12 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, limit retention.Limit) (destroyed []int, err error) {
 	destroyed = limit.Doomed(s)
 	for _, n := range destroyed {
-		if err := destroyValue(r, c, s, s.Version(n), kms.ByLimit); err != nil {
+		v := s.Version(n)
+		if err := destroyValue(r, c, s, v); err != nil {
 			return nil, err
+		}
+		if r.View.Taken(level.VersionGaps) {
+			v.DestroyedBy = kms.ByLimit
 		}
 	}
 	if err := makeRoomInList(s); err != nil {

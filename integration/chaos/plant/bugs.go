@@ -132,7 +132,7 @@ var productBugs = []Bug{
 	}},
 	// A merge takes two versions of a secret for the same if they have the same number.
 	{Name: "merge-by-number", Rules: kept, Careless: true, edits: []edit{
-		{"service/merge/secrets.go", "sameVersion(ours, theirs kms.SecretVersion) bool {",
+		{"service/merge/secret_versions.go", "sameVersion(ours, theirs kms.SecretVersion) bool {",
 			"OLD if BUG { return ours.Version == theirs.Version }"},
 	}},
 	// A restore into a running cluster does not save the state that it replaces.
