@@ -124,6 +124,7 @@ func (f *FSM) BeginEpoch(epoch uint64, writes ...Write) {
 }
 
 func (s *state) beginEpoch(epoch uint64) {
+	s.keepLineage(s.lineage(epoch))
 	s.epoch = epoch
 	floor := max(s.highestRevision(), epoch)
 	for kind := Kind(1); kind.valid(); kind++ {
@@ -305,6 +306,7 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	}
 	floor := max(s.highestRevision(), n.highestRevision(), w.Epoch)
 	epochs, _ := n.epochCount()
+	lineage := n.lineage(floor)
 	known := max(n.level, KindRestore.level())
 	n.epoch, n.index, n.logTime, n.level = w.Epoch, s.index, max(s.logTime, n.logTime), 0
 	for kind := Kind(1); kind.valid(); kind++ {
@@ -324,6 +326,7 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	n.floors[0] = 0 // A snapshot has a floor for this number, although no kind has it.
 	n.scopes.Snapshot().All(func(id ScopeID, _ scope) bool { n.updateScope(id, 0); return true })
 	n.countEpoch(epochs)
+	n.keepLineage(lineage)
 	if !s.hasKeys() {
 		n.markLogStart()
 	}

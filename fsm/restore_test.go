@@ -91,7 +91,7 @@ func TestRestoreThroughTheLog(t *testing.T) {
 	if r, _ := v.Get(KindKey, "changed later"); r.Revision != 6 || string(r.Body) != "sealed changed later" {
 		t.Errorf("%+v", r)
 	}
-	if r, _ := v.Get(KindNode, "a"); string(r.Body) != "new" || v.Count(KindNode) != 3 {
+	if r, _ := v.Get(KindNode, "a"); string(r.Body) != "new" || v.Count(KindNode) != 4 {
 		t.Errorf("nodes are restored: %q", r.Body)
 	}
 	if v.Count(KindStaged) != 0 || v.Count(KindAuditAnchor) != 1 || v.Level() != NewestLevel {

@@ -41,6 +41,7 @@ var Table = []*Feature{
 	MountContents,
 	Rejoins,
 	BoundedStorage,
+	Lineage,
 }
 
 // These are the features of level 2.
@@ -186,6 +187,9 @@ var WaitingVersions = &Feature{Name: "Keys and secrets that wait for other sites
 // KeyStores covers external key stores and their keys.
 var KeyStores = &Feature{Name: "External key stores", Level: 3, Records: []fsm.Kind{fsm.KindKeyStore},
 	Fields: []string{"kms.Key.External", "kms.ExternalKey.Store", "kms.ExternalKey.ID"}}
+
+// Lineage lets a merge tell which writes of another history the cluster never had.
+var Lineage = &Feature{Name: "Where histories parted", Level: fsm.LineageLevel, Schemas: []string{"fsm.Lineage"}}
 
 // BoundedStorage makes the state drop the bodies of tombstones, and tombstones of any kind when there are many.
 var BoundedStorage = &Feature{Name: "Bounded tombstones of all kinds", Level: fsm.StorageLevel,
