@@ -69,6 +69,23 @@ func (l Revoked) With(s *Session) (Revoked, bool) {
 	return binary.BigEndian.AppendUint32(slices.Concat(l, id[1:9], holder[:4]), uint32(s.Expires/60_000+1)), true
 }
 
+// Union returns the list with the entries that only the other has, and their number. The result may exceed the limit of
+// With, because each of those revocations was acknowledged.
+func (l Revoked) Union(other Revoked) (all Revoked, added int) {
+	known := map[[8]byte]bool{}
+	for entry := range slices.Chunk(l, revokedEntry) {
+		known[[8]byte(entry)] = true
+	}
+	all = slices.Clone(l)
+	for entry := range slices.Chunk(other, revokedEntry) {
+		if !known[[8]byte(entry)] {
+			all = append(all, entry...)
+			added++
+		}
+	}
+	return all, added
+}
+
 // holder names the role or access key whose share of a list a session uses. Children have a share of their own, since
 // whoever has a session can make any number of them, and must not keep that session from being revoked.
 func (s *Session) holder() string {

@@ -304,7 +304,7 @@ var (
 		Name: "RestoreSnapshot", Action: "lockstep:RestoreSnapshot", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
 	OpMergeSnapshot = op[ceremony.MergeSnapshotRequest, ceremony.MergeSnapshotAnswer](Operation{
 		Name: "MergeSnapshot", Action: "lockstep:MergeSnapshot", Source: sourceLockstep, Resource: ResourceCluster,
-		Mutates: true})
+		Mutates: true, Revokes: true})
 	OpRejoinSite = op[ceremony.RejoinSiteRequest, ceremony.RejoinSiteAnswer](Operation{
 		Name: "RejoinSite", Action: "lockstep:RejoinSite", Source: sourceLockstep, Resource: ResourceCluster,
 		Mutates: true, Revokes: true})

@@ -32,7 +32,8 @@ func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotR
 func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
 	shares, spend, err := n.redeemBackupTicket(ctx, q.KeyShares, ceremony.CollectRequest{
-		Ceremony: ceremony.KindMerge, Proof: q.Proof, Drill: q.DryRun, Keys: q.Keys, Secrets: q.Secrets})
+		Ceremony: ceremony.KindMerge, Proof: q.Proof, Drill: q.DryRun, Keys: q.Keys, Secrets: q.Secrets,
+		RepeatRevocations: q.RepeatRevocations})
 	if err != nil {
 		return 0, err
 	}

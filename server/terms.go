@@ -169,6 +169,8 @@ func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	switch {
 	case q.Drill:
 		effect = "none: it is only tried"
+	case q.Ceremony == ceremony.KindMerge && q.RepeatRevocations:
+		effect = "adds what the cluster lacks, and repeats revocations"
 	case q.Ceremony == ceremony.KindMerge:
 		effect = "adds what the cluster lacks"
 	}

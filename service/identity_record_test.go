@@ -194,7 +194,7 @@ var responses = map[string]string{
 	"Release":                     "aheadSeconds held passed released",
 	"RejoinSite":                  "added done joined missing repeated unfinished",
 
-	"MergeSnapshot":        "added at left merged",
+	"MergeSnapshot":        "added at left merged missing repeated",
 	"Seal":                 "sealed unreachable",
 	"TagResource":          "keyId",
 	"UntagResource":        "keyId",

@@ -38,7 +38,11 @@ standard input, lists what it would add, and asks.
 
 A key that comes back is Disabled: review its policy, then enable it. A key or
 secret that was destroyed on purpose comes back only if you name it. The
-command fails if it leaves a part of a named key or secret in the backup.`,
+command fails if it leaves a part of a named key or secret in the backup.
+
+It also lists the revocations that FILE has and the cluster lacks. If FILE is of
+a node that a failover or recovery went on without, --repeat-revocations repeats
+them in a form that can be undone, and brings keys back in their state.`,
 		Example: `  lockstep operator snapshot merge yesterday.backup --dry-run
   lockstep operator snapshot merge yesterday.backup --key alias/payroll
   lockstep operator snapshot merge /var/lib/lockstep.old --yes < shares.txt`,
@@ -56,7 +60,7 @@ command fails if it leaves a part of a named key or secret in the backup.`,
 			defer closeFile()
 			a.announceBackup(s)
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindMerge, Drill: r.DryRun,
-				Keys: r.Keys, Secrets: r.Secrets}
+				Keys: r.Keys, Secrets: r.Secrets, RepeatRevocations: r.RepeatRevocations}
 			if r.KeyShares, err = g.backupShares(cmd.Context(), c, args[1:], q, f, s.Threshold); err != nil {
 				return err
 			}
@@ -75,6 +79,8 @@ command fails if it leaves a part of a named key or secret in the backup.`,
 	f.StringArrayVar(&r.Keys, "key", nil,
 		"merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
 	f.StringArrayVar(&r.Secrets, "secret", nil, "merge only the secret of this `NAME` or ARN; repeatable")
+	f.BoolVar(&r.RepeatRevocations, "repeat-revocations", false,
+		"also revoke what was revoked on a node that was left behind")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
@@ -154,7 +160,8 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 		if err == nil {
 			err = fmt.Errorf("nothing was changed: the merge would add this (%s); "+
 				"--dry-run lists it, --yes agrees to it",
-				summarizeDifferences(answer.Added, answer.OthersAdded))
+				summarizeDifferences(slices.Concat(answer.Added, withoutUndo(answer.Repeated)),
+					answer.OthersAdded+answer.OthersRepeated))
 		}
 		return nil, errors.Join(err, dropped)
 	}
@@ -179,12 +186,47 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 func printMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
 	listDifferences(w, added, answer.Added, answer.OthersAdded)
 	listDifferences(w, "LEFT IN THE BACKUP", answer.Left, answer.OthersLeft)
+	repeated := "REVOKED THERE, WOULD BE REPEATED HERE"
+	if answer.Merged {
+		repeated = "REVOKED THERE, AND NOW HERE"
+	}
+	listRevocations(w, repeated, answer.Repeated, answer.OthersRepeated)
+	listRevocations(w, "REVOKED THERE, BUT NOT HERE", answer.Missing, 0)
+}
+
+// listRevocations is like listDifferences, for longer texts. A policy in a text stays on one line, to be copied.
+func listRevocations(w io.Writer, heading string, all []ceremony.Difference, others int) {
+	if len(all) > 0 {
+		fmt.Fprintf(w, "\n%s\n", heading)
+	}
+	for _, d := range all {
+		name := d.What + " " + cli.Cell(d.Name)
+		if len(name) > 78 && strings.HasPrefix(d.Name, "arn:") {
+			name = cli.Cell(d.Name)
+		}
+		words, document, quotes := strings.Cut(d.How, ` {"`)
+		fmt.Fprintf(w, "  %s\n    %s\n", name, strings.Join(cli.Wrap(cli.Cell(words), 76), "\n    "))
+		if quotes {
+			fmt.Fprintf(w, "    %s\n", cli.Cell(`{"`+document))
+		}
+	}
+	if others > 0 {
+		fmt.Fprintf(w, "  and %d more; the audit trail gets a RepeatRevocation event for each\n", others)
+	}
+}
+
+func withoutUndo(repeated []ceremony.Difference) (short []ceremony.Difference) {
+	for _, d := range repeated {
+		d.How, _, _ = strings.Cut(d.How, ". To undo")
+		short = append(short, d)
+	}
+	return short
 }
 
 func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	result, added := "nothing was changed: this was a dry run", "WOULD ADD"
 	switch {
-	case len(answer.Added) == 0:
+	case len(answer.Added)+len(answer.Repeated) == 0:
 		result = "nothing to add"
 	case answer.Merged:
 		result, added = "merged", "ADDED"
@@ -195,8 +237,10 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	}
 	printMergeDifferences(w, answer, added)
 	fmt.Fprint(w, "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n")
-	isKey := func(d ceremony.Difference) bool { return d.What == "key" }
-	if answer.Merged && slices.ContainsFunc(answer.Added, isKey) {
+	isDisabled := func(d ceremony.Difference) bool {
+		return d.What == "key" && (strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, "deleted version"))
+	}
+	if answer.Merged && slices.ContainsFunc(answer.Added, isDisabled) {
 		fmt.Fprint(w, "\nA key that came back is disabled. Review its policy, then enable it:\n"+
 			"  lockstep key enable KEY\n")
 	}

@@ -65,6 +65,8 @@ type (
 		Drill   bool     `json:"drill,omitempty"`
 		Keys    []string `json:"keys,omitempty"`    // the keys to which a merge is limited
 		Secrets []string `json:"secrets,omitempty"` // the secrets to which a merge is limited
+		// whether a merge repeats the backup's revocations
+		RepeatRevocations bool `json:"repeat_revocations,omitempty"`
 
 		// the node's init token, needed while the cluster is not initialized
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`

@@ -49,11 +49,12 @@ func (w *world) diverge(common, there, here string) *archive.File {
 	w.t.Helper()
 	w.write("kv/other", "makes the managed key")
 	w.play(common)
-	w.saved = w.save()
-	w.play(there)
-	previous := w.rollBack()
+	lost := worldOf(w.t, w.Fork())
+	lost.play(there)
+	w.Advance(time.Duration(lost.Now()-w.Now())*time.Millisecond + time.Second)
+	w.beginFailoverEpoch()
 	w.play(here)
-	return previous
+	return lost.save()
 }
 
 // valueOf returns the value of a version, or "-" if it cannot be read.
@@ -157,7 +158,7 @@ func TestForgottenDestructionIsNamed(t *testing.T) {
 	w.play("destroy-all")
 	w.Advance(8 * day)
 	w.DropTombstones()
-	lists(t, w.mergeRepeating(w.rollBack()).Missing, "may have been destroyed there")
+	lists(t, w.merge(w.rollBack()).Missing, "may have been destroyed there")
 }
 
 func TestMergedVersionsKeepTheirNumbersAndDisplaceNone(t *testing.T) {
@@ -209,11 +210,11 @@ func TestEarlierDirectoryGivesNothingBack(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.play(c.common)
-		w.saved = w.save()
-		w.play("leaked")
-		earlier := w.save()
-		w.play(c.later)
-		w.mergeRepeating(w.rollBack())
+		lost := w.leaveBehind()
+		lost.play("leaked")
+		earlier := lost.save()
+		lost.play(c.later)
+		w.mergeRepeating(lost.save())
 		w.mergeRepeating(earlier)
 		w.reads(c.want)
 	}

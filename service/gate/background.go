@@ -123,6 +123,10 @@ func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, de
 		Service:   true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
 		Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traceID.String(),
 	}
+	if arn == "" { // The event is not about a key.
+		rec.Details = details
+		rec.Resources = nil
+	}
 	if p := r.Principal; p != nil { // Attribute the event to the caller that triggered it.
 		rec.Identity = identityOf(p, r.started)
 		rec.SourceIP, rec.UserAgent = r.Call.Source, r.Call.UserAgent

@@ -15,6 +15,12 @@ import (
 // key's transaction.
 const maxAliases = 100
 
+// The grants that come back with a key fill its transaction up to these limits, which leave room for its material.
+const (
+	maxWritesWithGrants = 120
+	maxBytesWithGrants  = 96 << 10
+)
+
 // keyName identifies the keys that share material: a single key, or all related keys of a multi-Region key.
 type keyName struct{ account, id string }
 
@@ -87,6 +93,7 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 		if err := m.addMaterial(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
 			return nil, err
 		}
+		m.compareMinVersions(r, p, k, theirs[max(at, 0)])
 	}
 	group := slices.Clone(ours)
 	for _, k := range theirs {
@@ -112,18 +119,26 @@ func (m *merger) skipUnreadable(p *plan, what, name string, err error) (*plan, e
 	if kms.CodeOf(err) == kms.CodeSealed {
 		return nil, err
 	}
-	p.noteSkipped(what, name, "has a record that does not open, here or in the backup")
+	p.noteStranded(what, name, "has a record that does not open, here or in the backup")
 	return p, nil
 }
 
 // canRestoreKey reports whether a key that the cluster lacks can be restored. If not, it records the reason in p.
 func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*kms.Key, offer *backupMaterial) bool {
 	arn := m.keyARN(k)
-	switch why := m.whyKeyDestroyed(now, k); {
+	judged := *k
+	if m.rejoining && k.Created > m.parting.at {
+		judged.Deletion = 0 // The deletion was never scheduled here, so its date says nothing.
+	}
+	note := p.noteStranded
+	if k.Destroying || isDeleted(now, now.IDs().Key(k.Scope, k.ID)) {
+		note = p.noteSkipped
+	}
+	switch why := m.whyKeyDestroyed(now, &judged); {
 	case why != "" && !m.selected.keys[arn]:
-		p.noteSkipped("key", arn, "%s; name it (--key) to bring it back", why)
+		note("key", arn, "%s; name it (--key) to bring it back", why)
 	case slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.Primary() && o.State == kms.StatePendingDeletion }):
-		p.noteSkipped("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
+		note("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
 	case k.Origin != kms.OriginExternal && !slices.ContainsFunc(k.Materials, offer.canSupply):
 		p.noteSkipped("key", arn, "has no material in this backup")
 	default:
@@ -149,32 +164,67 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		markForeign(r, k)
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
-	if k.State = k.AfterCancel(); k.Managed != "" {
-		k.State = kms.StateEnabled // Callers cannot enable a managed key (alias/aws/...) themselves.
+	// An enabled replica would decrypt what a related key that is out of use here must not.
+	usable := m.rejoining && k.State == kms.StateEnabled &&
+		!slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.State != kms.StateEnabled })
+	if policy := r.View.IDs().Policy(k.Scope, k.ID); !k.DefaultPolicy {
+		if err := m.copyRecord(r, p, policy); kms.CodeOf(err) == kms.CodeSealed {
+			return err
+		} else if err != nil {
+			k.DefaultPolicy = true
+			usable = false
+			p.noteSkipped("policy of key", m.keyARN(k), "does not open: the key has the default policy")
+		}
+	}
+	k.State = k.AfterCancel()
+	// Callers cannot enable a managed key (alias/aws/...) themselves.
+	if k.Managed != "" || usable && k.State == kms.StateDisabled {
+		k.State = kms.StateEnabled
 	}
 	p.keys = append(p.keys, k)
 	p.noteAdded("key", m.keyARN(k), "comes back, %s", k.State)
 	if err := m.restoreKeyStore(r, p, k); err != nil {
 		return err
 	}
-
-	if policy := r.View.IDs().Policy(k.Scope, k.ID); !k.DefaultPolicy {
-		if err := m.copyRecord(r, p, policy); kms.CodeOf(err) == kms.CodeSealed {
-			return err
-		} else if err != nil {
-			k.DefaultPolicy = true
-			p.noteSkipped("policy of key", m.keyARN(k), "does not open: the key has the default policy")
-		}
-	}
 	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
-	if len(m.backup.Grants(k.Scope, raw, "", 1)) > 0 {
-		p.noteSkipped("grants of key", m.keyARN(k), "may have been revoked since: create those that are needed again")
+	if err := m.restoreAliases(r, p, k, raw); err != nil {
+		return err
 	}
+	return m.restoreGrants(r, p, k, raw)
+}
+
+// restoreGrants plans the writes of a restored key's grants. Only the last state of a history shows which are valid.
+func (m *merger) restoreGrants(r *gate.Request, p *plan, k *kms.Key, raw [16]byte) error {
+	size := 0
+	for _, w := range p.Writes {
+		size += len(w.Body)
+	}
+	for i, g := range m.backup.Grants(k.Scope, raw, "", maxWritesWithGrants+1) {
+		if !m.rejoining {
+			p.noteSkipped("grants of key", m.keyARN(k),
+				"may have been revoked since: create those that are needed again")
+			break
+		}
+		if len(p.Writes) >= maxWritesWithGrants || size >= maxBytesWithGrants {
+			p.noteSkipped("grants of key", m.keyARN(k), "are very many: %d come back, so create the others again", i)
+			break
+		}
+		if err := m.copyRecord(r, p, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}); err != nil {
+			return err
+		}
+		size += len(p.Writes[len(p.Writes)-1].Body)
+	}
+	return nil
+}
+
+func (m *merger) restoreAliases(r *gate.Request, p *plan, k *kms.Key, raw [16]byte) error {
 	for _, a := range m.backup.AliasesOf(k.Scope, raw, "", gate.MaxAliasesOfKey) {
 		ref := r.View.IDs().Alias(a.Scope, a.Name)
 		switch {
 		case r.View.Peek("an alias that is skipped is only reported").Has(ref):
 			p.noteAliasClash(a.Name, k)
+		case m.rejoining && m.compare(r, p, ref).contested:
+			p.noteSkipped("alias", a.Name, "was deleted here, and does not name %s again", k.ID)
 		case len(p.Writes) >= maxAliases:
 			p.noteSkipped("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
 		default:

@@ -2,12 +2,14 @@
 // an earlier state that the cluster did not continue. The source can be a backup, the state that a restore replaced, or
 // the data directory of a node whose state a recovery discarded.
 //
-// A merge only adds. It never replaces key material or a secret's value, and it restores a deliberately destroyed
+// A merge names the revocations that only the other history has, and repeats them on request. Apart from that, it
+// only adds. It never replaces key material or a secret's value, and it restores a deliberately destroyed
 // object only if the request names that object. Each key and each secret is merged in its own transaction, which is
 // planned against the latest state. An interrupted merge can therefore be run again. DESIGN.md explains the rules.
 package merge
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -32,6 +34,8 @@ const (
 
 	// eventMergeKey is the audit event that tells a key's owner that the key was merged.
 	eventMergeKey = "MergeKey"
+	// eventRepeatRevocation is the audit event of a repeated revocation. It says how to undo that.
+	eventRepeatRevocation = "RepeatRevocation"
 )
 
 // Bind registers the handlers for MergeSnapshot and RejoinSite.
@@ -44,6 +48,7 @@ func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pai
 	return []audit.Pair{
 		audit.Bool("merged", a.Merged), audit.Int("added", int64(len(a.Added)+a.OthersAdded)),
 		audit.Int("left", int64(len(a.Left)+a.OthersLeft)), {Key: "at", Value: audit.Stamp(a.At)},
+		audit.Int("repeated", int64(len(a.Repeated)+a.OthersRepeated)), audit.Int("missing", int64(len(a.Missing))),
 	}
 }
 
@@ -73,6 +78,10 @@ type merger struct {
 	selected selection
 	// rejoining is true if the backup's history went on beside the cluster's, and its revocations are to be repeated.
 	rejoining bool
+	parting   *parting
+
+	refusingOnce sync.Once
+	refusing     string // see refusingText
 
 	// previewedKeys holds the ARNs of the keys that the merge would restore, or that would gain material. The preview
 	// of a secret assumes that these keys are usable. The map is nil except during the preview.
@@ -95,6 +104,7 @@ type plan struct {
 	repeated       []ceremony.Difference // revocations of the backup that the writes repeat
 	missing        []ceremony.Difference // revocations of the backup that the cluster still lacks after the writes
 	stranded       bool                  // key material or a value stays in the backup alone, although nobody destroyed it
+	owner          kms.Scope             // whose audit trail shows the repeated revocations; the caller's if empty
 	keys           []*kms.Key            // the keys that the change writes
 	partial        bool                  // the change is incomplete, so the step must be planned again after the commit
 }
@@ -168,10 +178,12 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 
 // These are the stages of a merge. Each depends on those before it.
 const (
-	accountStage = iota
+	revocationStage = iota
+	accountStage
 	keyStage
 	mountStage
 	secretStage
+	callerStage
 )
 
 // steps finds the objects that the backup has and the cluster may lack, and returns their steps by stage.
@@ -187,9 +199,20 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	if m.selected, err = m.selectNamed(q); err != nil {
 		return nil, err
 	}
+	if q.RepeatRevocations {
+		if !m.selected.selectsAll() {
+			return nil, kms.Errorf(kms.CodeValidation, "Revocations are repeated for the whole state, so name no key "+
+				"or secret. Nothing was changed.")
+		}
+		if err := checkLeftBehind(r.View.State(), m.backup.State()); err != nil {
+			return nil, err
+		}
+	}
+	m.parting = newParting(r.View.State(), m.backup.State())
+	revocations, callers := m.revocationSteps(r.View)
 	keys, accounts := m.keySteps(r.View)
 	return [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
-		secretStage: m.secretSteps(r.View)}, nil
+		secretStage: m.secretSteps(r.View), revocationStage: revocations, callerStage: callers}, nil
 }
 
 // checkOrigin rejects a backup that comes from another cluster or has a level that this cluster has not taken. It
@@ -262,8 +285,27 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 			err = blocked
 		}
 	}
+	if blocked := m.auditRepeated(r, p, outcome); err == nil {
+		err = blocked
+	}
 	done.addPlan(p)
 	return err
+}
+
+func (m *merger) auditRepeated(r *gate.Request, p *plan, outcome error) (blocked error) {
+	owner := kms.Scope{Account: cmp.Or(p.owner.Account, m.request.Scope.Account),
+		Region: cmp.Or(p.owner.Region, m.request.Scope.Region)}
+	for _, d := range p.repeated {
+		key := ""
+		if d.What == "key" {
+			key = d.Name
+		}
+		details := append(audit.Texts("what", d.What, "name", d.Name), audit.Document("how", d.How))
+		if err := r.AuditEvent(eventRepeatRevocation, owner, key, outcome, details...); err != nil {
+			blocked = err
+		}
+	}
+	return blocked
 }
 
 // errUnfinished returns the error for a merge that stopped partway.

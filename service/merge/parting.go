@@ -1,0 +1,58 @@
+package merge
+
+import (
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// parting tells which history has written a record since the two parted. "Here" is the cluster, and "there" the backup.
+type parting struct {
+	backup      *fsm.View
+	here, there fsm.Lineage
+	at          int64 // the log time of the last common write, in ms
+}
+
+func newParting(now, backup *fsm.View) *parting {
+	p := &parting{backup: backup, here: now.Lineage(backup), there: backup.Lineage(now)}
+	p.at = p.here.Parted(p.there)
+	return p
+}
+
+// changedThere reports whether the backup's record or tombstone is from a write that the cluster never had.
+func (p *parting) changedThere(now *fsm.View, ref fsm.Ref) bool {
+	ours, _ := now.GetAny(ref.Kind, ref.ID)
+	theirs, found := p.backup.GetAny(ref.Kind, ref.ID)
+	switch {
+	case !found || now.Epoch() == p.backup.Epoch() || ours.Revision == theirs.Revision:
+		return false
+	case ours.Revision > 0 && ours.Revision < theirs.Revision:
+		return true
+	}
+	return !p.here.Includes(ref.ID, theirs)
+}
+
+// changedHere reports whether the cluster's record or tombstone is from a write that the backup never had. A record
+// whose only write in this epoch came after a rekey was re-encrypted, not changed.
+func (p *parting) changedHere(now *fsm.View, ref fsm.Ref) bool {
+	ours, found := now.GetAny(ref.Kind, ref.ID)
+	theirs, _ := p.backup.GetAny(ref.Kind, ref.ID)
+	// Accounts are never deleted, so their floor is the one with which the epoch began.
+	resealed := !ours.Deleted && ours.Term > theirs.Term && ours.Revision == now.Floor(fsm.KindAccount)+1
+	return found && !resealed && !p.there.Includes(ref.ID, ours)
+}
+
+// mayHaveForgotten reports whether the backup may have dropped the tombstone of a deletion since the histories parted.
+func (p *parting) mayHaveForgotten(kind fsm.Kind) bool {
+	return p.backup.LogTime()-p.at > fsm.TombstoneAge || len(p.backup.Deleted(kind)) >= fsm.MaxTombstones
+}
+
+// checkLeftBehind rejects a backup unless the cluster has gone on without its log, by a failover or a recovery.
+func checkLeftBehind(now, backup *fsm.View) error {
+	restored, _ := now.Restored()
+	if began := now.Began(); began == fsm.FirstEpoch || began == backup.Began() || began == restored.Epoch {
+		return kms.Errorf(kms.CodeConflict, "Revocations are repeated only from nodes that a failover or recovery "+
+			"went on without, and this state is not theirs. Nothing was changed. Merge it without "+
+			"--repeat-revocations, which lists any revocations that the cluster lacks.")
+	}
+	return nil
+}
