@@ -29,6 +29,7 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
 		Source:      sourceResolver(cfg.TrustedProxies),
+		MissesSite:  s.node.cluster.MissesSite,
 		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused, SpareMemory: s.node.memory.Spare})
 	s.node.doors = d
 	router := d.Router()

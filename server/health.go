@@ -32,12 +32,14 @@ func (n *node) health(st cluster.Status) sys.Health {
 	if id := n.dir.ClusterID(); id != "" {
 		all := append([]string{id}, n.autoUnsealer.Clusters()...)
 		h.UnsealClusters = &all
+		h.Epoch, _ = n.dir.Epochs()
 	}
 	lease := n.cluster.Lease()
 	blocked := n.audit.Blocked()
 	stopping := n.stopping.Load()
 	h.CanServeCrypto = h.Initialized && !h.Sealed && lease == nil && !blocked && !stopping
 	h.Site = n.cfg.Site
+	h.MissesSite = n.cluster.MissesSite()
 	if left, cutOff := n.cluster.CutOff(); cutOff && !h.Sealed {
 		h.CutOff, h.ServesForSeconds = true, left.Seconds()
 	}

@@ -215,7 +215,7 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 	var err error
 	failed := make([]error, len(c.nodes)) // the last error from each node
 	o.meta.Attempts = 0
-	for i := range attempts {
+	for i := 0; i < attempts; i++ {
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
 			return c.combineErrors(failed)
 		}
@@ -224,7 +224,16 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 		}
 		n := order[i%len(order)]
 		o.meta.Attempts++
-		err = c.withTimeout(ctx, o, n, ask)
+		err = c.askIfNewest(ctx, t, o, n, ask)
+		if errors.As(err, new(*leftBehindError)) && i < len(order)-1 {
+			attempts++ // Passing a node over is no attempt.
+			o.meta.Attempts--
+			c.seen.sort(order[i+1:])
+		} else if !ranked && neverSent(err) && isTimeout(err) && i < len(order)-2 {
+			// A whole site may be gone, and each of its addresses would take as long.
+			c.seen.compare(ctx, careOfReads, nil)
+			c.seen.sort(order[i+1:])
+		}
 		if err == nil || errors.As(err, new(*Error)) {
 			o.meta.Addr = n.baseURL
 		}
@@ -322,10 +331,10 @@ func mayHaveApplied(err error) bool {
 	return err != nil && !neverSent(err)
 }
 
-// neverSent reports whether err is a failure to connect, which means that the request was never sent.
+// neverSent reports whether err means that no node has got the request, as after a failure to connect.
 func neverSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial"
+	return ok && op.Op == "dial" || errors.As(err, new(*leftBehindError))
 }
 
 // attempt sends p to one node and decodes the response.
@@ -384,6 +393,11 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 		return fmt.Errorf("client: %w", err)
 	}
 	q.Header = p.header.Clone()
+	if o.ifNewest {
+		if err := c.addIfNewest(q, n); err != nil {
+			return err
+		}
+	}
 	if o.idempotencyKey == "" && p.method != http.MethodGet {
 		q.GetBody = nil // Prevent net/http from resending the request by itself.
 	}

@@ -13,6 +13,8 @@
 //
 // With [Config.Site], operations go to the nodes of that site while one of them serves, and otherwise to other sites.
 //
+// After a failover, calls avoid the nodes that were left behind, once the client has reached one that took over.
+//
 // Calls about one node (health, seal status, init, unseal and seal) go to the first address, unless they ask for the
 // whole cluster.
 package client
@@ -70,6 +72,9 @@ type Config struct {
 	// list is empty if the caller may not list the sites. It is called from another goroutine, at most once for each
 	// attempt, and never in a cluster without sites.
 	OnLongWait func([]kms.AwaitedSite)
+	// OnLeftBehind, if set, is told the addresses that the client stops using because another site has taken over. It
+	// is called by the call that finds them.
+	OnLeftBehind func(addrs []string)
 }
 
 // Client calls one cluster. It is safe for concurrent use.
@@ -79,6 +84,7 @@ type Client struct {
 	lastNodeIndex atomic.Int32            // index of the node that last responded
 	routes        map[string][]wire.Route // by name
 	ranking       *ranking                // nil without Config.Site, or with a single address
+	seen          *sightings
 }
 
 // node is one of the configured addresses.
@@ -162,6 +168,7 @@ func New(c Config) (*Client, error) {
 		cl.nodes = append(cl.nodes,
 			&node{index: i, baseURL: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
 	}
+	cl.seen = newSightings(cl)
 	if c.Site != "" && len(cl.nodes) > 1 {
 		cl.ranking = newRanking(cl)
 	}
@@ -213,6 +220,7 @@ type options struct {
 	timeout        time.Duration
 	stale          bool
 	noTimeout      bool
+	ifNewest       bool // the present attempt carries wire.HeaderIfNewest
 	meta           *Meta
 }
 

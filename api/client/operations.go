@@ -103,6 +103,7 @@ func (c *Client) healthOf(ctx context.Context, n *node) (*Health, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.seen.note(n, new(*answer))
 	return answer, nil
 }
 

@@ -48,14 +48,22 @@ func newRanking(c *Client) *ranking {
 }
 
 // PreferredAddrs returns the addresses in the order in which an operation would try them now. It serves programs that
-// do their own failover. With Config.Site, the first call may wait half a second for the nodes' health.
+// do their own failover. It leaves out the nodes that a failover left behind, and may wait half a second for the
+// nodes' health.
 func (c *Client) PreferredAddrs(ctx context.Context) (addrs []string) {
 	order := c.nodesInTryOrder()
 	if c.ranking != nil {
 		c.ranking.sort(ctx, order, false)
 	}
+	if len(order) > 1 && !slices.ContainsFunc(order, func(n *node) bool { return c.seen.isCompared(n, careOfReads) }) {
+		c.seen.compare(ctx, careOfReads, nil)
+	}
+	c.seen.mu.Lock()
+	defer c.seen.mu.Unlock()
 	for _, n := range order {
-		addrs = append(addrs, n.baseURL)
+		if c.seen.successor(n) < 0 {
+			addrs = append(addrs, n.baseURL)
+		}
 	}
 	return addrs
 }
@@ -108,7 +116,7 @@ func (r *ranking) probe(n *node) rank {
 	switch site := r.client.cfg.Site; {
 	case isTimeout(err):
 		return rankSilent
-	case err != nil || !h.CanServeCrypto:
+	case err != nil || !h.CanServeCrypto || r.client.seen.check(n) != nil:
 		return rankRefusing
 	case h.Site == site && h.CutOff:
 		return rankNearCutOff

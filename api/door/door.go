@@ -55,6 +55,8 @@ type Config struct {
 	// SpareMemory returns how many bytes the requests in progress may use together. It is called for every request. If
 	// it is nil, only the number of requests is limited.
 	SpareMemory func() int64
+	// MissesSite, if set, reports whether another site may have taken over; see wire.HeaderIfNewest.
+	MissesSite func() bool
 }
 
 // Door holds the state and limits that all HTTP doors of a node share. It is safe for concurrent use.
@@ -65,6 +67,7 @@ type Door struct {
 	index           func() (epoch, index uint64)
 	source          func(peer string, forwarded []string) string
 	onRefused       func(door string, code kms.Code)
+	missesSite      func() bool
 	log             *slog.Logger
 	bodyLimit       int64
 	bodyTimeout     time.Duration
@@ -79,7 +82,9 @@ type Door struct {
 
 // New returns a Door.
 func New(c Config) *Door {
-	d := &Door{index: c.Index, source: c.Source, onRefused: c.Refused, log: c.Logger, bodyLimit: c.BodyLimit,
+	d := &Door{
+		missesSite: c.MissesSite,
+		index:      c.Index, source: c.Source, onRefused: c.Refused, log: c.Logger, bodyLimit: c.BodyLimit,
 		bodyTimeout:     c.BodyTimeout,
 		jsonContentType: []string{"application/json"}, noStore: []string{"no-store"}, newline: []byte("\n")}
 	if d.index == nil {
@@ -176,8 +181,19 @@ func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *ht
 			fail(w, q, err)
 			return
 		}
+		if q.Header[wire.HeaderIfNewest] != nil && d.missesSite != nil && d.missesSite() {
+			fail(w, q, errCompareEpochs())
+			return
+		}
 		next.ServeHTTP(w, q)
 	})
+}
+
+// errCompareEpochs is no 503, because load balancers would count that against a node that serves.
+func errCompareEpochs() error {
+	e := kms.Errorf(kms.CodeConflict, "Another site is out of contact, and may have taken over. Nothing was done.")
+	e.Reason = wire.ReasonCompareEpochs
+	return e
 }
 
 // RequestID returns the id that Handler gave the request.

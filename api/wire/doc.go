@@ -15,4 +15,11 @@ const (
 	HeaderAccount        = "Lockstep-Account"
 	HeaderRequestID      = "X-Request-Id"    // response: identifies the request in the node's log and audit trail
 	HeaderIdempotencyKey = "Idempotency-Key" // request: makes a retried write take effect only once
+	// HeaderIfNewest is a request header with any value. A node that cannot rule out that another site has taken over
+	// then does nothing, and refuses with ReasonCompareEpochs.
+	HeaderIfNewest = "Lockstep-If-Newest"
 )
+
+// ReasonCompareEpochs is the reason of a refusal for HeaderIfNewest. The client compares the epochs in its nodes'
+// health, and sends the request to a node of the highest, without that header.
+const ReasonCompareEpochs = "compare_epochs"

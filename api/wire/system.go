@@ -30,6 +30,12 @@ type HealthAnswer struct {
 	// ServesForSeconds is the time for which a node that is cut off will still serve.
 	ServesForSeconds float64 `json:"serves_for_seconds,omitzero"`
 
+	// Epoch grows with each failover, recovery, or restore into empty nodes. Of two nodes of one cluster, the one with
+	// the lower epoch was left behind, even if it still serves. It is absent before release 4, and on an empty node.
+	Epoch uint64 `json:"epoch,omitzero"`
+	// MissesSite says whether this node or its leader is out of contact with another site, which may have taken over.
+	MissesSite bool `json:"misses_site,omitzero"`
+
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
 
@@ -52,6 +58,18 @@ type HealthAnswer struct {
 	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its
 	// own cluster. The list lets two clusters detect that they depend on each other.
 	UnsealClusters *[]string `json:"unseal_clusters,omitempty"`
+}
+
+// Supersedes reports whether the cluster has gone on with h's node, and left the other's behind. Either may be nil.
+func (h *HealthAnswer) Supersedes(other *HealthAnswer) bool {
+	return h != nil && other != nil && other.Epoch != 0 && h.Epoch > other.Epoch && h.clusterID() == other.clusterID()
+}
+
+func (h *HealthAnswer) clusterID() string {
+	if h.UnsealClusters == nil || len(*h.UnsealClusters) == 0 {
+		return ""
+	}
+	return (*h.UnsealClusters)[0]
 }
 
 // SealStatus reports whether a node is sealed and the progress of the current unseal attempt. Before initialization,

@@ -117,7 +117,8 @@ func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNo
 	wg.Wait()
 	nodes = slices.DeleteFunc(nodes, func(n probedNode) bool { return n.HealthAnswer == nil })
 	slices.SortFunc(nodes, func(a, b probedNode) int {
-		return cmp.Or(cmp.Compare(b.AppliedIndex, a.AppliedIndex), strings.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.AppliedIndex, a.AppliedIndex),
+			strings.Compare(a.Name, b.Name))
 	})
 	if len(nodes) == 0 {
 		return nil, fmt.Errorf("no node responds; give the address of a node of site %s with --addr: %w", f.site,

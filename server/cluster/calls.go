@@ -60,6 +60,8 @@ type pollAnswer struct {
 	Verdict verdict `cbor:"3,keyasint"`
 	// Last is the leader's last log index when it received the poll. It is 0 if the leader runs an earlier release.
 	Last uint64 `cbor:"4,keyasint"`
+
+	MissesSite bool `cbor:"5,keyasint,omitempty"` // see Node.MissesSite
 }
 
 type termAnswer struct {

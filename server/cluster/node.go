@@ -53,6 +53,7 @@ type Node struct {
 	failoverLock *semaphore.Weighted         // held while this node pledges to a failover, or begins one
 	replays      *rpc.Shared[*fsm.View]      // runs replayLog for concurrent callers
 	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
+	siteMissed   atomic.Bool                 // pollAnswer.MissesSite of the last poll
 
 	lease            leaseKeeper
 	quarantineReason atomic.Pointer[string] // why this node is quarantined; never cleared once set

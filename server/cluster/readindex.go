@@ -127,6 +127,7 @@ func (n *Node) poll(ctx context.Context) (pollResult, error) {
 		return pollResult{}, n.noteRejection(err)
 	}
 	n.rejectedReason.Store(nil)
+	n.siteMissed.Store(p.MissesSite)
 	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sentAt + n.clock.Boot()) / 2})
 	n.applyVerdict(q, p.Verdict)
 	return p, nil
@@ -154,8 +155,8 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 	if err != nil {
 		return pollAnswer{}, err
 	}
-	return pollAnswer{Index: index, Median: n.votersMedianTime(g), Verdict: n.recordDigest(g, p.NodeID, q), Last: last},
-		nil
+	return pollAnswer{Index: index, Median: n.votersMedianTime(g), Verdict: n.recordDigest(g, p.NodeID, q), Last: last,
+		MissesSite: n.leaderMissesSite(g)}, nil
 }
 
 const maxPendingConfirms = 4096 // limit on concurrent Confirm calls

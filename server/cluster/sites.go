@@ -71,6 +71,32 @@ func (n *Node) HasSites() bool {
 	return false
 }
 
+// MissesSite reports whether nodes of another site may have a leader of their own. It asks no other node.
+func (n *Node) MissesSite() bool {
+	return n.id.cfg.Site != "" && (!n.stateIsRecent() || n.siteMissed.Load())
+}
+
+// leaderMissesSite reports whether a node of another site has not polled this leader of late. A failover takes a
+// silence of Timing.Contact, so half of that leaves the time to tell the members.
+func (n *Node) leaderMissesSite(g *leadership) bool {
+	if n.id.cfg.Site == "" {
+		return false
+	}
+	records := n.memberCache.All(n.fsm.View())
+	now := n.clock.Boot()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, r := range records {
+		if r.Site == "" || r.Site == n.id.cfg.Site || r.Removed || r.Fenced {
+			continue
+		}
+		if c := g.members[r.NodeID]; c == nil || now-c.lastPollAt > n.timing.Contact/2 {
+			return true
+		}
+	}
+	return false
+}
+
 // UnlistedPeers returns the nodes of other sites if the configured peers name none of them. This site's nodes would
 // then form a new cluster when they are started empty after a failover.
 func (n *Node) UnlistedPeers() []string {

@@ -224,6 +224,7 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 		UserAgent:       a.userAgent(),
 		Site:            a.FlagOrEnv(a.site, "LOCKSTEP_SITE", ""),
 		OnLongWait:      a.printLongWait,
+		OnLeftBehind:    a.printLeftBehind,
 	}, nil
 }
 

@@ -34,3 +34,10 @@ func (a *App) printLongWait(sites []kms.AwaitedSite) {
 	text := a.Aim("Waiting for all nodes: " + reason + ". An interrupt ends the wait, and undoes nothing.")
 	fmt.Fprintln(a.Err, strings.Join(Wrap(text, helpWidth), "\n"))
 }
+
+// printLeftBehind names the addresses that a command passes over.
+func (a *App) printLeftBehind(addrs []string) {
+	text := a.Aim("Not using nodes that were left behind when another site took over: " + strings.Join(addrs, ", ") +
+		". See 'lockstep doctor'.")
+	fmt.Fprintln(a.Err, strings.Join(Wrap(text, helpWidth), "\n"))
+}

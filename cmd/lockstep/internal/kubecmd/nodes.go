@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,8 +31,8 @@ type nodePool struct {
 	log        *slog.Logger
 
 	lastGoodConfig atomic.Pointer[client.Config] // the last configuration that loaded successfully
-	preferredNode  atomic.Int64                  // index of the node that responded last
-	siteOrder      atomic.Pointer[siteOrder]     // takes the place of preferredNode if there is a site
+	preferredNode  atomic.Pointer[string]        // address of the node that responded last; ignored with a site
+	siteOrder      atomic.Pointer[siteOrder]
 }
 
 func newNodePool(load func() (client.Config, error), log *slog.Logger) (*nodePool, error) {
@@ -109,7 +108,7 @@ func raceNodes[T any](ctx context.Context, n *nodePool, cfg client.Config, timeo
 	if err != nil {
 		return none, err
 	}
-	attempts := max(len(cfg.Addrs), 2) // Try at least twice, because a single address may be a load balancer.
+	attempts := max(len(order), 2) // Try at least twice, because a single address may be a load balancer.
 	results := make(chan result, attempts)
 	var failed client.Unanswered
 	for started := 0; len(failed.Nodes) < attempts; {
@@ -127,7 +126,7 @@ func raceNodes[T any](ctx context.Context, n *nodePool, cfg client.Config, timeo
 		case <-next:
 		case r := <-results:
 			if r.err == nil || isFinalRefusal(r.err) {
-				n.preferredNode.Store(int64(max(0, slices.Index(cfg.Addrs, r.addr))))
+				n.preferredNode.Store(&r.addr)
 				return r.answer, r.err
 			}
 			failed.Nodes = append(failed.Nodes, client.NodeError{Addr: r.addr, Err: r.err})
