@@ -1,5 +1,9 @@
 package status
 
+// RejoinAdvice says what to do with the nodes that a failover left behind.
+const RejoinAdvice = "keep them running with their data directories. Once the link is back, run " +
+	"'lockstep operator site rejoin SITE', which also repeats their revocations. Then unseal them, and switch over"
+
 // Advice maps the name of each check to what an operator should do if the check finds a problem. The Reason in a node's
 // health response is also used as a check name. A test verifies that every command in the advice exists.
 var Advice = map[string]string{
@@ -35,15 +39,21 @@ var Advice = map[string]string{
 	"site_no_leader": "if only the link is down, wait for it. If the site with the votes is lost, make sure that it " +
 		"stays off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
 	"site_leaders": "ask again in a moment. If it lasts, one site has taken over while the other still runs. " +
-		"Ask each leader alone: 'lockstep operator site status'. Stop the nodes that were left behind, and keep " +
-		"their data directories. Repeat the revocations that were made there",
-	"site_away":   "bring the link or its nodes back, and it catches up. Revocations do not reach it meanwhile",
+		"Ask each leader alone: 'lockstep operator site status'. The one that took over lists the other's nodes as " +
+		"left behind: " + RejoinAdvice,
+	"site_away": "revocations do not reach it. Bring the link or its nodes back, and it catches up, unless it has " +
+		"taken over meanwhile: to rule that out, run 'lockstep doctor' with the addresses of all sites",
 	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
-	"unfenced": "keep these nodes off and clients away, because revocations do not bind there. Once the link is " +
-		"back, start them, so that they learn of it. Only for a machine that is destroyed: " +
-		"'lockstep operator remove NAME'",
-	"left_behind": "stop each such node, move its data directory aside and keep it, and bring over what only it has: " +
-		"'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it",
+	"unfenced": "keep clients away from these nodes, because revocations do not bind there. They stop serving once " +
+		"the link is back. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
+	"left_behind": RejoinAdvice,
+	"site_superseded": "keep clients away from the nodes left behind, or seal each: " +
+		"'lockstep operator seal --addr NODE'. But " + RejoinAdvice,
+	"superseded": "stop {}, keep the data directories, and bring over what only they have: " +
+		"'lockstep operator snapshot merge DIR'",
+	"site_quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",
+	"site_empty": "bring up the other nodes and the link to them. If another site has the cluster's keys, this node " +
+		"then joins by itself: do not make new ones",
 	"unplaced":  "give each node the setting site; restart and unseal one at a time",
 	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
 

@@ -26,8 +26,9 @@ func (r *Report) Warn(check, format string, args ...any) {
 func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	initialized := false
+	r.MarkLeftBehind()
 	for _, n := range r.Nodes {
-		if n.Health != nil && !IsQuarantinedAtSite(n.Health) {
+		if n.Health != nil && !n.LeftBehind && !IsQuarantinedAtSite(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
 			initialized = initialized || n.Health.Initialized
 		}
@@ -41,8 +42,11 @@ func (r *Report) Judge(now time.Time) {
 		if IsQuarantinedAtSite(h) { // Whatever else it reports is about a state that the cluster has left.
 			if !r.isLeftBehind(h.Name) {
 				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
-				r.replaceLastAdvice("left_behind")
+				r.replaceLastAdvice("site_quarantined")
 			}
+			continue
+		}
+		if n.LeftBehind && h.Reason != "quarantined" { // judgeSuperseded reports it.
 			continue
 		}
 		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
@@ -61,6 +65,9 @@ func (r *Report) Judge(now time.Time) {
 		case h.Reason == string(kms.CodeNotInitialized) && initialized:
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 			r.replaceLastAdvice("not_joined")
+		case h.Reason == string(kms.CodeNotInitialized) && r.mayBeRebuilt(h):
+			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
+			r.replaceLastAdvice("site_empty")
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}

@@ -18,7 +18,7 @@ func (r *Report) replaceLastAdvice(check string) {
 func (r *Report) hasLeader() bool {
 	return slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
 		h := n.Health
-		return h != nil && !h.CutOff && (h.Leader || h.LeaderName != "" || h.CanWrite)
+		return h != nil && !n.LeftBehind && !h.CutOff && (h.Leader || h.LeaderName != "" || h.CanWrite)
 	})
 }
 

@@ -47,6 +47,8 @@ type Node struct {
 	Error      string             `json:"error,omitempty"`
 	Health     *wire.HealthAnswer `json:"health,omitempty"`
 	SealStatus *wire.SealStatus   `json:"seal_status,omitempty"`
+	// LeftBehind says that the health of another node supersedes this one's.
+	LeftBehind bool `json:"left_behind,omitzero"`
 }
 
 // State describes the node's state in a word or two.
@@ -58,6 +60,8 @@ func (n *Node) State() string {
 		return "not initialized"
 	case IsQuarantinedAtSite(h):
 		return h.Reason
+	case n.LeftBehind:
+		return "left behind"
 	case h.Sealed && n.SealStatus.Threshold == 0: // The node learns the threshold from a leader.
 		return "sealed"
 	case h.Sealed:

@@ -50,13 +50,20 @@ func (r *Report) spansSites() bool {
 	return r.HasSites() && (len(r.sites()) != 1 || len(r.Sites.Unplaced) > 0)
 }
 
+// mayBeRebuilt reports whether an empty node may belong to a cluster that lives on at another site. A new cluster is
+// ready for its keys only when all its nodes have met.
+func (r *Report) mayBeRebuilt(h *wire.HealthAnswer) bool {
+	return h.Site != "" &&
+		(h.LeaderName == "" || slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health == nil }))
+}
+
 // judgeCutOff warns about the nodes that serve without a leader, in one finding for each site.
 func (r *Report) judgeCutOff() {
 	var order []string
 	names, left := map[string][]string{}, map[string]float64{}
 	for _, n := range r.Nodes {
 		h := n.Health
-		if h == nil || !isCutOff(h) {
+		if h == nil || n.LeftBehind || !isCutOff(h) {
 			continue
 		}
 		if names[h.Site] == nil {
@@ -85,6 +92,8 @@ func IsQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.R
 
 // JudgeSites adds only the warnings about sites. Judge includes them.
 func (r *Report) JudgeSites(now time.Time) {
+	r.MarkLeftBehind()
+	r.judgeSuperseded()
 	r.judgeCutOff()
 	if r.Sites == nil {
 		return
@@ -137,7 +146,7 @@ func Behind(s kms.Site) string {
 func SiteState(all *kms.SitesAnswer, s kms.Site) string {
 	switch {
 	case len(s.Unfenced) > 0 && s.Up == 0:
-		return "unfenced"
+		return "may still serve"
 	case len(s.LeftBehind) > 0 && s.Up == 0:
 		return "left behind"
 	case s.Away:

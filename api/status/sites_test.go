@@ -44,8 +44,14 @@ func TestFindingsAboutSites(t *testing.T) {
 			"unreachable unfenced left_behind", "operator remove"},
 		"two clusters": {nodes{leader, {Name: "y", Site: "b", Initialized: true, Leader: true}}, nil,
 			"leaders", "has taken over"},
-		"returned":        {nodes{leader, old}, with(kms.Site{LeftBehind: y}), "left_behind", "snapshot merge"},
-		"at the old site": {nodes{old}, nil, "quarantined", "snapshot merge"},
+		"returned":        {nodes{leader, old}, with(kms.Site{LeftBehind: y}), "left_behind", "site rejoin"},
+		"at the old site": {nodes{old}, nil, "quarantined", "site rejoin"},
+		"the old site runs": {nodes{
+			{Name: "x", Site: "a", Initialized: true, Leader: true, Epoch: 1, AppliedIndex: 9999},
+			{Name: "y", Site: "b", Initialized: true, Leader: true, Epoch: 2}}, nil, "superseded", "x was left behind"},
+		"rebuilt": {nodes{{Site: "a", Reason: "not_initialized"}}, nil, "not_initialized", "joins by itself"},
+		"new": {nodes{{Site: "a", Reason: "not_initialized", LeaderName: "x"}}, nil,
+			"not_initialized", "operator init"},
 		"unfinished": {nodes{leader}, &kms.SitesAnswer{Unplaced: y, Switching: true},
 			"unplaced switching", "y has no site"},
 	} {
@@ -58,7 +64,7 @@ func TestFindingsAboutSites(t *testing.T) {
 		if checks(r.Findings) != tt.checks || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: want %q and %q in %s", name, tt.checks, tt.want, got)
 		}
-		for _, harmful := range []string{"operator remove", "operator recover"} {
+		for _, harmful := range []string{"operator remove", "operator recover", "operator init"} {
 			if harmful != tt.want && strings.Contains(got, harmful) {
 				t.Errorf("%s: %s", name, got)
 			}

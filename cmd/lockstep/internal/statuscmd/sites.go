@@ -58,6 +58,7 @@ func fetchHealth(ctx context.Context, a *cli.App, r *status.Report) (err error) 
 	r.Nodes, err = queryAll(a, func(to *client.Client, addr string) *status.Reported {
 		return &status.Reported{Node: queryNode(ctx, a, to, addr)}
 	})
+	r.MarkLeftBehind()
 	return err
 }
 
@@ -82,11 +83,12 @@ func printSiteStatus(w io.Writer, r *status.Report) {
 }
 
 // bestAddrs returns the addresses of the nodes that know most: those that reach a leader, else those that serve, else
-// those that respond, else all.
+// those that respond, else all. It leaves out those that were left behind.
 func bestAddrs(r *status.Report) []string {
 	var writing, serving, responding, all []string
 	for _, n := range r.Nodes {
 		switch h := n.Health; {
+		case n.LeftBehind:
 		case h == nil:
 			all = append(all, n.Addr)
 		case h.CanWrite:
@@ -126,7 +128,7 @@ func (c *commands) addSites(ctx context.Context, r *status.Report) (hidden strin
 	case !c.HasIdentity():
 		return what + "that needs an identity"
 	case !slices.ContainsFunc(r.Nodes, func(n *status.Reported) bool {
-		return n.Health != nil && n.Health.CanServeCrypto
+		return n.Health != nil && !n.LeftBehind && n.Health.CanServeCrypto
 	}):
 		return what + "no node serves"
 	}
@@ -198,7 +200,7 @@ func printSiteActivity(w io.Writer, all []siteActivity) {
 		return
 	}
 	fmt.Fprintln(w)
-	cli.Row(w, "SITE", "UP", "BEHIND", "MAJORITY NEEDS IT", "LEFT BEHIND", "UNFENCED")
+	cli.Row(w, "SITE", "UP", "BEHIND", "MAJORITY NEEDS IT", "LEFT BEHIND", "MAY SERVE")
 	for _, s := range all {
 		behind := status.Behind(kms.Site{BehindEntries: s.BehindEntries, BehindSeconds: s.BehindSeconds,
 			Away: s.Up == 0})

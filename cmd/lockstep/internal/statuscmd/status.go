@@ -75,7 +75,7 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	}
 	var unsealed []string
 	for _, n := range r.Nodes {
-		if h := n.Health; h != nil && h.Initialized && !h.Sealed && (h.Site == "" || h.CanWrite) {
+		if h := n.Health; h != nil && !n.LeftBehind && h.Initialized && !h.Sealed && (h.Site == "" || h.CanWrite) {
 			unsealed = append(unsealed, n.Addr)
 		}
 	}
@@ -106,7 +106,9 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 		}
 		return n
 	})
-	return &status.Report{Nodes: nodes, Warnings: []string{}}, err
+	r := &status.Report{Nodes: nodes, Warnings: []string{}}
+	r.MarkLeftBehind()
+	return r, err
 }
 
 func printReport(w io.Writer, r *status.Report) {

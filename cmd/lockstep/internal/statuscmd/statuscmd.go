@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,7 +41,11 @@ func (c *commands) addFlags(cmd *cobra.Command) *cobra.Command {
 
 // QueryNodes concurrently queries every address from the command line for its health and seal status.
 func QueryNodes(ctx context.Context, a *cli.App) ([]status.Node, error) {
-	return queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, a, c, addr) })
+	all, err := queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, a, c, addr) })
+	for i, n := range all {
+		all[i].LeftBehind = slices.ContainsFunc(all, func(o status.Node) bool { return o.Health.Supersedes(n.Health) })
+	}
+	return all, err
 }
 
 func queryNode(ctx context.Context, a *cli.App, c *client.Client, addr string) status.Node {
