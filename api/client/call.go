@@ -46,9 +46,9 @@ type target struct {
 
 func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
-	case *InitRequest, *wire.CancelUnsealRequest:
+	case *InitRequest:
 		return target{firstAddrOnly: true, retry: retryIfUnsent}
-	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
+	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest, *wire.CancelUnsealRequest:
 		return target{retry: retryIfUnsent}
 	case *ceremony.RejoinSiteRequest: // Every step of a rejoin can be repeated.
 		return target{retry: retryAlways}

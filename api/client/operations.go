@@ -93,12 +93,10 @@ func (c *Client) Health(ctx context.Context) (*Health, error) { return c.healthO
 func (c *Client) healthOf(ctx context.Context, n *node) (*Health, error) {
 	answer := new(Health)
 	err := c.getSystem(ctx, n, wire.Health, http.Header{}, func(r *http.Response, body []byte) error {
-		switch r.StatusCode {
-		case http.StatusOK, http.StatusNotImplemented, http.StatusServiceUnavailable:
-			return decodeResponse(n, http.StatusOK, body, applyOptions(nil), answer)
-		default:
+		if !carriesHealth(r) {
 			return responseError(n, r, body)
 		}
+		return decodeResponse(n, http.StatusOK, body, applyOptions(nil), answer)
 	})
 	if err != nil {
 		return nil, err
@@ -128,6 +126,52 @@ func (c *Client) Metrics(ctx context.Context, token string) ([]byte, error) {
 // SealStatus returns the unseal progress of the node at the first address.
 func (c *Client) SealStatus(ctx context.Context) (*SealStatus, error) {
 	return do[SealStatus](ctx, c, wire.SystemRoute(wire.SealStatusOf), nil, nil)
+}
+
+// ClusterSealStatus is like SealStatus, for the first node that knows the cluster's key shares. It serves callers that
+// need the threshold. If no node knows the shares, it returns the status of one that responds.
+func (c *Client) ClusterSealStatus(ctx context.Context) (*SealStatus, error) {
+	return firstFit(ctx, c, wire.SealStatusOf, func(s *SealStatus) bool { return s.Threshold > 0 })
+}
+
+// ClusterHealth is like Health, for the first node that serves. If none does, it returns the health of one that
+// responds.
+func (c *Client) ClusterHealth(ctx context.Context) (*Health, error) {
+	return firstFit(ctx, c, wire.Health, func(h *Health) bool { return h.CanServeCrypto })
+}
+
+// firstFit reads a system route at one node after another, until a response fits. Otherwise it returns the last one.
+func firstFit[Answer any](ctx context.Context, c *Client, route string, fits func(*Answer) bool) (*Answer, error) {
+	o := applyOptions(nil)
+	send := &preparedRequest{method: http.MethodGet, path: wire.SystemRoute(route).Path,
+		header: http.Header{"User-Agent": {c.cfg.UserAgent}}}
+	var last *Answer
+	err := c.tryNodes(ctx, target{retry: retryAlways, bySite: true}, o, func(ctx context.Context, n *node) error {
+		return c.exchange(ctx, n, send, o, func(r *http.Response, body []byte) error {
+			if r.StatusCode != http.StatusOK && (route != wire.Health || !carriesHealth(r)) {
+				return responseError(n, r, body)
+			}
+			answer := new(Answer)
+			if err := decodeResponse(n, http.StatusOK, body, o, answer); err != nil {
+				return err
+			}
+			last = answer
+			if !fits(answer) {
+				return errors.New("the node does not know")
+			}
+			return nil
+		})
+	})
+	if last == nil {
+		return nil, err
+	}
+	return last, nil
+}
+
+// carriesHealth reports whether a response of the health route has a node's health, rather than an error.
+func carriesHealth(r *http.Response) bool {
+	return r.StatusCode == http.StatusOK || r.StatusCode == http.StatusNotImplemented ||
+		r.StatusCode == http.StatusServiceUnavailable
 }
 
 // Init creates the cluster's keys through the node at the first address.
@@ -187,7 +231,7 @@ func (c *Client) CreateRootAccessKey(ctx context.Context, r RootAccessKeyRequest
 	return do[RootAccessKeyAnswer](ctx, c, wire.SystemRoute(wire.NewRootKey), &r, nil)
 }
 
-// CancelUnseal makes the node at the first address discard the shares of an unseal attempt.
+// CancelUnseal makes the first node that can be reached discard the shares of an unseal attempt.
 func (c *Client) CancelUnseal(ctx context.Context, attempt string) (*SealStatus, error) {
 	return do[SealStatus](ctx, c, wire.SystemRoute(wire.CancelUnseal), &wire.CancelUnsealRequest{Attempt: attempt}, nil)
 }

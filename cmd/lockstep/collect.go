@@ -119,7 +119,7 @@ func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, arg
 // thresholdFunc returns a function that asks the cluster for the threshold of its current key shares.
 func thresholdFunc(ctx context.Context, c *client.Client) func() (int, error) {
 	return func() (int, error) {
-		now, err := c.SealStatus(ctx)
+		now, err := c.ClusterSealStatus(ctx)
 		if err != nil {
 			return 0, err
 		}

@@ -171,21 +171,9 @@ func switchoverProgress(seen *kms.SitesAnswer) string {
 // a cluster with sites that wait has a limit, because a site may be away for days.
 func waitForBackupCall(ctx context.Context, c *client.Client) ([]client.Option, *client.Meta) {
 	var limit time.Duration
-	if hasSites(ctx, c) {
+	if h, err := c.ClusterHealth(ctx); err == nil && h.Site != "" {
 		limit = 5 * time.Second
 	}
 	meta := &client.Meta{}
 	return []client.Option{client.WaitAll(limit), client.NoTimeout(), client.WithMeta(meta)}, meta
-}
-
-// hasSites asks the first node. If that is down, as after the loss of its site, it asks the cluster, which takes a
-// permission.
-func hasSites(ctx context.Context, c *client.Client) bool {
-	brief, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	if h, err := c.Health(brief); err == nil {
-		return h.Site != ""
-	}
-	seen, err := c.ListSites(ctx)
-	return err == nil && len(seen.Sites) > 0
 }

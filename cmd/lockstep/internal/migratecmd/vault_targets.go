@@ -50,14 +50,14 @@ func (l clusterLevel) hasWholeKeys() bool { return l.taken >= 3 }
 func (m *vaultMigration) checkLevel(ctx context.Context, k *vaultKey, o *vaultOutcome) error {
 	if !m.level.isRead {
 		m.level.isRead = true
-		if h, err := m.cluster.Health(ctx); err == nil && h.CanServeCrypto {
+		if h, err := m.cluster.ClusterHealth(ctx); err == nil && h.CanServeCrypto {
 			if m.level.taken = 1; h.Level != nil {
 				m.level.taken = h.Level.Taken
 			}
 		}
 	}
 	if m.level.taken == 0 {
-		o.addWarning("The node at the first address did not tell the cluster's level, so keys are moved as at " +
+		o.addWarning("The nodes did not tell the cluster's level, so keys are moved as at " +
 			"level 2. Run this again with the address of a node that serves.")
 	}
 	const wait = "Move it once the cluster has taken level %d"
