@@ -87,6 +87,7 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 		if err := n.cluster.SettleLevel(ctx); err != nil && !n.initialized(0) {
 			return m, kmsError(err)
 		}
+		n.cluster.SettleSites(ctx)
 	}
 	// First check whether the data directory has a cluster ID, then read the seal configuration. The directory gets the
 	// ID only after the configuration exists. If the reads were swapped, a concurrent init could run between them, and

@@ -100,6 +100,7 @@ func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 	if err := n.checkInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return nil, err
 	}
+	n.cluster.SettleSites(ctx)
 	answer, _, err := n.RestoreSnapshot(ctx, q)
 	return answer, err
 }

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // These RPC methods need level.Sites.
@@ -69,6 +71,22 @@ func (n *Node) HasSites() bool {
 		}
 	}
 	return false
+}
+
+// SettleSites gives the nodes of a new cluster a moment to record their sites, which they can do only after
+// SettleLevel. A node that is down or has no site must not keep the cluster from being initialized.
+func (n *Node) SettleSites(ctx context.Context) {
+	if n.id.cfg.Site == "" || !level.Taken(n.fsm.View(), level.Sites) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Contact)
+	defer cancel()
+	isUnplaced := func(p Peer) bool {
+		record := n.memberCache.All(n.fsm.View())[p.Name]
+		return record.Site == "" || !n.raft.HasServer(record.NodeID)
+	}
+	for slices.ContainsFunc(n.id.cfg.Peers, isUnplaced) && transport.Pause(ctx, rpc.RetryGap) {
+	}
 }
 
 // MissesSite reports whether nodes of another site may have a leader of their own. It asks no other node.
