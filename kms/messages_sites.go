@@ -62,8 +62,28 @@ type (
 	// SwitchoverSiteRequest moves the votes and the leadership to a site.
 	SwitchoverSiteRequest struct {
 		Site string `json:"-" path:"site" is:"required,noted,SiteName"` // the name of the site
+		// Yes agrees that a cluster of three or more voters is left with fewer. Without it, such a switchover is
+		// refused as a conflict, with the reason few_voters.
+		Yes bool `json:"yes,omitempty"`
 	}
 )
+
+// SafeVoters is the least number of voters of which one may fail.
+const SafeVoters = 3
+
+// ReasonFewVoters is the reason of the error for a switchover that needs SwitchoverSiteRequest.Yes.
+const ReasonFewVoters = "few_voters"
+
+// FewVotersRisk says in a clause what a cluster risks with the given number of voters, or returns "" if it has enough.
+func FewVotersRisk(voters int) string {
+	switch voters {
+	case 1:
+		return "with 1 voter, an acknowledged change can be lost with a single disk"
+	case 2:
+		return "with 2 voters, the failure of either stops all changes"
+	}
+	return ""
+}
 
 // MaxSiteBound is the longest revocation bound that a site can have.
 const MaxSiteBound = 7 * 24 * time.Hour

@@ -69,6 +69,9 @@ func (n *node) failover(ctx context.Context, q *ceremony.FailoverRequest) (*cere
 		return nil, failoverError(err)
 	}
 	spend()
+	if risk := kms.FewVotersRisk(len(a.Voters)); risk != "" {
+		a.Warnings = append(a.Warnings, risk)
+	}
 	return (*ceremony.FailoverAnswer)(a), nil
 }
 

@@ -50,3 +50,31 @@ func (b Tolerance) String() string {
 	}
 	return fmt.Sprintf("%s: %d nodes may fail.", voters, b.MayFail)
 }
+
+// JudgeVoters warns if fewer than three nodes vote. It is for callers that do not run JudgeMembers. Without members, it
+// takes the number from the sites or the metrics.
+func (r *Report) JudgeVoters(members []kms.Member) {
+	voters := r.countVoters(members)
+	if risk := kms.FewVotersRisk(voters); risk != "" {
+		r.Warn("bearing", "no node may fail: %s", risk)
+	}
+}
+
+// countVoters returns 0 if the number is unknown.
+func (r *Report) countVoters(members []kms.Member) (voters int) {
+	if len(members) > 0 {
+		return FaultTolerance(members, "").Voters
+	}
+	if len(r.sites()) > 0 && len(r.Sites.Unplaced) == 0 {
+		for _, s := range r.sites() {
+			voters += s.Voters
+		}
+		return voters
+	}
+	for _, n := range r.Nodes {
+		if n.Health != nil && n.Health.CanWrite && !n.LeftBehind {
+			voters = max(voters, int(n.Sample.Sum("lockstep_voters")))
+		}
+	}
+	return voters
+}

@@ -293,7 +293,11 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		if err != nil { // A caller that may remove members might not be allowed to list them.
 			return ""
 		}
-		said := status.FaultTolerance(answer.Members, without).String() + "\n"
+		left := status.FaultTolerance(answer.Members, without)
+		said := left.String() + "\n"
+		if risk := kms.FewVotersRisk(left.Voters); risk != "" {
+			said += "Warning: " + risk + ".\n"
+		}
 		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy && m.Site != "" }
 		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
 			said += "Do not remove a node that is only cut off: it goes on serving, and if its\n" +

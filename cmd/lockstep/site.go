@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -68,13 +69,16 @@ func siteNamed(answer *kms.SitesAnswer, name string) kms.Site {
 
 func (a commands) siteSwitchover() *cobra.Command {
 	var within time.Duration
+	var yes bool
 	cmd := &cobra.Command{
 		Use: "switchover SITE", Short: "Move the votes and the leadership to a site", Args: cli.Exactly("SITE"),
 		Long: `Gives the votes to the nodes of SITE, even if they are set to be replicas, and waits until one of them
 leads. The nodes of all other sites keep serving as standbys, without a vote. No call and no change is lost.
 
 It needs a leader, and healthy, unsealed nodes at SITE. The cluster finishes the switch by itself, so the command is
-safe to interrupt and to repeat. To go back, switch over to the former site.`,
+safe to interrupt and to repeat. To go back, switch over to the former site.
+
+If that would bring three or more voters below three, the command asks first; a script passes --yes.`,
 		Example: "  lockstep operator site switchover b",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if within <= 0 {
@@ -85,7 +89,7 @@ safe to interrupt and to repeat. To go back, switch over to the former site.`,
 				return err
 			}
 			site := args[0]
-			answer, err := c.SwitchoverSite(cmd.Context(), &kms.SwitchoverSiteRequest{Site: site})
+			answer, err := a.beginSwitchover(cmd.Context(), c, site, yes)
 			switch code := kms.CodeOf(err); {
 			case responseLost(err):
 				return fmt.Errorf("the switch may have begun, and repeating the command is safe: %w", err)
@@ -107,7 +111,28 @@ safe to interrupt and to repeat. To go back, switch over to the former site.`,
 		},
 	}
 	cmd.Flags().DurationVar(&within, "within", 5*time.Minute, "stop waiting after this long; the switch goes on")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, even if fewer than three voters remain")
 	return cli.Calls(cmd, "SwitchoverSite", "ListSites")
+}
+
+// beginSwitchover sends a yes only when the cluster asks for one, because release 3 does not know that field.
+func (a commands) beginSwitchover(ctx context.Context, c *client.Client, site string, yes bool) (
+	*kms.SitesAnswer, error) {
+	answer, err := c.SwitchoverSite(ctx, &kms.SwitchoverSiteRequest{Site: site})
+	refusal, ok := errors.AsType[*kms.Error](err)
+	if !ok || refusal.Reason != kms.ReasonFewVoters {
+		return answer, err
+	}
+	if !yes && !a.CanAsk() {
+		return nil, fmt.Errorf("nothing was changed without --yes: %w", err)
+	}
+	if !yes {
+		a.Say(refusal.Message)
+		if typed, err := a.Ask("Type yes to switch over: "); err != nil || typed != "yes" {
+			return nil, errors.New("nothing was changed")
+		}
+	}
+	return c.SwitchoverSite(ctx, &kms.SwitchoverSiteRequest{Site: site, Yes: true})
 }
 
 // awaitSwitchover polls until the site has the votes and leads. It prints each step that it sees.

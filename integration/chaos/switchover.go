@@ -79,7 +79,7 @@ func beginSwitchover(r *run, n *node, _ int) error {
 
 func (r *run) askToSwitch(asked *node, site string, how mistake) (callResults, error) {
 	calls, err := r.perform("switchover", how, asked, func(ctx context.Context, _ shareHolders) error {
-		_, err := r.users.root.clientFor(asked).SwitchoverSite(ctx, &kms.SwitchoverSiteRequest{Site: site})
+		_, err := r.users.root.clientFor(asked).SwitchoverSite(ctx, &kms.SwitchoverSiteRequest{Site: site, Yes: true})
 		return err
 	})
 	if calls.any(check.Done) || calls.any(check.Unknown) {

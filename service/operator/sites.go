@@ -34,7 +34,39 @@ func setSiteBound(ctx context.Context, r *gate.Request, q *kms.SetSiteBoundReque
 }
 
 func switchoverSite(ctx context.Context, r *gate.Request, q *kms.SwitchoverSiteRequest) (any, uint64, error) {
-	return changeSites(ctx, r, func() (uint64, error) { return r.Cluster.Switchover(ctx, q.Site) })
+	r.NoteTrue("yes", q.Yes)
+	return changeSites(ctx, r, func() (uint64, error) {
+		if err := checkVotersRemain(ctx, r, q); err != nil {
+			return 0, err
+		}
+		return r.Cluster.Switchover(ctx, q.Site)
+	})
+}
+
+// checkVotersRemain refuses a switchover that would bring the cluster below three voters, unless the caller agrees.
+// The leader refuses a larger site unless three of its nodes are ready.
+func checkVotersRemain(ctx context.Context, r *gate.Request, q *kms.SwitchoverSiteRequest) error {
+	members, err := r.Cluster.Members(ctx)
+	if err != nil {
+		return err
+	}
+	var before, after int
+	for _, m := range members {
+		if m.Voter {
+			before++
+		}
+		if m.Site == q.Site {
+			after++
+		}
+	}
+	risk := kms.FewVotersRisk(after)
+	if q.Yes || before < kms.SafeVoters || risk == "" {
+		return nil
+	}
+	e := kms.Errorf(kms.CodeConflict, "Site %s has too few members to replace the %d voters: %s. That needs a yes. "+
+		"'lockstep operator transfer-leader NAME' moves only the leadership.", q.Site, before, risk)
+	e.Reason = kms.ReasonFewVoters
+	return e
 }
 
 // changeSites makes a change, and describes the sites after it.

@@ -31,13 +31,16 @@ func (a *App) printLongWait(sites []kms.AwaitedSite) {
 	if reason == "" {
 		reason = "a site that is cut off may serve for days. With --wait-timeout, a command names the site and the time"
 	}
-	text := a.Aim("Waiting for all nodes: " + reason + ". An interrupt ends the wait, and undoes nothing.")
-	fmt.Fprintln(a.Err, strings.Join(Wrap(text, helpWidth), "\n"))
+	a.Say("Waiting for all nodes: " + reason + ". An interrupt ends the wait, and undoes nothing.")
 }
 
 // printLeftBehind names the addresses that a command passes over.
 func (a *App) printLeftBehind(addrs []string) {
-	text := a.Aim("Not using nodes that were left behind when another site took over: " + strings.Join(addrs, ", ") +
+	a.Say("Not using nodes that were left behind when another site took over: " + strings.Join(addrs, ", ") +
 		". See 'lockstep doctor'.")
-	fmt.Fprintln(a.Err, strings.Join(Wrap(text, helpWidth), "\n"))
+}
+
+// Say prints a remark to standard error, in lines that fit a terminal.
+func (a *App) Say(text string) {
+	fmt.Fprintln(a.Err, strings.Join(Wrap(Cell(a.Aim(text)), helpWidth), "\n"))
 }

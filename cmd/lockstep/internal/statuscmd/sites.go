@@ -45,6 +45,7 @@ It also works at a site that is cut off, until the bound ends. After that, use '
 				}
 			}
 			r.JudgeSites(time.Now())
+			r.JudgeVoters(nil)
 			return a.Print(r.Sites, func(w io.Writer) { printSiteStatus(w, r) })
 		},
 	}

@@ -37,6 +37,7 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			r.Judge(time.Now())
 			members := c.members(cmd.Context(), r)
 			r.JudgeUnasked(members)
+			r.JudgeVoters(members)
 			err = c.Print(r, func(w io.Writer) {
 				printReport(w, r)
 				if hidden != "" {
