@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 )
 
 // A restore replaces the state in two steps. First, a snapshot of the new state is staged: its bytes are written part
@@ -15,7 +16,14 @@ import (
 //
 // A restore keeps the data about the machines: node records, format levels, and Raft's configuration, which is not part
 // of the state. It discards the transactions that are remembered for retries, and any rekey that was pending when the
-// snapshot was taken. Everything else comes from the staged snapshot.
+// snapshot was taken. Everything else comes from the staged snapshot. A cluster without keys also takes the bounds of
+// the sites from there.
+
+// SiteBoundPrefix begins the id of the KindNode record that holds a site's revocation bound.
+const SiteBoundPrefix = "#"
+
+// RestoredBoundsLevel is the first format level at which a restore into a cluster without keys brings those records.
+const RestoredBoundsLevel = 4
 
 // SwitchID is the id of the KindRestore record whose write replaces the state.
 const SwitchID ID = "switch"
@@ -317,10 +325,10 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 		switch kind {
 		case KindNode, KindLevel:
 			n.floors[kind] = s.floors[kind]
-			n.dropKind(kind)
+			n.dropKind(kind, s.takesFromBackup)
 			n.copyKind(kind, s)
 		case KindStaged, KindRestore, KindRekey:
-			n.dropKind(kind)
+			n.dropKind(kind, func(Kind, ID) bool { return false })
 		}
 	}
 	n.floors[0] = 0 // A snapshot has a floor for this number, although no kind has it.
@@ -333,9 +341,20 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 	return n, nil
 }
 
-// dropKind removes all records and tombstones of a kind.
-func (s *state) dropKind(kind Kind) {
+// takesFromBackup reports whether a restore into s brings a record about the machines. A cluster that has keys keeps
+// its own bounds, because leases may be running under them.
+func (s *state) takesFromBackup(kind Kind, id ID) bool {
+	_, own := s.records[kind].Get(id)
+	return kind == KindNode && strings.HasPrefix(string(id), SiteBoundPrefix) && !own && !s.hasKeys() &&
+		s.level >= RestoredBoundsLevel
+}
+
+// dropKind removes the records and tombstones of a kind, except those to keep.
+func (s *state) dropKind(kind Kind, keep func(Kind, ID) bool) {
 	s.records[kind].Snapshot().All(func(id ID, e *entry) bool {
+		if keep(kind, id) {
+			return true
+		}
 		s.records[kind].Delete(id)
 		s.removeDerived(kind, id, e)
 		for i := range e.numMemberships() {
@@ -345,7 +364,7 @@ func (s *state) dropKind(kind Kind) {
 	})
 }
 
-// copyKind adds the records and tombstones of a kind from another state. s must have none of that kind.
+// copyKind adds the records and tombstones of a kind from another state. s must have none with the same ids.
 func (s *state) copyKind(kind Kind, from *state) {
 	from.records[kind].All(func(id ID, e *entry) bool {
 		s.records[kind].Load(id, e)

@@ -306,3 +306,26 @@ func TestARecoveryGivesFloorsOnlyToKindsOfItsLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreBringsBoundsToEmptyNodes(t *testing.T) {
+	old := newNode(t)
+	old.commit(Applied, txn(1, levelWrite(3, 1), key("k", 5), member("#b", "3d", 5), member("gone", "old", 5)))
+	for name, tt := range map[string]struct {
+		has  []Write
+		want string
+	}{
+		"empty":            {[]Write{levelWrite(4, 1)}, "3d"},
+		"beside release 3": {[]Write{levelWrite(3, 1)}, ""},
+		"running":          {[]Write{levelWrite(4, 1), key("k", 5)}, ""},
+		"with its own":     {[]Write{levelWrite(4, 1), member("#b", "7d", 2)}, "7d"},
+	} {
+		n := newNode(t)
+		n.commit(Applied, txn(1, append(tt.has, member("#a", "1h", 2), member("a1", "new", 2))...))
+		n.commit(Applied, n.switchTxn(n.stage(StageID{1}, persist(t, old.FSM))))
+		checkInvariants(t, n.View())
+		_, stray := n.View().Get(KindNode, "gone")
+		if r, _ := n.View().Get(KindNode, "#b"); string(r.Body) != tt.want || stray {
+			t.Errorf("%s: the bound is %q; a former node is back: %v", name, r.Body, stray)
+		}
+	}
+}

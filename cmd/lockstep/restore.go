@@ -93,6 +93,9 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable,
 			"record")+" that cannot be opened: what is in them is not available")
 	}
+	for _, note := range answer.Notes {
+		cli.Row(w, "NOTE", cli.Advice(w, note))
+	}
 	printRestoreDifferences(w, answer)
 	if !answer.Restored {
 		return

@@ -42,6 +42,7 @@ var Table = []*Feature{
 	Rejoins,
 	BoundedStorage,
 	Lineage,
+	RestoredBounds,
 }
 
 // These are the features of level 2.
@@ -120,6 +121,10 @@ var Rejoins = &Feature{Name: "Rejoining a site", Level: 4,
 		"membership.Former.Settled", "membership.Former.GivenUp", "membership.Former.Merged", "membership.Reach.Epoch",
 		"membership.Reach.Term", "membership.Reach.Index", "membership.Former.Restore", "membership.Former.Name"},
 	Calls: []string{"rejoin.list", "rejoin.read", "rejoin.set_aside"}}
+
+// RestoredBounds makes a restore into empty nodes bring the sites' bounds. Release 3 would compute another state.
+var RestoredBounds = &Feature{Name: "Restored bounds of sites", Level: fsm.RestoredBoundsLevel,
+	Schemas: []string{"membership.Bound from a backup"}}
 
 // RestoreFence is the record that blocks new key material while a restore saves the state that it will replace.
 var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}

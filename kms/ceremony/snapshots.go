@@ -82,6 +82,8 @@ type (
 		PreviousStateNode string `json:"previous_state_node,omitempty"`
 		// When the backup of the replaced state is removed.
 		PreviousStateUntil *time.Time `json:"previous_state_until,omitempty"`
+		// What a restore into empty nodes does with the backup's bounds of sites, votes and removed nodes.
+		Notes []string `json:"notes,omitempty"`
 	}
 
 	// Revived is an object that a restore brings back. The object was deleted or revoked after the backup was made.

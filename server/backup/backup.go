@@ -253,7 +253,7 @@ func (k *Keeper) checkSameCluster(m *archive.Manifest) error {
 func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAnswer, error) {
 	m := from.manifest
 	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
-		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable}
+		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable, Notes: from.notes}
 	if from.catalog == nil { // A new cluster has nothing to compare with.
 		return answer, nil
 	}

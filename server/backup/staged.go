@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -12,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -22,6 +24,7 @@ type stagedBackup struct {
 	manifest   *archive.Manifest
 	unreadable int              // number of records that cannot be decrypted
 	catalog    *catalog.Catalog // nil if the backup was only checked, and after close
+	notes      []string         // see ceremony.RestoreSnapshotAnswer.Notes
 }
 
 // close wipes the backup's catalog, and lets go of its memory.
@@ -109,6 +112,7 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 	var damage error
 	records := func(yield func(fsm.Ref, fsm.Record) bool) {
 		damage = s.manifest.Scan(now.OpenStaged(s.id, s.parts), func(ref fsm.Ref, r fsm.Record) error {
+			s.noteMachines(now, ref, r)
 			if ctx.Err() != nil || !yield(ref, r) {
 				return context.Canceled
 			}
@@ -135,6 +139,16 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 		return nil, sharesError(locked, s.manifest)
 	}
 	return s, nil
+}
+
+// noteMachines adds the note for a record that describes the machines of the backup's cluster, if it deserves one.
+func (s *stagedBackup) noteMachines(now *fsm.View, ref fsm.Ref, r fsm.Record) {
+	if ref.Kind != fsm.KindNode || len(s.notes) == maxListedDifferences {
+		return
+	}
+	if note := membership.RestoreNote(now, ref.ID, r.Body); note != "" && !slices.Contains(s.notes, note) {
+		s.notes = append(s.notes, note)
+	}
 }
 
 func notWholeError(cause error) error {

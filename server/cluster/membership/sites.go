@@ -30,7 +30,7 @@ type Bound struct {
 
 // boundID returns the id of a site's Bound, which is no valid node name. The record has kind node, so that a sealed
 // leader can read it and a restore keeps it: neither ends the leases of a site that is cut off.
-func boundID(site string) fsm.ID { return fsm.ID("#" + site) }
+func boundID(site string) fsm.ID { return fsm.ID(fsm.SiteBoundPrefix + site) }
 
 func findBound(v *fsm.View, site string) (b Bound) {
 	if rec, ok := v.Get(fsm.KindNode, boundID(site)); ok {

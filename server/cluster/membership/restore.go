@@ -1,0 +1,51 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// RestoreNote says what becomes of an operator's decision in a backup's record of kind node, when the backup is
+// restored into the empty cluster v. It returns "" if the record holds no such decision.
+func RestoreNote(v *fsm.View, id fsm.ID, body []byte) string {
+	if site, ok := strings.CutPrefix(string(id), fsm.SiteBoundPrefix); ok {
+		return boundNote(v, site, body)
+	}
+	if name, ok := strings.CutPrefix(string(id), keysPrefix); ok {
+		if slices.ContainsFunc(decodeKeys(body).Keys, func(k formerKey) bool { return k.Removed }) {
+			return removalNote(name)
+		}
+		return ""
+	}
+	switch n, err := decodeNode(body); {
+	case err != nil:
+	case n.Removed:
+		return removalNote(n.Name)
+	case n.Demoted:
+		return fmt.Sprintf("the demotion of %s is not restored: 'lockstep operator demote %[1]s'", n.Name)
+	case n.Vote == VoteGiven && n.Site != "":
+		return fmt.Sprintf("site %s had the votes, which now follow the nodes' configuration", n.Site)
+	}
+	return ""
+}
+
+func removalNote(name string) string {
+	return "the certificate of the removed node " + name + " is no longer refused: keep that machine off"
+}
+
+func boundNote(v *fsm.View, site string, body []byte) string {
+	b, err := rpc.Decode[Bound](body)
+	if err != nil || b.Value == 0 {
+		return ""
+	}
+	bound := time.Duration(b.Value) * time.Millisecond
+	if v.Level() < fsm.RestoredBoundsLevel {
+		return fmt.Sprintf("the bound of site %s is not restored: 'lockstep operator site bound %[1]s %v'", site, bound)
+	}
+	return fmt.Sprintf("site %s gets its bound of %v back", site, bound)
+}
