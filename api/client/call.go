@@ -416,7 +416,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 		Sites    []kms.AwaitedSite `json:"awaiting_sites"`
 	}
 	targets := []any{answer}
-	if status == http.StatusAccepted {
+	if status == http.StatusAccepted || o.idempotencyKey != "" { // Only changes have these fields.
 		targets = append(targets, &waiting)
 	}
 	for _, target := range targets {

@@ -209,6 +209,7 @@ type Meta struct {
 	Awaiting []string
 	Attempts int
 	// AwaitingSites lists the sites of the members in Awaiting, and for how long they may serve without the change.
+	// After a revocation without WaitAll, it lists the sites that are out of contact and may still serve.
 	AwaitingSites []kms.AwaitedSite
 }
 

@@ -31,11 +31,11 @@ func encode(buf []byte, result *gate.Result) ([]byte, error) {
 		answer = struct{}{}
 	}
 	body, err := json.Marshal(answer)
-	if err != nil || awaiting == nil {
+	if err != nil || awaiting == nil && len(result.AwaitingSites) == 0 {
 		return body, err
 	}
 	extra, err := json.Marshal(struct {
-		Nodes []string          `json:"awaiting"`
+		Nodes []string          `json:"awaiting,omitzero"`
 		Sites []kms.AwaitedSite `json:"awaiting_sites,omitempty"`
 	}{awaiting, result.AwaitingSites})
 	if err != nil {

@@ -150,7 +150,9 @@ func describePermissions(op *kms.Operation) string {
 		said += " Accepts a key of another account if it is named by its ARN."
 	}
 	if op.Revokes {
-		said += " By default, the response waits up to 2 seconds for every node to see the change. See `wait`."
+		said += " By default, the response waits up to 2 seconds for every node to see the change. See `wait`." +
+			" If a site is out of contact and may still serve, the response has `awaiting_sites`, a list of " +
+			"AwaitedSite."
 	}
 	return said
 }

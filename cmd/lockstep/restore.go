@@ -61,11 +61,16 @@ To restore a fresh cluster from another machine, pass its init_token
 				return err
 			}
 			r.Proof, r.Revive = f.Proof, yes
-			answer, err := a.restore(cmd.Context(), c, f, &r)
+			wait, meta := waitForBackupCall(cmd.Context(), c)
+			answer, err := a.restore(cmd.Context(), c, f, &r, wait)
 			if err != nil {
 				return err
 			}
-			err = a.Print(answer, func(w io.Writer) { printRestoreResult(w, answer) })
+			if !answer.Restored {
+				meta = &client.Meta{} // A drill leaves nothing to wait for.
+			}
+			a.sayWhoMissesRestore(meta)
+			err = a.Print(cli.WithAwaited(answer, meta), func(w io.Writer) { printRestoreResult(w, answer, meta) })
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
 				return fmt.Errorf("%s of the backup cannot be opened: keep the earlier backups, and drill those",
 					text.Count(answer.Unreadable, "record"))
@@ -80,13 +85,25 @@ To restore a fresh cluster from another machine, pass its init_token
 	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
 
-func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
+// sayWhoMissesRestore only warns, because a script that took this for a failure would restore a second time.
+func (a commands) sayWhoMissesRestore(meta *client.Meta) {
+	if meta.Awaiting != nil {
+		a.Say("These nodes may serve the former state until they are back, or their bound ends: " +
+			cmp.Or(strings.Join(meta.Awaiting, ", "), "any that is not sealed"))
+		a.SayAwaited(meta)
+	}
+}
+
+func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, meta *client.Meta) {
 	state := "nothing was changed: the backup is whole and opens with these shares"
 	if answer.Unreadable > 0 {
 		state = "nothing was changed: these shares open the backup only in part"
 	}
 	if answer.Restored {
 		state = "restored, and every node is sealed"
+	}
+	if meta.Awaiting != nil {
+		state = "restored, and the nodes that are in contact are sealed"
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
 	if answer.Unreadable > 0 {
@@ -135,20 +152,15 @@ func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.
 }
 
 // restore uploads a backup and, once the user has confirmed, asks the cluster to restore it.
-func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest) (
-	answer *ceremony.RestoreSnapshotAnswer, err error) {
+func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest,
+	wait []client.Option) (answer *ceremony.RestoreSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
 	}
-	wait, meta := waitForBackupCall(ctx, c)
 	for {
 		done := a.printIfSlow("The cluster is verifying every record of the backup.")
 		answer, err = c.RestoreSnapshot(ctx, r, wait...)
 		done()
-		if err == nil && answer.Restored && meta.Awaiting != nil {
-			fmt.Fprintf(a.Err, "These nodes may serve the former state until they are back, or their bound ends: %s\n",
-				cli.Cell(cmp.Or(strings.Join(meta.Awaiting, ", "), "any that is not sealed")))
-		}
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}

@@ -18,19 +18,30 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 }
 
 // AwaitPresent is like AwaitAll, but does not wait for the nodes of a site that are absent, and so promises nothing.
-func (n *Node) AwaitPresent(ctx context.Context, index uint64) {
+// It reports whether no node was left out.
+func (n *Node) AwaitPresent(ctx context.Context, index uint64) (all bool) {
 	whom := n.allMembers
 	if n.HasSites() {
 		whom = n.presentMembers
 	}
-	_, _ = whom.await(ctx, index)
+	awaiting, err := whom.await(ctx, index)
+	return err == nil && len(awaiting) == 0
+}
+
+// someAbsent stands for the absent nodes among the names that methodAwaitPresent returns. It is no valid node name.
+const someAbsent = "*"
+
+// round is the result of a round of waiting that callers share.
+type round struct {
+	index    uint64   // 0 if the members did not reach the index in time
+	awaiting []string // nil, or someAbsent alone
 }
 
 // audience is the set of nodes that a caller waits for: all that may hold a lease, or only those that are present.
 type audience struct {
 	*Node
-	method string              // methodAwait or methodAwaitPresent
-	rounds *rpc.Shared[uint64] // see awaitTogether
+	method string             // methodAwait or methodAwaitPresent
+	rounds *rpc.Shared[round] // see awaitTogether
 }
 
 func (n *Node) newAudience(method string) *audience {
@@ -40,8 +51,8 @@ func (n *Node) newAudience(method string) *audience {
 }
 
 func (n *audience) await(ctx context.Context, index uint64) (awaiting []string, err error) {
-	if n.awaitTogether(ctx, index) {
-		return nil, nil
+	if r, covered := n.awaitTogether(ctx, index); covered {
+		return r.awaiting, nil
 	}
 	awaiting, err = atLeader(ctx, n.Node, n.method, index, n.awaitAll)
 	switch {
@@ -66,9 +77,9 @@ func (n *Node) sharedAwaitTime() time.Duration {
 
 // awaitTogether reports whether a round of waiting that concurrent callers share has covered index. Each write of a
 // secret waits for all members, and a call to each member for each write would cost more than the write itself.
-func (n *audience) awaitTogether(ctx context.Context, index uint64) bool {
+func (n *audience) awaitTogether(ctx context.Context, index uint64) (r round, covered bool) {
 	if index > n.fsm.View().Index() { // A round covers only what this node has applied.
-		return false
+		return round{}, false
 	}
 	limit := 2 * n.sharedAwaitTime() // The round in progress comes first.
 	if deadline, ok := ctx.Deadline(); ok {
@@ -76,20 +87,20 @@ func (n *audience) awaitTogether(ctx context.Context, index uint64) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	covered, err := n.rounds.Ask(ctx)
-	return err == nil && covered >= index
+	r, err := n.rounds.Ask(ctx)
+	return r, err == nil && r.index >= index
 }
 
-// awaitRound waits for all members to reach this node's index. It returns that index, or 0 if they did not in time.
-func (n *audience) awaitRound(ctx context.Context) (uint64, error) {
+// awaitRound waits for all members to reach this node's index.
+func (n *audience) awaitRound(ctx context.Context) (round, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.sharedAwaitTime())
 	defer cancel()
 	index := n.fsm.View().Index()
 	awaiting, err := atLeader(ctx, n.Node, n.method, index, n.awaitAll)
-	if err != nil || len(awaiting) > 0 {
-		return 0, err
+	if err != nil || slices.ContainsFunc(awaiting, func(name string) bool { return name != someAbsent }) {
+		return round{}, err
 	}
-	return index, nil
+	return round{index, awaiting}, nil
 }
 
 // allAwaited returns the names to report as awaited when nothing is known about the other members.
@@ -140,10 +151,14 @@ func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error)
 	)
 	for _, h := range n.leaseHolders(g) {
 		wg.Go(func() {
-			if !n.awaitHolder(ctx, g, h, index) {
-				mu.Lock()
+			done := n.awaitHolder(ctx, g, h, index)
+			mayServe := n.excuses(g, h) && h.leaseEnd > n.clock.Boot()
+			mu.Lock()
+			defer mu.Unlock()
+			if !done {
 				awaiting = append(awaiting, h.name)
-				mu.Unlock()
+			} else if mayServe {
+				awaiting = append(awaiting, someAbsent)
 			}
 		})
 	}
@@ -154,11 +169,15 @@ func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error)
 	return sortedUnique(awaiting), nil
 }
 
+// excuses reports whether the callers do not wait for h.
+func (n *audience) excuses(g *leadership, h leaseHolder) bool {
+	return n.method == methodAwaitPresent && n.isAbsent(g, h)
+}
+
 // awaitHolder returns true once h has loaded index, is sealed, or is past its lease. It returns false if ctx ends
 // first, or if this node learns that it was left behind: h then renews its lease in a history that may lack the change.
 func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder, index uint64) bool {
-	excused := func() bool { return n.method == methodAwaitPresent && n.isAbsent(g, h) }
-	if excused() {
+	if n.excuses(g, h) {
 		return true
 	}
 	asked := make(chan struct{})
@@ -174,7 +193,7 @@ func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder
 			return false
 		}
 		left := h.leaseEnd - n.clock.Boot()
-		if left <= 0 || excused() {
+		if left <= 0 || n.excuses(g, h) {
 			return true
 		}
 		// Wait in short steps, because the boot clock keeps running during suspend and a timer does not.

@@ -3,19 +3,21 @@ package gate
 import (
 	"context"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // awaitMembers waits until the other members have applied the request's change. Call.Wait selects whether and how long
-// it waits. With WaitAll it returns the members that have not applied the change yet. In the other modes it returns
-// nil.
-func (r *Request) awaitMembers(ctx context.Context) []string {
+// it waits. With WaitAll it returns the members that have not applied the change yet. In every mode that waits, it
+// returns the sites that may still serve without the change.
+func (r *Request) awaitMembers(ctx context.Context) ([]string, []kms.AwaitedSite) {
 	var limit time.Duration
 	switch r.Call.Wait {
 	case WaitNone:
-		return nil
+		return nil, nil
 	case WaitDefault:
 		if !r.Op.Revokes {
-			return nil
+			return nil, nil
 		}
 		limit = revokeWait
 	case WaitPresent:
@@ -29,14 +31,16 @@ func (r *Request) awaitMembers(ctx context.Context) []string {
 		defer cancel()
 	}
 	if r.Call.Wait != WaitAll {
-		r.gate.Node.AwaitPresent(ctx, r.index)
-		return nil
+		if r.gate.Node.AwaitPresent(ctx, r.index) {
+			return nil, nil
+		}
+		return nil, r.absentSites(ctx)
 	}
 	awaiting, err := r.awaitAll(ctx)
 	if err == nil && len(awaiting) == 0 {
-		return nil
+		return nil, nil
 	}
-	return append([]string{}, awaiting...)
+	return append([]string{}, awaiting...), r.awaitedSites(ctx, awaiting)
 }
 
 // awaitAll waits until every member has applied the request's change or ctx ends, and returns the members that are

@@ -13,9 +13,7 @@ func (r *Request) awaitedSites(ctx context.Context, awaiting []string) (awaited 
 	if len(awaiting) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	answer := r.Cluster.Sites(ctx)
+	answer := r.sitesAfterWait(ctx)
 	known := answer.Unplaced
 	for _, s := range answer.Sites {
 		known = slices.Concat(known, s.Nodes, s.LeftBehind)
@@ -29,4 +27,21 @@ func (r *Request) awaitedSites(ctx context.Context, awaiting []string) (awaited 
 		}
 	}
 	return awaited
+}
+
+// absentSites describes the sites with nodes that are out of contact, and may still serve.
+func (r *Request) absentSites(ctx context.Context) (absent []kms.AwaitedSite) {
+	for _, s := range r.sitesAfterWait(ctx).Sites {
+		if s.ServesUntil != nil || len(s.Unfenced) > 0 {
+			absent = append(absent, kms.AwaitedSite{Site: s.Name, ServesUntil: s.ServesUntil, Unfenced: s.Unfenced})
+		}
+	}
+	return absent
+}
+
+// sitesAfterWait describes the sites, even if the wait has used up ctx.
+func (r *Request) sitesAfterWait(ctx context.Context) *kms.SitesAnswer {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	return r.Cluster.Sites(ctx)
 }

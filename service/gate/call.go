@@ -81,6 +81,7 @@ type Result struct {
 	// Awaiting names the members that may still act on the old state, if the change was made but WaitAll timed out. It
 	// is empty but not nil if the node could not determine those members.
 	Awaiting []string
-	// AwaitingSites describes the sites of those members.
+	// AwaitingSites describes the sites of those members. After a revocation without WaitAll, it describes the sites
+	// that are out of contact and may still serve.
 	AwaitingSites []kms.AwaitedSite
 }

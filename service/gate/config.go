@@ -33,7 +33,8 @@ type Node interface {
 	// a lease. If ctx ends first, it returns the members that are still awaited and no error.
 	AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error)
 	// AwaitPresent is like AwaitAll, but does not wait for the nodes of a site that are out of contact.
-	AwaitPresent(ctx context.Context, index uint64)
+	// It reports whether no node was left out.
+	AwaitPresent(ctx context.Context, index uint64) (all bool)
 	// CutOff reports whether this node has a site and serves without contact to the leader, and for how much longer.
 	CutOff() (leaseLeft time.Duration, cutOff bool)
 	// Clock returns the node's reading of the voters' median clock, in ms.

@@ -135,8 +135,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	}
 	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index}
 	if r.Op.Mutates && !r.handler.urgent {
-		result.Awaiting = r.awaitMembers(ctx)
-		result.AwaitingSites = r.awaitedSites(ctx, result.Awaiting)
+		result.Awaiting, result.AwaitingSites = r.awaitMembers(ctx)
 	}
 	return result, nil
 }

@@ -8,7 +8,10 @@ import (
 )
 
 // AwaitPresent implements gate.Node.
-func (r gateNode) AwaitPresent(ctx context.Context, index uint64) { _, _ = r.AwaitAll(ctx, index) }
+func (r gateNode) AwaitPresent(ctx context.Context, index uint64) bool {
+	awaiting, err := r.AwaitAll(ctx, index)
+	return err == nil && len(awaiting) == 0
+}
 
 // CutOff implements gate.Node.
 func (r gateNode) CutOff() (time.Duration, bool) {

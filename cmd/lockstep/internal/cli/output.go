@@ -81,7 +81,7 @@ func PrintJSON(w io.Writer, v any) error {
 // PrintChanged is like Print, for the result of a change. After printing, it returns an error if meta says that some
 // nodes have not confirmed the change. Those nodes may still serve from the old state.
 func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) error {
-	if err := a.Print(v, table); err != nil {
+	if err := a.Print(WithAwaited(v, meta), table); err != nil {
 		return err
 	}
 	switch {
@@ -92,6 +92,7 @@ func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) er
 	case meta.Awaiting != nil:
 		return errors.New("the change is made, but it is unknown which nodes may still honour the old state")
 	default:
+		a.SayAwaited(meta)
 		return nil
 	}
 }

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -43,4 +45,32 @@ func (a *App) printLeftBehind(addrs []string) {
 // Say prints a remark to standard error, in lines that fit a terminal.
 func (a *App) Say(text string) {
 	fmt.Fprintln(a.Err, strings.Join(Wrap(Cell(a.Aim(text)), helpWidth), "\n"))
+}
+
+// SayAwaited prints a line for each site that may still serve without a change.
+func (a *App) SayAwaited(meta *client.Meta) {
+	for _, s := range meta.AwaitingSites {
+		switch {
+		case len(s.Unfenced) > 0:
+			a.Say("Nodes left behind at site " + s.Site + " may still serve without this change.")
+		case s.ServesUntil != nil:
+			a.Say("Out of contact: site " + s.Site + " may miss this change until " + formatCell(s.ServesUntil) + ".")
+		}
+	}
+}
+
+// WithAwaited returns a response with the field awaiting_sites, as the REST door has sent it.
+func WithAwaited(answer any, meta *client.Meta) any {
+	if len(meta.AwaitingSites) == 0 {
+		return answer
+	}
+	var fields map[string]json.RawMessage
+	body, err := json.Marshal(answer)
+	if err != nil || json.Unmarshal(body, &fields) != nil || fields == nil {
+		return answer
+	}
+	if fields["awaiting_sites"], err = json.Marshal(meta.AwaitingSites); err != nil {
+		return answer
+	}
+	return fields
 }
