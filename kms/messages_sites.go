@@ -27,6 +27,10 @@ type (
 		Up     int      `json:"up"`     // the number of its members that are in contact, healthy and unsealed
 		Voters int      `json:"voters"` // the number of its members that vote
 		Leads  bool     `json:"leads"`  // whether the leader is at this site
+		// Sealed is the number of its members that are in contact and healthy, but sealed.
+		Sealed int `json:"sealed,omitzero"`
+		// PastBound is the number of those in Up that were last up to date longer ago than the bound, and do not serve.
+		PastBound int `json:"past_bound,omitzero"`
 		// Critical says whether the loss of this site would leave the others without a majority of the voters.
 		Critical bool `json:"critical"`
 		// Away says whether none of its members is in contact.

@@ -125,6 +125,9 @@ func (r *Report) judgeSite(s kms.Site, now time.Time) {
 			Span(s.ServesUntil.Sub(now).Seconds()))
 	case s.Away:
 		r.Warn("site_away", "site %s is away (behind: %s)", s.Name, Behind(s))
+	case s.PastBound > 0:
+		r.Warn("site_behind", "site %s is behind for longer than its bound, so %s %s not serve", s.Name,
+			text.Count(s.PastBound, "node"), text.Plural(s.PastBound, "does", "do"))
 	case s.BehindEntries > maxLagEntries || s.BehindSeconds > maxSiteLagSeconds:
 		r.Warn("site_behind", "site %s is behind: %s", s.Name, Behind(s))
 	}
@@ -153,8 +156,12 @@ func SiteState(all *kms.SitesAnswer, s kms.Site) string {
 		return "away"
 	case all.Leader == "":
 		return "cut off"
+	case s.Up == 0 && s.Sealed > 0:
+		return "sealed"
 	case s.Up == 0:
 		return "not well"
+	case s.PastBound == s.Up:
+		return "past its bound"
 	case s.Leads:
 		return "leads"
 	}

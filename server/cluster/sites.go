@@ -41,6 +41,8 @@ type Site struct {
 	Up            int        `cbor:"3,keyasint"`
 	Voters        int        `cbor:"4,keyasint"`
 	Leads         bool       `cbor:"5,keyasint"`
+	Sealed        int        `cbor:"20,keyasint,omitempty"`
+	PastBound     int        `cbor:"21,keyasint,omitempty"`
 	Critical      bool       `cbor:"6,keyasint"`
 	Away          bool       `cbor:"7,keyasint"`
 	BehindEntries int64      `cbor:"8,keyasint"`
@@ -213,6 +215,8 @@ func (n *Node) addToSite(g *leadership, s *Site, m Member, v *fsm.View) {
 	}
 	if m.Healthy && !m.Sealed {
 		s.Up++
+	} else if m.Healthy {
+		s.Sealed++
 	}
 	if g == nil {
 		s.Away = s.Away && m.ID != n.nodeID
@@ -223,7 +227,12 @@ func (n *Node) addToSite(g *leadership, s *Site, m Member, v *fsm.View) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c := g.members[m.ID]; c != nil {
-		s.BehindSeconds = min(s.BehindSeconds, (n.clock.Boot() - c.currentAt).Seconds())
+		lag := n.clock.Boot() - c.currentAt
+		s.BehindSeconds = min(s.BehindSeconds, lag.Seconds())
+		// A node reports no lag before its first lease, and no bound while it is sealed.
+		if m.Healthy && !m.Sealed && c.report.Lag > 0 && !c.report.Sealed && lag > leaseOf(c.report) {
+			s.PastBound++
+		}
 	} else if m.ID != n.nodeID {
 		return
 	}
