@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/server/collect"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -42,6 +43,7 @@ func (s *Server) openCollector() {
 		},
 	})
 	s.closeOnShutdown("collected shares", func() error { n.collector.Wipe("the node stopped"); return nil })
+	rpc.Handle(n.transport, methodCollecting, n.serveCollecting)
 	n.transport.Handle(methodCollect, func(_ context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		if err := n.cluster.Trusted(p); err != nil {
 			return nil, err

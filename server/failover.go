@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -13,7 +15,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 const (
@@ -127,7 +132,47 @@ func (n *node) prepareFailoverSubmission(ctx context.Context, q *ceremony.Collec
 	}
 	p.Terms = ceremony.FailoverTerms(q.Site, q.Drill)
 	p.Subject += p.Terms.String() // A forgotten drill, or a mistyped site, must not stand in the way in an emergency.
-	return p, checkSiteName(q.Site)
+	if err := checkSiteName(q.Site); err != nil {
+		return nil, err
+	}
+	if q.Preview || !n.mayNeedFailover() { // A preview also checks the shares of one who has them all.
+		return p, nil
+	}
+	return p, n.checkNotCollectedElsewhere(ctx, v, p.Subject)
+}
+
+// methodCollecting asks a node how many shares it holds for a failover. It needs no level, because a node that does
+// not know the call counts as holding none.
+const methodCollecting = "site.collecting"
+
+func (n *node) serveCollecting(_ context.Context, p transport.Peer, subject []byte) (int, error) {
+	if !n.cluster.IsMember(p) {
+		return 0, nil
+	}
+	return n.collector.Progress(ceremony.KindFailover, string(subject)), nil
+}
+
+// checkNotCollectedElsewhere refuses a share if another node of the site has more for the same failover. Without a
+// leader no share is passed on, so two collections would wait for each other.
+func (n *node) checkNotCollectedElsewhere(ctx context.Context, v *fsm.View, subject string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	own := n.collector.Progress(ceremony.KindFailover, subject)
+	asking, ctx := errgroup.WithContext(ctx)
+	for name, m := range membership.All(v) {
+		if name == n.cfg.Name || m.Site != n.cfg.Site || m.Removed {
+			continue
+		}
+		asking.Go(func() error {
+			held, err := rpc.Call[int](ctx, n.transport, name, methodCollecting, []byte(subject))
+			if err != nil || held <= own {
+				return nil
+			}
+			return kms.Errorf(kms.CodeConflict, "The shares for this failover are being collected at %s, and yours "+
+				"was not counted. Repeat the command with --addr %s", name, m.APIAddr)
+		})
+	}
+	return asking.Wait()
 }
 
 // mayNeedFailover reports whether this node has a site and knows no leader. It then collects key shares even while it

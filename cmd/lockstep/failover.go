@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/tick"
@@ -41,7 +42,7 @@ First make sure that the other site is down. If it is only cut off, it goes on s
 until the link is back. The command refuses while any node that it can reach hears a leader.
 
 Changes that had not arrived are missing afterwards, revocations included. The command says from when, and asks.
-Nodes that take no part are left behind: keep their data directories for 'lockstep operator snapshot merge'.
+Nodes that take no part are left behind: keep their data directories for 'lockstep operator site rejoin'.
 
 --drill checks the shares and shows what would happen, also while all is well.`,
 		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b",
@@ -252,7 +253,11 @@ func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
 	printFailover(w, a)
 	next := []string{"repeat the revocations that may be missing",
 		"review the held deletions before you release them: 'lockstep operator snapshot release --dry-run'",
-		"keep the data directories of the nodes left behind, and merge them: 'lockstep operator snapshot merge DIR'"}
+		"if acknowledge_sites is 2 and only this site is left, new keys and secrets are refused until " +
+			"'lockstep setting put acknowledge_sites 1'"}
+	if len(a.LeftBehind) > 0 {
+		next = append(next, "when the nodes left behind return, "+status.RejoinAdvice)
+	}
 	if len(a.Sealed) > 0 {
 		next = slices.Insert(next, 0, "unseal the nodes: 'lockstep operator unseal --cluster'")
 	}

@@ -82,7 +82,7 @@ func (n *Node) statusReport() pollRequest {
 	q := pollRequest{
 		Bound: bound.Milliseconds(), Sealed: bound == 0, Applied: v.Index(),
 		Trouble: n.unhealthyReason(), Quarantined: n.whyQuarantined() != "",
-		SiteBound: bound > common, Lag: n.lag(),
+		SiteBound: bound > common, Lag: n.lag(), Began: v.Began(),
 	}
 	index, digest := v.Checkpoint()
 	if index == 0 {

@@ -115,10 +115,12 @@ func (n *Node) checkNotTakenOver(site string) error {
 		!slices.ContainsFunc(sites, func(s Site) bool { return len(s.LeftBehind) > 0 }) {
 		return nil
 	}
-	return rpc.Errorf(rpc.KindRefused, "site %s has already taken over, at %s, and has a leader. Repeat the "+
-		"revocations that may be missing: those since the site was last up to date, which was earlier. "+
-		"'lockstep doctor' names the other steps", site,
-		time.Unix(fsm.EpochTime(v.Began()), 0).UTC().Format(time.RFC3339))
+	failover, _ := v.Get(fsm.KindNode, fsm.FailoverID) // It has the timestamp of the entry before it.
+	return rpc.Errorf(rpc.KindRefused, "site %s has already taken over, at %s, and has a leader. Changes after %s, "+
+		"the last that had arrived, may be missing: repeat such revocations. If acknowledge_sites is 2, new keys "+
+		"need a second site. 'lockstep doctor' names the other steps", site,
+		time.Unix(fsm.EpochTime(v.Began()), 0).UTC().Format(time.RFC3339),
+		time.UnixMilli(failover.Stamp).UTC().Format(time.RFC3339))
 }
 
 // checkSurvivors returns an error if the site has no survivor, or if one that the operator counts on is missing.

@@ -434,6 +434,10 @@ func (n *Node) promotions(g *leadership) (changes []configChange) {
 			now-c.lastPollAt > n.timing.Contact {
 			continue
 		}
+		// A survivor that has not applied the failover may yet quarantine itself, and its vote would be missing.
+		if c.report.Began != 0 && c.report.Began < n.fsm.View().Began() {
+			continue
+		}
 		awaited := records[string(s.Address)].Vote == membership.VoteGiven // An operator is waiting for this vote.
 		if (awaited || now-c.firstPollAt >= n.timing.PromotionDelay) && c.report.Applied+maxPromotionLag >= applied {
 			changes = append(changes, configChange{server: s})

@@ -100,6 +100,16 @@ func (c *Collector) Wipe(why string) {
 	}
 }
 
+// Progress returns the number of shares that this node holds for a ceremony.
+func (c *Collector) Progress(kind ceremony.Kind, subject string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if one := c.find(&Submission{Terms: ceremony.Terms{Kind: kind}, Subject: subject}); one != nil {
+		return len(one.shareNumbers)
+	}
+	return 0
+}
+
 // add adds the submitted shares that the collection does not have yet, starting a collection if necessary. The caller
 // must hold mu.
 func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
