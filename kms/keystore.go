@@ -43,3 +43,6 @@ type ExternalKey struct {
 // ErrKeyStore is a cause of every error that comes from calling a key store's proxy. Newer state of the cluster would
 // not change such an error, so it is never a refusal.
 var ErrKeyStore = errors.New("the call to the proxy of a key store failed")
+
+// KeyStorePrefix begins the id of every key store.
+const KeyStorePrefix = "cks-"

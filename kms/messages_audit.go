@@ -20,7 +20,8 @@ type (
 		EndTime string `json:"-" query:"end_time" is:"Filter"`
 		// the caller's ARN, principal id or access key id, or the ARN of its session's role
 		Principal string `json:"-" query:"principal" is:"Filter"`
-		// a key that the record must have among its resources: a key id, key ARN, alias name or alias ARN
+		// a key that the record must have among its resources: a key id, key ARN, alias name or alias ARN; or the id of
+		// a key store that its request or response must name
 		KeyID           string `json:"-" query:"key" is:"Filter"`
 		EventName       string `json:"-" query:"event" is:"Filter"`
 		SourceIPAddress string `json:"-" query:"source" is:"Filter"`

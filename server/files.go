@@ -99,6 +99,9 @@ func Check(cfg Config) (warnings []string, err error) {
 	for _, n := range expiryWarnings(f.expiries(), now) {
 		warnings = append(warnings, n.text)
 	}
+	if err := provider.CheckProgram(cfg.AutoUnseal); err != nil {
+		warnings = append(warnings, fmt.Sprintf("auto_unseal: the node would start, but not unseal itself: %v", err))
+	}
 	if err := secret.Harden(cfg.AllowUnlockedMemory); err != nil {
 		warnings = append(warnings, fmt.Sprintf("with the limits of this shell the node does not start: %v", err))
 	}

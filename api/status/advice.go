@@ -101,6 +101,7 @@ var Advice = map[string]string{
 
 	"key_store": "look at its proxy; the cause is in the node's log. For a store that failed to connect, it is in " +
 		"'lockstep custom-key-store list'",
+	"key_store_off": "if the keys are needed, their account runs 'lockstep custom-key-store connect STORE'",
 
 	"not_joined": "the node has not joined the cluster of the others yet; it says why, and so does its log",
 

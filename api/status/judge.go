@@ -185,6 +185,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 			}
 			r.Keys[Label(m, "key_state")] += int(Number(m))
 		})
+		r.judgeUnavailableKeys(s)
 	}
 }
 

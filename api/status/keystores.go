@@ -1,6 +1,13 @@
 package status
 
-import dto "github.com/prometheus/client_model/go"
+import (
+	"strings"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
 
 // judgeKeyStores warns about the external key stores whose keys a node cannot use, although nobody disconnected them.
 func (r *Report) judgeKeyStores(n *Reported) {
@@ -14,4 +21,20 @@ func (r *Report) judgeKeyStores(n *Reported) {
 			r.Warn("key_store", "the key store %s could not be connected", Label(m, "key_store"))
 		}, "state", "FAILED")
 	}
+}
+
+// judgeUnavailableKeys warns about the keys in stores that are not connected. A store without keys may stay so.
+func (r *Report) judgeUnavailableKeys(s *Sample) {
+	keys := r.Keys[string(kms.StateUnavailable)]
+	if keys == 0 {
+		return
+	}
+	var stores []string
+	s.Each("lockstep_key_store_info", func(m *dto.Metric) {
+		if Label(m, "state") != string(kms.StoreConnected) {
+			stores = append(stores, Label(m, "key_store"))
+		}
+	})
+	r.Warn("key_store_off", "%s %s unavailable; these key stores are not connected: %s", text.Count(keys, "key"),
+		text.Plural(keys, "is", "are"), strings.Join(stores, ", "))
 }

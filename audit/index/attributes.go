@@ -43,7 +43,8 @@ func (s *Summary) Username() string {
 // that the other filters leave. An empty field is ignored.
 type Attributes struct {
 	Region, EventSource, Username, AccessKeyID, ResourceType string
-	// ResourceName is the end of a resource's ARN, after a slash or a colon.
+	// ResourceName is the end of a resource's ARN, after a slash or a colon. It may also be the id of a key store,
+	// which has no ARN.
 	ResourceName string
 }
 
@@ -67,5 +68,15 @@ func (a *Attributes) match(line []byte) bool {
 	s, err := Summarize(line)
 	return err == nil && is(a.Region, s.AWSRegion) && is(a.EventSource, s.EventSource) &&
 		is(a.Username, s.Username()) && is(a.AccessKeyID, s.UserIdentity.AccessKeyID) &&
-		(a.ResourceType == "" && a.ResourceName == "" || slices.ContainsFunc(s.Resources, wanted))
+		(a.ResourceType == "" && a.ResourceName == "" || slices.ContainsFunc(s.Resources, wanted) ||
+			a.ResourceType == "" && namesKeyStore(line, a.ResourceName))
+}
+
+// namesKeyStore reports whether the request or the response of a record names the key store.
+func namesKeyStore(line []byte, id string) bool {
+	var r struct {
+		RequestParameters, ResponseElements struct{ CustomKeyStoreID string }
+	}
+	return json.Unmarshal(line, &r) == nil &&
+		(r.RequestParameters.CustomKeyStoreID == id || r.ResponseElements.CustomKeyStoreID == id)
 }

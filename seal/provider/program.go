@@ -93,3 +93,12 @@ func parseProgramText(text []byte, cluster string) (secret.Bytes, error) {
 	return nil, errors.New("did not print what this cluster had encrypted: it has another key, or prints messages " +
 		"to standard output")
 }
+
+// CheckProgram returns the reason why the program of an exec: address would not be started. It runs nothing, and
+// accepts every other address.
+func CheckProgram(at string) error {
+	if path, ok := strings.CutPrefix(at, SchemeExec); ok {
+		return checkTrusted(path)
+	}
+	return nil
+}

@@ -44,8 +44,8 @@ type builder struct {
 	due            *btree.BTreeG[dueItem]
 	waiting        *btree.BTreeG[dueItem]
 	classes        map[keyClass]*keyClass
-	kinds          map[KeyKind]int     // number of keys of each kind
-	publishedKinds map[KeyKind]int     // the copy of kinds shared by views; nil once kinds has changed
+	kinds          map[countedKind]int // number of keys of each kind
+	publishedKinds map[countedKind]int // the copy of kinds shared by views; nil once kinds has changed
 	keyBytes       int64               // see View.AllKeyBytes
 	grants         map[fsm.ID]*Grant   // by record ID
 	dirty          map[string]*account // accounts that have changed since the last View
@@ -79,7 +79,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		due:         btree.NewBTreeGOptions(dueLess, treeOptions),
 		waiting:     btree.NewBTreeGOptions(dueLess, treeOptions),
 		classes:     map[keyClass]*keyClass{},
-		kinds:       map[KeyKind]int{},
+		kinds:       map[countedKind]int{},
 		grants:      map[fsm.ID]*Grant{},
 		dirty:       map[string]*account{},
 	}
@@ -261,7 +261,7 @@ func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 	if slices.ContainsFunc(body.Materials, kms.Material.Waits) {
 		b.waiting.Set(dueItem{0, item})
 	}
-	b.count(p.class.KeyKind, 1)
+	b.count(body, 1)
 	b.setReadable(fsm.Ref{Kind: fsm.KindKey, ID: p.record}, p.policy == nil || p.policy.Document != nil)
 }
 
@@ -270,8 +270,12 @@ func (b *builder) setPolicy(r *region, k *Key, p Policy) {
 	b.setKey(r, k.Raw, &k.Key, &packedKey{record: k.Record, revision: k.Revision, policy: &p})
 }
 
-// count adjusts the number of keys of the given kind.
-func (b *builder) count(kind KeyKind, change int) {
+// count adjusts the number of keys of k's kind.
+func (b *builder) count(k *kms.Key, change int) {
+	kind := countedKind{KeyKind: KeyKind{k.Spec, k.State}}
+	if followsStore(k) {
+		kind.store = storeIndexKey(k.Scope, k.External.Store)
+	}
 	if b.kinds[kind] += change; change < 0 && b.kinds[kind] == 0 {
 		delete(b.kinds, kind)
 	}
@@ -294,7 +298,7 @@ func (b *builder) unindexKey(r *region, old keyItem) {
 		b.due.Delete(dueItem{at, old})
 	}
 	b.waiting.Delete(dueItem{0, old})
-	b.count(old.packed.class.KeyKind, -1)
+	b.count(&k.Key, -1)
 }
 
 // handlesOf returns the decrypted material that a key had before a full reload, or an empty set of handles.

@@ -73,15 +73,25 @@ func (v *View) storesBelow(prefix string) iter.Seq[*kms.KeyStore] {
 // KeyState returns the state that callers see k in at the given time. Unavailable is never stored: it follows from the
 // key's store, so that one small transaction disconnects any number of keys and each keeps its own state.
 func (v *View) KeyState(k *kms.Key, now int64) kms.KeyState {
-	if k.External != nil && (k.State == kms.StateEnabled || k.State == kms.StateDisabled) {
+	if followsStore(k) {
 		if v.reads != nil {
 			v.read(fsm.KindKeyStore, v.IDs().KeyStore(k.Scope, k.External.Store).ID)
 		}
-		if s, ok := v.stores.Get(storeIndexKey(k.Scope, k.External.Store)); !ok || s.State != kms.StoreConnected {
+		if !v.isConnected(storeIndexKey(k.Scope, k.External.Store)) {
 			return kms.StateUnavailable
 		}
 	}
 	return k.StateAt(now)
+}
+
+// followsStore reports whether k is unavailable while its key store is not connected.
+func followsStore(k *kms.Key) bool {
+	return k.External != nil && (k.State == kms.StateEnabled || k.State == kms.StateDisabled)
+}
+
+func (v *View) isConnected(indexKey string) bool {
+	s, ok := v.stores.Get(indexKey)
+	return ok && s.State == kms.StoreConnected
 }
 
 // InnerLayer is like Material, for a key in an external key store. Material refuses such a key, so that no operation

@@ -40,7 +40,7 @@ type snapshot struct {
 	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
 	due             *btree.BTreeG[dueItem]       // keys on which the scheduler must act
 	waiting         *btree.BTreeG[dueItem]       // keys with versions that wait for sites, all at time 0
-	kinds           map[KeyKind]int              // number of keys of each kind
+	kinds           map[countedKind]int          // number of keys of each kind
 	keyBytes        int64                        // see AllKeyBytes
 	revocationBound time.Duration
 
@@ -153,11 +153,23 @@ type KeyKind struct {
 	State kms.KeyState
 }
 
-// KeyKinds returns the number of keys of each spec and state, across all accounts and regions. The caller must not
-// modify the map.
+// countedKind keeps the keys of each key store apart, because they are unavailable while it is not connected.
+type countedKind struct {
+	KeyKind
+	store string // the storeIndexKey, or "" if no store decides the keys' state
+}
+
+// KeyKinds returns the number of keys of each spec and state, across all accounts and regions.
 func (v *View) KeyKinds() map[KeyKind]int {
 	v.ReadUnguarded("all keys")
-	return v.kinds
+	counts := map[KeyKind]int{}
+	for kind, count := range v.kinds {
+		if kind.store != "" && !v.isConnected(kind.store) {
+			kind.State = kms.StateUnavailable
+		}
+		counts[kind.KeyKind] += count
+	}
+	return counts
 }
 
 // Account returns an account. The error is ErrNotFound, or CodeUnavailable if its record cannot be decrypted.

@@ -103,7 +103,7 @@ func createStore(r *gate.Request, q *kms.CreateCustomKeyStoreRequest) (*gate.Cha
 	if err != nil {
 		return nil, err
 	}
-	s := &kms.KeyStore{Schema: 1, Scope: r.Scope, ID: "cks-" + newMaterialID()[:17], Created: r.LogNow(),
+	s := &kms.KeyStore{Schema: 1, Scope: r.Scope, ID: kms.KeyStorePrefix + newMaterialID()[:17], Created: r.LogNow(),
 		State: kms.StoreDisconnected}
 	defer func() { secret.Wipe(s.Secret) }()
 	if err := applySettings(r, s, settingsOf(q)); err != nil {

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/index"
@@ -97,7 +98,7 @@ func checkLookupEvents(r *gate.Request, q *kms.LookupEventsRequest) error {
 			return err
 		}
 	}
-	if q.KeyID != "" {
+	if q.KeyID != "" && !strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) {
 		r.Key, err = kms.ParseKeyRef(q.KeyID)
 	}
 	return err
@@ -181,7 +182,9 @@ func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQues
 		readOnly, _ := strconv.ParseBool(q.ReadOnly)
 		ask.Query.ReadOnly = &readOnly
 	}
-	if q.KeyID != "" {
+	if strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) {
+		ask.Query.Attributes = &index.Attributes{ResourceName: q.KeyID}
+	} else if q.KeyID != "" {
 		if ask.Query.Key, err = eventKeyARN(r, all); err != nil {
 			return nil, err
 		}

@@ -85,7 +85,7 @@ const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, f
 func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
 	flags.StringVar(&q.Principal, "principal", "", "who called: ARN, principal id or access key id, or the ARN of a role for its sessions")
-	cli.KeyVar(cmd, &q.KeyID, "key", "the key that the call was about: id, ARN, alias name or alias ARN")
+	cli.KeyVar(cmd, &q.KeyID, "key", "the key that the call was about (id, ARN or alias), or a key store's id")
 	flags.StringVar(&q.EventName, "event", "", "name of the operation or event, such as Decrypt")
 	flags.StringVar(&q.SourceIPAddress, "source", "", "address that the call came from")
 	flags.StringVar(&q.ErrorCode, "error", "", "code of the refusal, such as access_denied")
