@@ -164,10 +164,11 @@ func TestCheckBesideTheNode(t *testing.T) {
 	issueServer(t, ca, cfg.APITLS, "elsewhere.example", transport.Validity{For: 10*24*time.Hour + time.Minute})
 	writeFile(t, cfg.PeerTLS.CAFile, append(ca.CertPEM(), ca.CertPEM()[:200]...))
 	cfg.KeyStoreCAFile = cfg.PeerTLS.CAFile
+	cfg.AutoUnseal = "exec:" + filepath.Join(root, "no-program")
 	warnings, err := Check(cfg)
 	text := strings.Join(warnings, "\n")
 	for _, want := range []string{"the api certificate ends in less than 14 days", "is not for 127.0.0.1",
-		transport.CACertFile + " has a block that is not whole", "key_store_ca_file: "} {
+		transport.CACertFile + " has a block that is not whole", "key_store_ca_file: ", "no-program"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q, %v: %q is missing", warnings, err, want)
 		}

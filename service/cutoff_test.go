@@ -102,6 +102,28 @@ func TestChainedSessionsEndWithTheLeaseToo(t *testing.T) {
 	}
 }
 
+// Release 2 cannot read a token with NotAfter. Its absence shows in a chained session, which has its full hour.
+func TestSessionsCarryTheLeaseOnlyFromLevel3(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	user := w.NewUser(t, "app", servicetest.Permit("sts:AssumeRole", "*"))
+	role := w.NewRole(t, "app", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.Permit("sts:AssumeRole", "*"))
+	q := &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "app"}
+	for _, want := range []time.Duration{time.Hour, time.Minute} {
+		w.TakeLevel()
+		far := farNode(w.World)
+		far.CutOffFor(time.Minute)
+		first, err := far.Do(user, kms.OpAssumeRole, q)
+		servicetest.Want(t, "AssumeRole", err, "")
+		token := servicetest.Bearer(first.(*kms.SessionAnswer).SessionToken)
+		chained, err := servicetest.DoWithProof(farNode(w.World), token, kms.OpAssumeRole, q)
+		servicetest.Want(t, "chaining", err, "")
+		if got := chained.(*kms.SessionAnswer).Expiration.Sub(kms.Time(w.Cluster.Now())); got != want {
+			t.Errorf("at level %d the chained session lasts %v", w.State().Level(), got)
+		}
+	}
+}
+
 func TestMaterialExpiresWhileCutOff(t *testing.T) {
 	t.Run("imported", func(t *testing.T) { testExpiryWhileCutOff(t, func(any) {}) })
 	t.Run("merged", func(t *testing.T) {

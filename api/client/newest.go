@@ -185,17 +185,19 @@ func (s *sightings) ask(n *node) {
 func (s *sightings) settle(how care, doubted *node) (wait time.Duration, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	isSure := false
 	for i, seen := range s.nodes {
 		switch {
 		case seen.askedAt.IsZero():
-			if doubted == nil && !seen.failed && seen.health.CanServeCrypto && !seen.health.MissesSite {
-				return 0, nil
-			}
+			isSure = isSure || !seen.failed && seen.health.CanServeCrypto && !seen.health.MissesSite
 		case doubted != nil && i == doubted.index:
 			wait = max(wait, probeTimeout-time.Since(seen.askedAt))
 		case seen.silentAt.IsZero(), how.retrySilent && time.Since(seen.silentAt) > probeInterval:
 			wait = max(wait, how.wait-time.Since(seen.askedAt))
 		}
+	}
+	if isSure && doubted == nil {
+		wait = 0
 	}
 	for i := range s.nodes {
 		if seen := &s.nodes[i]; wait <= 0 && seen.askedAt.IsZero() && !seen.failed {

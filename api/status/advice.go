@@ -47,8 +47,7 @@ var Advice = map[string]string{
 	"unfenced": "keep clients away from these nodes, because revocations do not bind there. They stop serving once " +
 		"the link is back. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
 	"left_behind": RejoinAdvice,
-	"site_superseded": "keep clients away from the nodes left behind, or seal each: " +
-		"'lockstep operator seal --addr NODE'. But " + RejoinAdvice,
+	"site_superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice,
 	"superseded": "stop {}, keep the data directories, and bring over what only they have: " +
 		"'lockstep operator snapshot merge DIR'",
 	"site_quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",

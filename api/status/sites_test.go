@@ -93,3 +93,14 @@ func TestNodesWithoutASiteGiveNoAssurance(t *testing.T) {
 		t.Error(said)
 	}
 }
+
+func TestSiteThatDoesNotServeDoesNotFollow(t *testing.T) {
+	for want, s := range map[string]kms.Site{"sealed": {Sealed: 3}, "not well": {},
+		"past its bound": {Up: 3, PastBound: 3}, "follows": {Up: 3, PastBound: 1}} {
+		r := &Report{Sites: &kms.SitesAnswer{Leader: "x", Sites: []kms.Site{s}}}
+		r.JudgeSites(time.Now())
+		if got := SiteState(r.Sites, s); got != want || len(r.Findings) != min(s.PastBound, 1) {
+			t.Errorf("%+v is %q: %v", s, got, r.Findings)
+		}
+	}
+}

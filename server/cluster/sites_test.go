@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
@@ -84,6 +87,10 @@ func (c *simCluster) waitVotes(want ...string) {
 
 func TestCutOffSiteServesForItsBound(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
+		c.until("no site is missed", func() bool { return !c.follower().r.MissesSite() })
+		if !c.follower().r.AwaitPresent(c.t.Context(), c.leader().put("everywhere").Index) {
+			c.t.Error("a change has left out a node that is present")
+		}
 		c.part(siteA, siteB)
 		c.pass(23 * time.Hour)
 		far := c.nodes["node4"].r
@@ -94,6 +101,11 @@ func TestCutOffSiteServesForItsBound(t *testing.T) {
 		index, began := c.leader().put("quick").Index, time.Now()
 		if c.follower().r.AwaitPresent(c.t.Context(), index); time.Since(began) > 50*time.Millisecond {
 			c.t.Errorf("a change waited %v for a site that is away", time.Since(began))
+		}
+		for _, name := range siteA {
+			if n := c.nodes[name].r; n.AwaitPresent(c.t.Context(), index) || !n.MissesSite() || !far.MissesSite() {
+				c.t.Errorf("%s or node4 does not miss the other site", name)
+			}
 		}
 		s := c.follower().r.Sites(c.t.Context()).Sites
 		if a, b := s[0], s[1]; !a.Critical || a.Away || b.Critical || !b.Away || b.BehindEntries < 2 ||
@@ -199,5 +211,40 @@ func TestNewNodeDoesNotSplitTheVotes(t *testing.T) {
 		c.waitVotes(siteB...)
 		wantVote("a", false)
 		wantVote("b", true)
+	})
+}
+
+func TestSiteInContactButPastItsBound(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		bound := c.leader().r.timing.Contact * 2 / 3
+		c.setBound("b", bound)
+		time.Sleep(2 * time.Second) // Simulated time passes, in which each node reports the new bound.
+		if b := c.leader().r.SitesSeen().Sites[1]; b.PastBound != 0 {
+			c.t.Errorf("%+v", b)
+		}
+		c.part(siteA, siteB)
+		c.until("it is past its bound", func() bool { return c.leader().r.SitesSeen().Sites[1].PastBound == 3 })
+	})
+}
+
+func TestSurvivorVotesOnlyWithTheFailoverApplied(t *testing.T) {
+	withTwoSites(t, func(c *simCluster) {
+		c.kill(siteA...)
+		c.mustFailOver("node4", "b")
+		leader := c.leader().r
+		other := c.nodes[siteB[(slices.Index(siteB, leader.name)+1)%3]].r
+		leader.leadership.Load().reconciling.Store(true) // The leader promotes nobody by itself.
+		if err := leader.raft.DemoteVoter(raft.ServerID(other.nodeID), 0, 0).Error(); err != nil {
+			c.t.Fatal(err)
+		}
+		report := other.statusReport()
+		for began, want := range map[uint64]int{report.Began: 1, fsm.FirstEpoch: 0, 0: 1} {
+			g := &leadership{members: map[string]*contact{}}
+			report.Began = began
+			g.recordPoll(other.nodeID, report, leader.clock.Boot(), leader.timing.Contact)
+			if got := leader.promotions(g); len(got) != want || other.statusReport().Began == 0 {
+				c.t.Errorf("in epoch %d: %v", began, got)
+			}
+		}
 	})
 }

@@ -359,3 +359,30 @@ func TestALaggingNodeAsksForTheSecondSite(t *testing.T) {
 		})
 	}
 }
+
+func TestLaggingNodeGoesByThePresentSites(t *testing.T) {
+	for name, miss := range map[string]func(*sited, *servicetest.Node, *servicetest.Sites){
+		"a longer site_away_after": func(w *sited, _ *servicetest.Node, _ *servicetest.Sites) {
+			w.b.Away = 2 * time.Hour
+			w.set(kms.SettingSiteAwayAfter, "7d")
+		},
+		"the first node of a second site": func(w *sited, n *servicetest.Node, known *servicetest.Sites) {
+			w.b.Away = time.Second
+			known.Others = []*servicetest.Site{}
+			w.CreateKey(w.Bob) // This stands for the entry of the join.
+			n.SetFaults(servicetest.Faults{Confirm: func() error { known.Others = w.sites.Others; return nil }})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newSited(t)
+			known := &servicetest.Sites{Others: w.sites.Others}
+			n := w.Cluster.Node(servicetest.Options{Sites: known})
+			n.Lag(true)
+			miss(w, n, known)
+			_, err := n.Do(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: w.key})
+			servicetest.Want(t, "rotating", err, "")
+			servicetest.Want(t, "catching up", w.CatchUp(t.Context()), "")
+			w.want(1, 2)
+		})
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -131,7 +132,16 @@ func TestKeyStoreOutlivesItsKeys(t *testing.T) {
 	servicetest.Want(t, "unavailable", servicetest.TryEncrypt(w.Node, w.Alice, key), kms.CodeInvalidState)
 	do.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	do.WantState(t, key, kms.StateUnavailable)
+	wantUnavailable := func(want int) {
+		t.Helper()
+		counts := w.Catalog.View().KeyKinds()
+		if counts[catalog.KeyKind{Spec: "SYMMETRIC_DEFAULT", State: kms.StateUnavailable}] != want {
+			t.Errorf("want %d unavailable, counted %v", want, counts)
+		}
+	}
+	wantUnavailable(1)
 	do.Must(t, kms.OpConnectCustomKeyStore, store)
+	wantUnavailable(0)
 	do.WantState(t, key, kms.StateDisabled)
 
 	do.Must(t, kms.OpDisconnectCustomKeyStore, store)

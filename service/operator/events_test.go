@@ -250,3 +250,15 @@ func TestReadAuditIsTheOperators(t *testing.T) {
 		}
 	}
 }
+
+func TestEventsOfAKeyStore(t *testing.T) {
+	w, alice := servicetest.NewestWorld(t, servicetest.Options{})
+	q := kms.LookupEventsRequest{KeyID: alice.NewStore(t, "one").CustomKeyStoreID}
+	alice.NewStore(t, "other")
+	if found, _ := lookUp(t, w.Node, w.Alice, q); len(found) != 2 {
+		t.Errorf("want its creation and connection, got %v", namesOf(found))
+	}
+	if found, _ := lookUp(t, w.Node, w.Bob, q); len(found) != 0 {
+		t.Errorf("another account finds %v", namesOf(found))
+	}
+}
