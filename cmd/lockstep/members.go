@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -286,6 +287,7 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 	if err != nil {
 		return err
 	}
+	var warned sync.Once
 	tolerance := func(without string) string { // describes the fault tolerance without a node; "" if unknown
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -296,7 +298,7 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		left := status.FaultTolerance(answer.Members, without)
 		said := left.String() + "\n"
 		if risk := kms.FewVotersRisk(left.Voters); risk != "" {
-			said += "Warning: " + risk + ".\n"
+			warned.Do(func() { a.Say("Warning: " + risk + ".") })
 		}
 		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy && m.Site != "" }
 		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
@@ -318,7 +320,11 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 			return errors.New("nothing was changed")
 		}
 	}
-	return explainLostResponse(cli.Call(ctx, a.App, c, cli.NoResponse(method), r, func(w io.Writer, _ *kms.Empty) {
+	err = cli.Call(ctx, a.App, c, cli.NoResponse(method), r, func(w io.Writer, _ *kms.Empty) {
 		fmt.Fprintf(w, "%s %s.\n%s", name, done, tolerance(name))
-	}), name)
+	})
+	if err == nil && a.WantsJSON() {
+		tolerance(name) // JSON has no place for the description, but the warning is due all the same.
+	}
+	return explainLostResponse(err, name)
 }
