@@ -22,8 +22,20 @@ func RestoreNote(v *fsm.View, id fsm.ID, body []byte) string {
 		}
 		return ""
 	}
-	switch n, err := decodeNode(body); {
-	case err != nil:
+	n, err := decodeNode(body)
+	if err != nil {
+		return ""
+	}
+	note := memberNote(n)
+	if slices.ContainsFunc(n.FormerStates(v), func(f Former) bool { return f.Settled == 0 }) {
+		note = strings.TrimPrefix(note+"; ", "; ") + "the old data directory of " + n.Name + " was not merged, and " +
+			"no further reminder follows: 'lockstep operator snapshot merge DIR'"
+	}
+	return note
+}
+
+func memberNote(n Node) string {
+	switch {
 	case n.Removed:
 		return removalNote(n.Name)
 	case n.Demoted:

@@ -1,0 +1,28 @@
+package membership
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+func TestRestoreNotes(t *testing.T) {
+	v := fsm.New(fsm.Options{}).View()
+	for want, n := range map[string]Node{
+		"":                     {Former: []Former{{Settled: 1}}},
+		"x was not merged":     {Removed: true, Former: []Former{{}}},
+		"removed node x":       {Removed: true, Former: []Former{{}}},
+		"site b had the votes": {Site: "b", Vote: VoteGiven},
+	} {
+		n.Schema = 1
+		n.Name = "x"
+		if got := RestoreNote(v, "x", rpc.Encode(n)); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("want %q, got %q", want, got)
+		}
+	}
+	if got := RestoreNote(v, boundID("b"), rpc.Encode(Bound{Value: 5000})); !strings.Contains(got, "bound b 5s") {
+		t.Errorf("below level 4: %q", got)
+	}
+}
