@@ -119,7 +119,7 @@ func (r *Report) judgeSite(s kms.Site, now time.Time) {
 	case len(s.LeftBehind) > 0:
 		r.Warn("left_behind", "a failover left %s at site %s behind", strings.Join(s.LeftBehind, ", "), s.Name)
 	case r.Sites.Leader == "": // Only a leader knows how the sites are.
-	case len(s.Nodes) == 0 && s.ServesUntil == nil: // Only its unmerged changes remain.
+	case len(s.Nodes) == 0 && len(s.Unmerged) > 0 && s.ServesUntil == nil: // Only its unmerged changes remain.
 	case s.Away && s.ServesUntil != nil && s.ServesUntil.After(now):
 		r.Warn("site_away", "site %s is away (behind: %s), and may serve for another %s", s.Name, Behind(s),
 			Span(s.ServesUntil.Sub(now).Seconds()))

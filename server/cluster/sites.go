@@ -41,8 +41,8 @@ type Site struct {
 	Up            int        `cbor:"3,keyasint"`
 	Voters        int        `cbor:"4,keyasint"`
 	Leads         bool       `cbor:"5,keyasint"`
-	Sealed        int        `cbor:"20,keyasint,omitempty"`
-	PastBound     int        `cbor:"21,keyasint,omitempty"`
+	Sealed        int        `cbor:"15,keyasint,omitempty"`
+	PastBound     int        `cbor:"16,keyasint,omitempty"`
 	Critical      bool       `cbor:"6,keyasint"`
 	Away          bool       `cbor:"7,keyasint"`
 	BehindEntries int64      `cbor:"8,keyasint"`
