@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -287,7 +286,7 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 	if err != nil {
 		return err
 	}
-	var warned sync.Once
+	var warning string                         // set by tolerance, if too few voters remain
 	tolerance := func(without string) string { // describes the fault tolerance without a node; "" if unknown
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -298,7 +297,7 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		left := status.FaultTolerance(answer.Members, without)
 		said := left.String() + "\n"
 		if risk := kms.FewVotersRisk(left.Voters); risk != "" {
-			warned.Do(func() { a.Say("Warning: " + risk + ".") })
+			warning = "Warning: " + risk + ".\n"
 		}
 		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy && m.Site != "" }
 		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
@@ -312,7 +311,7 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		if without != "" {
 			without = "Without " + name + ", " + without
 		}
-		typed, err := a.Ask(fmt.Sprintf("%sType yes to %s %s: ", without, verb, name))
+		typed, err := a.Ask(fmt.Sprintf("%s%sType yes to %s %s: ", warning, without, verb, name))
 		if err != nil {
 			return err
 		}
@@ -322,9 +321,11 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 	}
 	err = cli.Call(ctx, a.App, c, cli.NoResponse(method), r, func(w io.Writer, _ *kms.Empty) {
 		fmt.Fprintf(w, "%s %s.\n%s", name, done, tolerance(name))
+		fmt.Fprint(w, warning)
 	})
 	if err == nil && a.WantsJSON() {
 		tolerance(name) // JSON has no place for the description, but the warning is due all the same.
+		fmt.Fprint(a.Err, warning)
 	}
 	return explainLostResponse(err, name)
 }
