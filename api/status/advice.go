@@ -46,7 +46,7 @@ var Advice = map[string]string{
 	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
 	"unfenced": "keep clients away from these nodes, because revocations do not bind there. They stop serving once " +
 		"the link is back. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
-	"left_behind": RejoinAdvice,
+	"left_behind":     RejoinAdvice,
 	"site_superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice,
 	"superseded": "stop {}, keep the data directories, and bring over what only they have: " +
 		"'lockstep operator snapshot merge DIR'",
