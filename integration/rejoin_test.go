@@ -21,7 +21,7 @@ import (
 const rejoinA = "lockstep operator site rejoin a"
 
 // takenOver is a cluster whose site b has taken over. During the cut, site a made one key and disabled another. Its
-// first node missed both.
+// first node missed both, and also the destruction of a new secret.
 type takenOver struct {
 	*rekeying
 	a       []*testcluster.Node
@@ -42,11 +42,14 @@ func startTakenOver(t *testing.T) *takenOver {
 	waitSites(c, w.b, func(a, b kms.Site) bool { return a.Up == 3 && b.Up == 1 })
 	w.revoked = createKey(t, c.ClientOf(w.b), "both have it")
 	c.Net.Isolate(w.b)
+	w.mustRun("lockstep secret put kv/leaked a=b --addr "+w.a[0].APIAddr, nil)
 	check(t, w.a[0].Stop())
 	old := c.ClientOf(w.a[1:]...)
 	late := createKey(t, old, "only site a has it")
 	var err error
 	w.late, err = old.Encrypt(background(t), &kms.EncryptRequest{KeyID: late, Plaintext: []byte("late")})
+	check(t, err)
+	err = old.DestroySecret(background(t), &kms.SecretRequest{Name: "kv/leaked"})
 	check(t, err)
 	w.mustRun("lockstep key disable "+w.revoked+" --wait none", nil)
 	check(t, errors.Join(w.a[1].Stop(), w.a[2].Stop()))
@@ -112,13 +115,14 @@ func TestRejoin(t *testing.T) {
 	w.wantUnmerged(w.a[2])
 	check(t, w.decryptLate(w.b))
 	w.says("lockstep key describe "+w.revoked, nil, "Disabled")
+	w.mustRefuse("lockstep secret get kv/leaked", nil, "not_found")
 	w.a[2].Start()
 	w.says(rejoinA+" --yes", shares, "site switchover a")
 	w.wantUnmerged()
 
 	w.mustRun("lockstep operator unseal --cluster", shares[:3])
 	w.mustRun("lockstep key enable "+w.revoked+" --wait all --timeout 10s", nil)
-	w.mustRun(rejoinA, shares)
+	w.says(rejoinA, shares, "BUT NOT HERE")
 	w.says("lockstep key describe "+w.revoked, nil, "Enabled")
 	w.mustRun("lockstep operator site switchover a", nil)
 	check(t, w.decryptLate(w.a[0]))
@@ -166,6 +170,9 @@ func TestUnmergedNodesAreRemembered(t *testing.T) {
 	}
 
 	w.mustRun("lockstep operator snapshot merge --yes --repeat-revocations "+kept, shares)
+	check(t, removed.Stop())
+	w.says("lockstep operator snapshot merge --yes "+removed.DataDir(), shares, "no longer had")
+	w.mustRefuse("lockstep secret get kv/leaked", nil, "not_found")
 	w.wantUnmerged(removed, dead)
 	w.says(rejoinA+" --yes --give-up "+removed.Name+" --give-up "+dead.Name, shares, "GIVEN UP")
 	w.wantUnmerged()

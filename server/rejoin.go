@@ -124,6 +124,9 @@ func (n *node) NoteMerged(ctx context.Context, proof []byte) error {
 	return kmsError(n.rejoins.NoteMerged(ctx, m))
 }
 
+// MergedUpTo implements gate.Cluster.
+func (n *node) MergedUpTo(epoch uint64) uint64 { return n.rejoins.MergedUpTo(epoch) }
+
 // OpenPrevious implements gate.Cluster, for former states as well as those from before a restore.
 func (n *node) OpenPrevious(ctx context.Context, file string) (*ceremony.SnapshotAnswer, error) {
 	if id, ok := storage.AsideID(file); ok {

@@ -153,7 +153,7 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		fmt.Fprint(w, "\nUsers, roles and rights that were added there are not merged: add them again.\n")
 	}
 	if slices.ContainsFunc(answer.Merges, func(m ceremony.MergeSnapshotAnswer) bool { return len(m.Missing) > 0 }) {
-		fmt.Fprint(w, "Repeat the missing revocations by hand, and keep this list until you have.\n")
+		fmt.Fprint(w, "Repeat by hand those of the missing revocations that are to hold.\n")
 	}
 	for _, name := range answer.GivenUp {
 		if !slices.Contains(answer.Joined, name) {

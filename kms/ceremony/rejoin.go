@@ -27,7 +27,7 @@ type (
 
 	// RejoinSiteAnswer says what a rejoin did or would do.
 	RejoinSiteAnswer struct {
-		Site string `json:"site"`
+		Site string `json:"site"` // the site that was left behind
 		// whether the changes were made; the site is wholly back only if `unfinished` is empty too
 		Done bool `json:"done"`
 		// the number of key shares that are needed

@@ -162,3 +162,16 @@ func (n *Node) NoteMerged(ctx context.Context, m *archive.Manifest) error {
 	f.Settled = n.Cluster.Clock()
 	return n.Cluster.AmendRecord(ctx, name, eventSettled, func(record *membership.Node) { record.NoteFormer(f) })
 }
+
+// MergedUpTo returns the highest index of the epoch's former states that were merged whole, or 0.
+func (n *Node) MergedUpTo(epoch uint64) (index uint64) {
+	v := n.FSM.View()
+	for _, record := range membership.All(v) {
+		for _, f := range record.FormerStates(v) {
+			if isMergedWhole(f) && f.Merged.Epoch == epoch {
+				index = max(index, f.Merged.Index)
+			}
+		}
+	}
+	return index
+}

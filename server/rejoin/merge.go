@@ -137,7 +137,7 @@ func (r *run) noteStrangers(ctx context.Context, s *state, old *fsm.View, commit
 }
 
 // recall lists again what an earlier run has left to the operator, who may never have seen that run's response. It
-// leaves out what a merge would change now, because that was undone on purpose since.
+// changes nothing, because a revocation that is missing now may have been undone on purpose.
 func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 	s := r.states[0]
 	if len(a.Merges) > 0 || s.offer == nil || r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil {
@@ -147,7 +147,7 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 		return nil
 	}
 	return r.read(ctx, s, func(from *catalog.View) error {
-		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true, RepeatRevocations: true})
+		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true})
 		if err == nil {
 			a.Merges = append(a.Merges, ceremony.MergeSnapshotAnswer{Merged: true, ClusterID: m.ClusterID, At: m.At,
 				Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing})

@@ -84,6 +84,8 @@ type Cluster interface {
 		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
 	// NoteMerged records that all of a data directory was merged. The proof is that of the directory's backup.
 	NoteMerged(ctx context.Context, proof []byte) error
+	// MergedUpTo returns the highest index of a state of the epoch that was left behind and merged whole, or 0.
+	MergedUpTo(epoch uint64) uint64
 	// Rejoin reads the states that were left behind at a site, passes them to merge, and lets their nodes join.
 	Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge Merge) (
 		answer *ceremony.RejoinSiteAnswer, index uint64, err error)

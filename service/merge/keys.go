@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -134,7 +135,15 @@ func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*k
 	if k.Destroying || isDeleted(now, now.IDs().Key(k.Scope, k.ID)) {
 		note = p.noteSkipped
 	}
-	switch why := m.whyKeyDestroyed(now, &judged); {
+	why := m.whyKeyDestroyed(now, &judged)
+	if why == "" && len(ours) == 0 && k.MultiRegion != nil {
+		for _, region := range k.MultiRegion.Regions {
+			if isDeleted(now, now.IDs().Key(kms.Scope{Account: k.Scope.Account, Region: region}, k.ID)) {
+				why = "has the material of a key that was destroyed on purpose"
+			}
+		}
+	}
+	switch {
 	case why != "" && !m.selected.keys[arn]:
 		note("key", arn, "%s; name it (--key) to bring it back", why)
 	case slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.Primary() && o.State == kms.StatePendingDeletion }):
@@ -176,18 +185,25 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 			p.noteSkipped("policy of key", m.keyARN(k), "does not open: the key has the default policy")
 		}
 	}
+	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
+	listed := len(p.added)
+	skipped := len(p.skipped)
+	if err := m.restoreAliases(r, p, k, raw); err != nil {
+		return err
+	}
+	// Without one of its aliases, the key would escape a Deny that goes by that name.
+	if usable && len(p.skipped) > skipped {
+		usable = !m.compare(r, p, r.View.IDs().Key(k.Scope, k.ID)).refusesBy("kms:ResourceAliases")
+	}
 	k.State = k.AfterCancel()
 	// Callers cannot enable a managed key (alias/aws/...) themselves.
 	if k.Managed != "" || usable && k.State == kms.StateDisabled {
 		k.State = kms.StateEnabled
 	}
 	p.keys = append(p.keys, k)
-	p.noteAdded("key", m.keyARN(k), "comes back, %s", k.State)
+	p.added = slices.Insert(p.added, listed,
+		ceremony.Difference{What: "key", Name: m.keyARN(k), How: "comes back, " + string(k.State)})
 	if err := m.restoreKeyStore(r, p, k); err != nil {
-		return err
-	}
-	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
-	if err := m.restoreAliases(r, p, k, raw); err != nil {
 		return err
 	}
 	return m.restoreGrants(r, p, k, raw)

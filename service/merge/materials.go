@@ -177,6 +177,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		since, when := keys.StartWaiting(r), ""
 		if len(k.Materials) == 0 {
 			k.Pinned, since = o.key.Pinned, 0
+			when = " once you enable it"
 		} else if since != 0 {
 			when = " once every site has it"
 		}
@@ -237,7 +238,11 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 			if k.Usage != kms.EncryptDecrypt {
 				use = "verifies"
 			}
-			p.noteAdded("key", arn, "also %s with the backup's version %d", use, theirs.Version)
+			unless := ""
+			if int(theirs.Version) < k.MinDecryption {
+				unless = ", once its min_decryption_version allows that"
+			}
+			p.noteAdded("key", arn, "also %s with the backup's version %d%s", use, theirs.Version, unless)
 		}
 	}
 	if len(p.added) > added {

@@ -76,6 +76,8 @@ type merger struct {
 	request  *gate.Request
 	backup   *catalog.View // the decrypted backup
 	selected selection
+	// mergedUpTo is the index up to which states of the backup's epoch were merged whole before, or 0.
+	mergedUpTo uint64
 	// rejoining is true if the backup's history went on beside the cluster's, and its revocations are to be repeated.
 	rejoining bool
 	parting   *parting
@@ -196,6 +198,7 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	if err := m.checkOrigin(r.View); err != nil {
 		return nil, err
 	}
+	m.mergedUpTo = m.request.Cluster.MergedUpTo(m.backup.Epoch())
 	if m.selected, err = m.selectNamed(q); err != nil {
 		return nil, err
 	}

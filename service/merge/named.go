@@ -133,7 +133,10 @@ func (m *merger) whySecretDestroyed(now *catalog.View, ours, theirs *kms.Secret)
 	switch {
 	case freed != 0 && freed == theirs.NameFreed: // The backup's secret was made after that destruction.
 	case freed >= max(theirs.Created, theirs.Current().Created):
-		return "was destroyed on purpose", true
+		// Only a value that the cluster had can have been destroyed here.
+		had := m.backup.Epoch() == now.Epoch() || theirs.Current().Created <= m.parting.at ||
+			m.mergedUpTo >= m.backup.Index()
+		return "was destroyed on purpose", had
 	case freed != 0:
 		return "was destroyed on purpose, but the backup has a later write", false
 	}

@@ -35,9 +35,9 @@ func (p *parting) changedThere(now *fsm.View, ref fsm.Ref) bool {
 // whose only write in this epoch came after a rekey was re-encrypted, not changed.
 func (p *parting) changedHere(now *fsm.View, ref fsm.Ref) bool {
 	ours, found := now.GetAny(ref.Kind, ref.ID)
-	theirs, _ := p.backup.GetAny(ref.Kind, ref.ID)
+	theirs, shared := p.backup.GetAny(ref.Kind, ref.ID)
 	// Accounts are never deleted, so their floor is the one with which the epoch began.
-	resealed := !ours.Deleted && ours.Term > theirs.Term && ours.Revision == now.Floor(fsm.KindAccount)+1
+	resealed := shared && !ours.Deleted && ours.Term > theirs.Term && ours.Revision == now.Floor(fsm.KindAccount)+1
 	return found && !resealed && !p.there.Includes(ref.ID, ours)
 }
 

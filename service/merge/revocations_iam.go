@@ -68,7 +68,10 @@ func compareIdentity(c *comparison, ours, theirs *kms.Identity) error {
 	}
 	if theirs == nil || theirs.ID != ours.ID {
 		switch {
-		case c.madeHere(ours): // The other history knew only a namesake.
+		case c.madeHere(ours): // The other history knew only a namesake, if it is certain when the two parted.
+			if n := c.r.View.Numbering(); ours.Created < n.Since && isDeleted(c.backup, c.ref) {
+				c.missing(deletedThere + ", unless that was another of this name")
+			}
 			return nil
 		case ours.Type != kms.TypeGroup:
 			c.lockOut(ours)

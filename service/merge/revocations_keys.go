@@ -16,8 +16,18 @@ import (
 func compareKey(c *comparison, ours, theirs *kms.Key) error {
 	c.about("key", c.keyARN(ours), ours.Scope)
 	why := whyUnusable(theirs)
-	if why != "" && ours.State == kms.StateEnabled && ours.Managed == "" &&
-		c.repeat(why, "is disabled here", "'lockstep key enable "+ours.ID+"'") {
+	renewed := func(our kms.Material) bool {
+		lost := func(their kms.Material) bool { return their.ID == our.ID && their.Missing }
+		return !our.Missing && our.Created > c.parting.at && slices.ContainsFunc(theirs.Materials, lost)
+	}
+	switch {
+	case why == "" || ours.Managed != "":
+	case ours.State == kms.StateDisabled && (theirs == nil || theirs.State != kms.StateDisabled):
+		c.p.noteSkipped(c.what, c.name, "%s, and is only disabled here", why)
+	case ours.State != kms.StateEnabled:
+	case theirs != nil && theirs.State == kms.StatePendingImport && slices.ContainsFunc(ours.Materials, renewed):
+		c.missing("lost its imported material there, perhaps by its expiry, and was imported again here")
+	case c.repeat(why, "is disabled here", "'lockstep key enable "+ours.ID+"'"):
 		ours.State = kms.StateDisabled
 	}
 	if theirs == nil {
@@ -98,7 +108,7 @@ func (m *merger) compareMinVersions(r *gate.Request, p *plan, ours, theirs *kms.
 	onlyOurs := func(one kms.Material) bool { return int(one.Version) < theirs.MinDecryption && !theirs.Holds(one.ID) }
 	if len(ours.Materials) == 0 || max(theirs.MinDecryption, theirs.MinEncryption) > int(ours.Current().Version) ||
 		slices.ContainsFunc(ours.Materials, onlyOurs) {
-		c.missing(there + ", which would shut out versions that are in use here")
+		c.missing(there + ", which would shut out versions that are in use here: set that once they are not")
 		return
 	}
 	undo := fmt.Sprintf("set "+both+" with Vault's API", ours.MinDecryption, ours.MinEncryption)

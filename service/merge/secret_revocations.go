@@ -57,8 +57,9 @@ func (m *merger) planDestroyedSecret(r *gate.Request, ref fsm.Ref, arn string) (
 // findRevocations names the readable versions that the backup's history has deleted or destroyed. A rejoin deletes
 // them, which can be undone.
 func (s *secretMerge) findRevocations() {
-	if s.backup.Epoch() == s.r.View.Epoch() {
-		return // The cluster has seen all that its own history did.
+	c := s.compare(s.r, s.p, s.r.View.IDs().Secret(s.theirs.Scope, s.theirs.Name))
+	if !s.parting.changedThere(c.state(), c.ref) {
+		return // The cluster has seen all that the backup's history did to the secret.
 	}
 	for _, v := range s.before.Versions {
 		if isGone(v) {

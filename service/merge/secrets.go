@@ -100,10 +100,20 @@ func cloneSecret(s *kms.Secret) kms.Secret {
 
 // mayAdd reports whether the backup's secret may add versions. If not, it records the reason.
 func (s *secretMerge) mayAdd() bool {
-	if s.selected.secrets[s.arn] || s.ours != nil && (!s.isNamesake() || s.hasAll()) {
+	if s.selected.secrets[s.arn] || s.ours != nil && s.hasAll() {
 		return true
 	}
-	why, known := s.whySecretDestroyed(s.r.View, s.ours, s.theirs)
+	var why string
+	var known bool
+	if s.ours == nil || s.isNamesake() {
+		why, known = s.whySecretDestroyed(s.r.View, s.ours, s.theirs)
+	}
+	unseen := func(v kms.SecretVersion) bool {
+		return !v.Destroyed && v.Created > s.parting.at && (s.ours == nil || s.here(s.ours, v) == nil)
+	}
+	if why == "" && s.mergedUpTo > s.backup.Index() && slices.ContainsFunc(s.theirs.Versions, unseen) {
+		why = "has a value that a later state of that site no longer had"
+	}
 	note := s.p.noteStranded
 	if known {
 		note = s.p.noteSkipped

@@ -63,7 +63,8 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 	c.Answer = a
 	for _, v := range q.Versions {
 		here := s.Version(v.Version)
-		if v.Version > a.Current {
+		inGap := !s.Had(v.Version) && !s.Current().Imported
+		if v.Version > a.Current || inGap {
 			here = s.Version(a.Current)
 		}
 		if here != nil && (!here.Imported || v.Version <= a.Current && here.Created != v.CreatedAt.UnixMilli()) {

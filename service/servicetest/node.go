@@ -191,6 +191,9 @@ func (m fakeCluster) OpenPrevious(context.Context, string) (*ceremony.SnapshotAn
 // NoteMerged implements gate.Cluster.
 func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
 
+// MergedUpTo implements gate.Cluster.
+func (fakeCluster) MergedUpTo(uint64) uint64 { return 0 }
+
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.
 func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge) (
 	*ceremony.RejoinSiteAnswer, uint64, error) {

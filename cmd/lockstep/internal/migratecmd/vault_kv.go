@@ -229,7 +229,7 @@ func countValues(there *kvMetadata, here *kms.SecretAnswer, missing []int) (n in
 // compareVersions returns Vault's versions that are newer than all in the cluster. It fails if the two sides have
 // different histories, since their version numbers would then mean different values.
 func compareVersions(there *kvMetadata, here *kms.SecretAnswer, o *kvOutcome) (missing []int, err error) {
-	newest := 0
+	var newest, common int
 	for _, v := range here.Versions {
 		newest = v.Version
 		original, ok := there.Versions[v.Version]
@@ -241,6 +241,7 @@ func compareVersions(there *kvMetadata, here *kms.SecretAnswer, o *kvOutcome) (m
 				"Nothing was changed: compare the values, and write the right one here", v.Version)
 		}
 		o.Present++
+		common = v.Version
 		switch isVisible := !original.Destroyed && original.deletedAt() == nil; {
 		case !isVisible && !v.Destroyed && v.DeletedAt == nil:
 			o.Notes = append(o.Notes, fmt.Sprintf("Vault has deleted version %d, which is still served here. "+
@@ -254,6 +255,9 @@ func compareVersions(there *kvMetadata, here *kms.SecretAnswer, o *kvOutcome) (m
 	for _, n := range slices.Sorted(maps.Keys(there.Versions)) {
 		if n > newest {
 			missing = append(missing, n)
+		} else if n > common && common > 0 { // A write here has skipped this number.
+			return nil, fmt.Errorf("version %d is only in Vault and version %d only here, so both sides have written "+
+				"it. Nothing was changed: compare the values, and write the right one here", n, newest)
 		}
 	}
 	// Without a version in common, only the creation time tells that this is the same entry.
