@@ -185,6 +185,8 @@ type servers struct {
 	addrs     []string
 	processes []*process
 	shares    []string
+	peerAddrs []string // where the other nodes reach each node
+	link      *link
 }
 
 func (c *Cluster) startServers(o Options) error {
@@ -205,10 +207,20 @@ func (c *Cluster) startServers(o Options) error {
 	if _, err := run(nil, "", "cert", "ca", "--out", certs); err != nil {
 		return err
 	}
-	s := &servers{path: path, dir: c.dir, processes: make([]*process, len(ports))}
+	s := &servers{path: path, dir: c.dir, processes: make([]*process, len(ports)), link: &link{sites: map[int]int{}}}
 	var peers strings.Builder
 	for n, port := range ports {
-		fmt.Fprintf(&peers, "  - {name: node-%d, addr: \"127.0.0.1:%d\"}\n", n, port+100)
+		peer := fmt.Sprintf("127.0.0.1:%d", port+100)
+		if o.TwoSites {
+			relay, err := s.link.relay(n, peer)
+			if err != nil {
+				return err
+			}
+			c.close = append(c.close, func() { relay.Close() })
+			peer = relay.Addr().String()
+		}
+		s.peerAddrs = append(s.peerAddrs, peer)
+		fmt.Fprintf(&peers, "  - {name: node-%d, addr: %q}\n", n, peer)
 		s.addrs = append(s.addrs, fmt.Sprintf("https://127.0.0.1:%d", port))
 		c.Vault = append(c.Vault, fmt.Sprintf("https://127.0.0.1:%d", port+200))
 	}
@@ -262,7 +274,7 @@ api_listen: 127.0.0.1:%d
 api_addr: %s
 api_tls: {cert_file: %q, key_file: %q}
 peer_listen: 127.0.0.1:%d
-peer_addr: 127.0.0.1:%d
+peer_addr: %s
 peer_tls: {ca_file: %q, cert_file: %q, key_file: %q}
 peers:
 %soperator_account_id: %q
@@ -272,7 +284,7 @@ allow_unlocked_memory: true
 client_certificates: true
 vault_listen: 127.0.0.1:%d
 `, node, filepath.Join(s.dir, node, "data"), port, s.addrs[n], file(node+"-api.pem"), file(node+"-api-key.pem"),
-		port+100, port+100, file("ca.pem"), file(node+".pem"), file(node+"-key.pem"),
+		port+100, s.peerAddrs[n], file("ca.pem"), file(node+".pem"), file(node+"-key.pem"),
 		peers, account, strings.Join(o.Regions, ", "), filepath.Join(s.dir, node, "audit.jsonl"), port+200)
 	if o.TwoSites {
 		text += siteSettings(n)
@@ -285,6 +297,9 @@ func (s *servers) log(n int) string    { return filepath.Join(s.dir, fmt.Sprintf
 
 func (s *servers) start(n int) (err error) {
 	s.processes[n], err = spawn(s.log(n), s.path, "server", "--config", s.config(n), "--exit-with-stdin")
+	if err == nil {
+		s.link.notePID(n, s.processes[n].PID())
+	}
 	return err
 }
 

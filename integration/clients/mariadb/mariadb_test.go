@@ -23,6 +23,7 @@ type site struct {
 	*testing.T
 	cluster       *cluster.Cluster
 	dir, balancer string
+	token         string
 	server        *process
 }
 
@@ -151,10 +152,21 @@ func newSite(t *testing.T, o cluster.Options, balancerPage string) *site {
 		}
 	}
 	c := cluster.Start(t, o)
-	s := &site{T: t, cluster: c, dir: t.TempDir(), balancer: cluster.SpareAddress(t)}
+	s := &site{T: t, cluster: c}
 	printed := strings.Fields(s.shell(s.block("integrations/databases.md", "user create")))
-	names := []string{"TOKEN", printed[len(printed)-1], "/etc/lockstep/ca.pem", c.CAFile, "127.0.0.1:8400", s.balancer, "kms.example.com:8400", s.balancer}
-	for i, url := range c.Vault {
+	s.token = printed[len(printed)-1]
+	s.configure(balancerPage, c.Vault)
+	return s
+}
+
+// configure prepares the database, and starts its load balancer. The doors stand for the page's hosts, in order.
+func (s *site) configure(balancerPage string, doors []string) {
+	t := s.T
+	s.dir = t.TempDir()
+	s.balancer = cluster.SpareAddress(t)
+	names := []string{"TOKEN", s.token, "/etc/lockstep/ca.pem", s.cluster.CAFile, "127.0.0.1:8400", s.balancer,
+		"kms.example.com:8400", s.balancer}
+	for i, url := range doors {
 		names = append(names, fmt.Sprintf("kms%d.example.com:8400", i+1), strings.TrimPrefix(url, "https://"))
 	}
 	me, err := user.Current()
@@ -181,7 +193,6 @@ hashicorp-key-management-cache-version-timeout=200
 			t.Logf("MariaDB's log:\n%.6000s", log)
 		}
 	})
-	return s
 }
 
 func TestMariaDB(t *testing.T) {
