@@ -7,9 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // contested is the secret that both histories of these tests work on.
@@ -106,6 +108,7 @@ func TestSecretInTwoHistories(t *testing.T) {
 		{"a b", "destroy:1 destroy:2 t", "", "a b t", "t", 2, 3},
 		{"max:1 fill:15 a", "destroy-all t", "", "a t", "t", 1, 3},
 		{"max:3 a", "fill:14 t", "", "a f f t", "a f f t", 0, 3},
+		{"max:1 a", "t", "", "a t", "a t", 0, 3},
 		{"max:1 a", "fill:14 t max:0", "", "a t", "a t", 0, 4},
 		{"max:3 a", "destroy:1 fill:14 t", "", "a f f t", "f f t", 1, 4},
 		{"max:2 a", "t", "fill:15 o", "t f o", "t f o", 0, 4},
@@ -186,6 +189,9 @@ func TestSecretStaysReadableBesideADisabledKey(t *testing.T) {
 	lists(t, w.merge(previous).Left, "enable that key and merge again")
 	w.reads("a a")
 	w.enable(key)
+	w.play("delete:2")
+	lists(t, w.merge(previous).Added)
+	w.play("undelete:2")
 	w.merge(previous)
 	w.reads("a t a t")
 }
@@ -239,4 +245,33 @@ func TestAdviceForAVersionThatBothHistoriesMade(t *testing.T) {
 			t.Errorf("%+v: read %s", c, got)
 		}
 	}
+}
+
+// The old site may go on after the takeover, so its changes can be later than the cluster's.
+func TestOtherHistoryGoesOn(t *testing.T) {
+	for there, want := range map[string]string{"t": "a t o", "destroy-all": "o"} {
+		w := newWorld(t)
+		w.play("a")
+		w.saved = w.save()
+		w.Advance(time.Hour)
+		w.play(there)
+		previous := w.rollBack()
+		w.play("o")
+		w.backdate(30 * time.Minute)
+		w.mergeRepeating(previous)
+		w.reads(want)
+	}
+}
+
+// backdate makes the secret's newest version older.
+func (w *world) backdate(by time.Duration) {
+	w.t.Helper()
+	view := w.node.Catalog.View()
+	scope := kms.Scope{Account: servicetest.Operator, Region: "us-east-1"}
+	s, err := view.Secret(scope, contested)
+	w.must(err)
+	s.Versions[len(s.Versions)-1].Created -= by.Milliseconds()
+	write, err := view.Put(view.IDs().Secret(scope, contested), s, view.IDs().SecretsOf(scope.Account))
+	w.must(err)
+	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{write}})
 }

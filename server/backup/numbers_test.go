@@ -245,15 +245,16 @@ func TestLostMaterialIsImportedUnderANewNumber(t *testing.T) {
 	ours := w.rotate(key)
 	w.decrypts("", theirs, ours)
 
-	// After a merge the key has the bytes twice. A deletion and an import concern both.
-	w.merge(previous)
-	before := w.materials()
-	w.do(kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
-	if w.materials() != before-2 {
-		t.Error("deleted material still has a record")
+	// After the first merge the key has the bytes under two numbers. A deletion and an import concern both.
+	others := w.materials() - 1
+	for range 2 {
+		w.do(kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
+		if w.merge(previous); w.materials() != others {
+			t.Error("deleted material has a record")
+		}
+		again.Complete(t, bytes)
+		w.decrypts("", theirs, ours)
 	}
-	again.Complete(t, bytes)
-	w.decrypts("", theirs, ours)
 }
 
 func TestAdviceForAnAliasThatBothHistoriesMade(t *testing.T) {
