@@ -7,11 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
-	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // contested is the secret that both histories of these tests work on.
@@ -252,26 +250,12 @@ func TestOtherHistoryGoesOn(t *testing.T) {
 	for there, want := range map[string]string{"t": "a t o", "destroy-all": "o"} {
 		w := newWorld(t)
 		w.play("a")
-		w.saved = w.save()
-		w.Advance(time.Hour)
-		w.play(there)
-		previous := w.rollBack()
+		lost := w.leaveBehind()
 		w.play("o")
-		w.backdate(30 * time.Minute)
-		w.mergeRepeating(previous)
+		lost.Advance(time.Hour)
+		lost.play(there)
+		w.Advance(2 * time.Hour)
+		w.mergeRepeating(lost.save())
 		w.reads(want)
 	}
-}
-
-// backdate makes the secret's newest version older.
-func (w *world) backdate(by time.Duration) {
-	w.t.Helper()
-	view := w.node.Catalog.View()
-	scope := kms.Scope{Account: servicetest.Operator, Region: "us-east-1"}
-	s, err := view.Secret(scope, contested)
-	w.must(err)
-	s.Versions[len(s.Versions)-1].Created -= by.Milliseconds()
-	write, err := view.Put(view.IDs().Secret(scope, contested), s, view.IDs().SecretsOf(scope.Account))
-	w.must(err)
-	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{write}})
 }

@@ -152,20 +152,11 @@ func TestNewNamesStartAtOne(t *testing.T) {
 // The other history may have rotated a key further than the merged directory shows.
 func TestMergedKeySkipsNumbers(t *testing.T) {
 	w := newWorld(t)
-	key := w.node.CreateKey(w.Root)
-	view := w.node.Catalog.View()
-	ref := view.IDs().Key(kms.Scope{Account: servicetest.Operator, Region: "us-east-1"}, key)
-	body, err := view.Open(ref)
-	w.must(err)
-	k := body.(*kms.Key)
-	k.Created += time.Minute.Milliseconds() // The old site has made the key after the takeover.
-	k.Materials[0].Created = k.Created
-	write, err := view.Put(ref, k, view.IDs().ScopesOfKey(k)...)
-	w.must(err)
-	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{write}})
-	previous := w.rollBack()
-	w.Advance(time.Hour)
-	w.merge(previous)
+	lost := w.leaveBehind()
+	lost.Advance(time.Hour)
+	key := lost.node.CreateKey(lost.Root)
+	w.Advance(2 * time.Hour)
+	w.merge(lost.save())
 	w.enable(key)
 	if n := w.versionOf(w.rotate(key)); n == 2 {
 		t.Error("the key got version 2")
