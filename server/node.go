@@ -125,6 +125,10 @@ func (n *node) errNoSealConfig() error {
 	if n.initialized(0) {
 		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it can be unsealed once a leader is in contact.")
 	}
+	if n.cfg.Site != "" {
+		return kms.Errorf(kms.CodeNotInitialized, "This node has no keys. If another site has them, let it reach that "+
+			"site through its setting peers. Only for a new cluster, run 'lockstep operator init'.")
+	}
 	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet; run 'lockstep operator init'.")
 }
 

@@ -42,14 +42,18 @@ type target struct {
 	retry         retryPolicy
 	bySite        bool // prefer the nodes of Config.Site
 	isChange      bool
+	aboutNode     bool // begin at the first address, even if that node was left behind
+	once          bool // try no node twice
 }
 
 func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest:
 		return target{firstAddrOnly: true, retry: retryIfUnsent}
-	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest, *wire.CancelUnsealRequest:
+	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
 		return target{retry: retryIfUnsent}
+	case *wire.CancelUnsealRequest:
+		return target{aboutNode: true, retry: retryIfUnsent}
 	case *ceremony.RejoinSiteRequest: // Every step of a rejoin can be repeated.
 		return target{retry: retryAlways}
 	case *UnsealRequest:
@@ -59,7 +63,7 @@ func targetOf(rt wire.Route, request any) target {
 	case *ceremony.AddAutoUnsealRequest: // Stay on one node, because each node adds its own auto-unseal provider.
 		return target{firstAddrOnly: true, retry: retryAlways}
 	case *kms.SealRequest:
-		return target{firstAddrOnly: !r.Cluster, retry: retryAlways}
+		return target{firstAddrOnly: !r.Cluster, aboutNode: !r.Cluster, retry: retryAlways}
 	default:
 		return target{firstAddrOnly: rt.Operation == nil, retry: retryAlways}
 	}
@@ -208,6 +212,12 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 // the round has not tried yet.
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
 	order, attempts := c.nodesInTryOrder(), c.cfg.Attempts
+	if t.aboutNode {
+		order = slices.Clone(c.nodes)
+	}
+	if t.once {
+		attempts = min(attempts, len(order))
+	}
 	if t.firstAddrOnly {
 		order, attempts = c.nodes[:1], min(attempts, 2)
 	}

@@ -35,6 +35,7 @@ type sighting struct {
 	comparedFor time.Duration // the care.wait of that comparison; a brief one does not vouch for a change
 	askedAt     time.Time     // when the running request for its health began; zero if there is none
 	silentAt    time.Time     // when such a request timed out; zero if the last one did not
+	endedAs     uint64        // sightings.ended when the last such request ended
 	failed      bool          // the last such request failed
 	named       bool          // Config.OnLeftBehind has been told of it
 }
@@ -45,6 +46,7 @@ type sightings struct {
 
 	mu      sync.Mutex
 	nodes   []sighting    // by index of the node; guarded by mu
+	ended   uint64        // how many requests for health have ended; guarded by mu
 	changed chan struct{} // closed and replaced when a request for health ends; guarded by mu
 }
 
@@ -57,13 +59,14 @@ type leftBehindError struct{ newer string }
 
 // Error implements error.
 func (e *leftBehindError) Error() string {
-	return fmt.Sprintf("this node was left behind, and the cluster goes on at %s", e.newer)
+	return fmt.Sprintf("this node was left behind, and the cluster goes on at %s (this client remembers that until "+
+		"it is restarted)", e.newer)
 }
 
 // askIfNewest makes one attempt at n, unless n was left behind.
 func (c *Client) askIfNewest(ctx context.Context, t target, o *options, n *node,
 	ask func(context.Context, *node) error) error {
-	if len(c.nodes) == 1 || t.firstAddrOnly && !t.isChange {
+	if len(c.nodes) == 1 || t.aboutNode || t.firstAddrOnly && !t.isChange {
 		return c.withTimeout(ctx, o, n, ask)
 	}
 	how := careOfReads
@@ -135,9 +138,9 @@ func (s *sightings) note(n *node, h *Health) {
 // compare asks all nodes for their health, on behalf of the node in doubt. If that is nil, compare returns as soon as
 // a node serves that misses no site.
 func (s *sightings) compare(ctx context.Context, how care, doubted *node) {
-	s.askAll()
+	since := s.askAll()
 	for ctx.Err() == nil {
-		wait, changed := s.settle(how, doubted)
+		wait, changed := s.settle(how, doubted, since)
 		if wait <= 0 {
 			break
 		}
@@ -152,8 +155,8 @@ func (s *sightings) compare(ctx context.Context, how care, doubted *node) {
 	}
 }
 
-// askAll starts a request for the health of each node that has none running.
-func (s *sightings) askAll() {
+// askAll starts a request for the health of each node that has none running. It returns s.ended.
+func (s *sightings) askAll() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, n := range s.client.nodes {
@@ -162,6 +165,7 @@ func (s *sightings) askAll() {
 			go s.ask(n)
 		}
 	}
+	return s.ended
 }
 
 func (s *sightings) ask(n *node) {
@@ -174,6 +178,8 @@ func (s *sightings) ask(n *node) {
 	seen.askedAt = time.Time{}
 	seen.silentAt = time.Time{}
 	seen.failed = err != nil
+	s.ended++
+	seen.endedAs = s.ended
 	if isTimeout(err) {
 		seen.silentAt = time.Now()
 	}
@@ -181,14 +187,15 @@ func (s *sightings) ask(n *node) {
 	s.changed = make(chan struct{})
 }
 
-// settle returns how much longer a comparison has to wait. If that is nothing, it records the comparison.
-func (s *sightings) settle(how care, doubted *node) (wait time.Duration, changed <-chan struct{}) {
+// settle returns how much longer a comparison has to wait. If that is nothing, it records the comparison. It waits
+// for one response of each node since askAll, and not for the requests that later callers have started.
+func (s *sightings) settle(how care, doubted *node, since uint64) (wait time.Duration, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isSure := false
 	for i, seen := range s.nodes {
 		switch {
-		case seen.askedAt.IsZero():
+		case seen.endedAs > since:
 			isSure = isSure || !seen.failed && seen.health.CanServeCrypto && !seen.health.MissesSite
 		case doubted != nil && i == doubted.index:
 			wait = max(wait, probeTimeout-time.Since(seen.askedAt))
@@ -200,7 +207,7 @@ func (s *sightings) settle(how care, doubted *node) (wait time.Duration, changed
 		wait = 0
 	}
 	for i := range s.nodes {
-		if seen := &s.nodes[i]; wait <= 0 && seen.askedAt.IsZero() && !seen.failed {
+		if seen := &s.nodes[i]; wait <= 0 && seen.endedAs > since && !seen.failed {
 			seen.comparedAt = time.Now()
 			seen.comparedFor = how.wait
 		}

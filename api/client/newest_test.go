@@ -27,6 +27,7 @@ type parted struct {
 	health   sync.Map // by site
 	requests atomic.Int32
 	named    []string
+	slowA    time.Duration // how long site a takes to tell its health
 }
 
 const farAway = 400 * time.Millisecond // how long site b takes to tell its health
@@ -57,6 +58,9 @@ func (p *parted) RoundTrip(q *http.Request) (*http.Response, error) {
 	}
 	if h.Site == "b" && q.URL.Path == "/v1/sys/health" {
 		time.Sleep(farAway)
+	}
+	if h.Site == "a" && q.URL.Path == "/v1/sys/health" {
+		time.Sleep(p.slowA)
 	}
 	w := httptest.NewRecorder()
 	serve := func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(h) }
@@ -158,4 +162,30 @@ func TestClusterQuestionsPassDeadAndEmptyNodes(t *testing.T) {
 	if _, err := connect(t, cfg).CancelUnseal(t.Context(), "attempt"); err != nil {
 		t.Error(err)
 	}
+}
+
+// Each caller starts the finished probes again. Callers must not wait for the probes of later ones.
+func TestBusyClientFinishesItsComparisons(t *testing.T) {
+	withParted(t, client.Config{}, func(t *testing.T, p *parted) {
+		p.runs("a", 1, true)
+		p.runs("b", 1, true)
+		p.slowA = 70 * time.Millisecond
+		var callers sync.WaitGroup
+		for range 400 {
+			callers.Go(func() { p.disablesAt("a1", farAway) })
+			time.Sleep(3 * time.Millisecond)
+		}
+		callers.Wait()
+	})
+}
+
+func TestNodeThatWasLeftBehindCanBeSealed(t *testing.T) {
+	withParted(t, client.Config{}, func(t *testing.T, p *parted) {
+		p.runs("a", 1, true)
+		p.runs("b", 2, true)
+		// The transport's response is no SealAnswer, so only the route counts.
+		if _, err := p.Seal(t.Context(), &kms.SealRequest{}); err != nil && strings.Contains(err.Error(), "behind") {
+			t.Error(err)
+		}
+	})
 }

@@ -146,7 +146,8 @@ func firstFit[Answer any](ctx context.Context, c *Client, route string, fits fun
 	send := &preparedRequest{method: http.MethodGet, path: wire.SystemRoute(route).Path,
 		header: http.Header{"User-Agent": {c.cfg.UserAgent}}}
 	var last *Answer
-	err := c.tryNodes(ctx, target{retry: retryAlways, bySite: true}, o, func(ctx context.Context, n *node) error {
+	t := target{retry: retryAlways, bySite: true, once: true}
+	err := c.tryNodes(ctx, t, o, func(ctx context.Context, n *node) error {
 		return c.exchange(ctx, n, send, o, func(r *http.Response, body []byte) error {
 			if r.StatusCode != http.StatusOK && (route != wire.Health || !carriesHealth(r)) {
 				return responseError(n, r, body)
