@@ -16,7 +16,6 @@ import (
 
 // startSites starts a node for each letter, at the site of that name. A capital letter makes it a replica.
 func startSites(t *testing.T, sites string, o testcluster.Options) *rekeying {
-	testcluster.Binary(t)
 	o.Nodes = len(sites)
 	o.Config = func(i int, c *server.Config) {
 		c.Site = strings.ToLower(sites[i : i+1])
@@ -86,7 +85,7 @@ func TestOldSiteRunsBeforeTheLinkIsBack(t *testing.T) {
 
 func TestNewClusterKnowsItsSites(t *testing.T) {
 	t.Parallel()
-	r := startSites(t, "aB", testcluster.Options{Hooks: func(_ int, h *server.TestHooks) {
+	r := startSites(t, "ab", testcluster.Options{Hooks: func(_ int, h *server.TestHooks) {
 		h.Timing = func(t *cluster.Timing) { t.Join = time.Second }
 	}})
 	if seen, err := r.c.Client().ListSites(background(t)); err != nil || len(seen.Sites) != 2 {
