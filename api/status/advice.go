@@ -53,6 +53,8 @@ var Advice = map[string]string{
 	"site_quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",
 	"site_empty": "bring up the other nodes and the link to them. If another site has the cluster's keys, this node " +
 		"then joins by itself: do not make new ones",
+	"site_alone": "if another site has the cluster's keys, add its nodes to the setting peers here, and start these " +
+		"nodes again with new data directories. Only if this is a new cluster: 'lockstep operator init'",
 	"unplaced":  "give each node the setting site; restart and unseal one at a time",
 	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
 

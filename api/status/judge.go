@@ -68,6 +68,9 @@ func (r *Report) Judge(now time.Time) {
 		case h.Reason == string(kms.CodeNotInitialized) && r.mayBeRebuilt(h):
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 			r.replaceLastAdvice("site_empty")
+		case h.Reason == string(kms.CodeNotInitialized) && h.Site != "" && !r.hasSeveralSites():
+			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
+			r.replaceLastAdvice("site_alone")
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}

@@ -57,6 +57,17 @@ func (r *Report) mayBeRebuilt(h *wire.HealthAnswer) bool {
 		(h.LeaderName == "" || slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health == nil }))
 }
 
+// hasSeveralSites reports whether nodes of more than one site have responded.
+func (r *Report) hasSeveralSites() bool {
+	sites := map[string]bool{}
+	for _, n := range r.Nodes {
+		if n.Health != nil {
+			sites[n.Health.Site] = true
+		}
+	}
+	return len(sites) > 1
+}
+
 // judgeCutOff warns about the nodes that serve without a leader, in one finding for each site.
 func (r *Report) judgeCutOff() {
 	var order []string

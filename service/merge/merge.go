@@ -105,7 +105,7 @@ type plan struct {
 	added, skipped []ceremony.Difference
 	repeated       []ceremony.Difference // revocations of the backup that the writes repeat
 	missing        []ceremony.Difference // revocations of the backup that the cluster still lacks after the writes
-	stranded       bool                  // key material or a value stays in the backup alone, although nobody destroyed it
+	stranded       bool                  // see noteStranded
 	owner          kms.Scope             // whose audit trail shows the repeated revocations; the caller's if empty
 	keys           []*kms.Key            // the keys that the change writes
 	partial        bool                  // the change is incomplete, so the step must be planned again after the commit
