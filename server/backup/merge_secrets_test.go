@@ -105,6 +105,7 @@ func TestSecretInTwoHistories(t *testing.T) {
 		{"a", "destroy-all t", "o", "a o t o", "o t o", 1, 3},
 		{"a b", "destroy:1 destroy:2 t", "", "a b t", "t", 2, 3},
 		{"max:1 fill:15 a", "destroy-all t", "", "a t", "t", 1, 3},
+		{"a destroy-all b", "destroy-all t", "", "b t", "t", 1, 4},
 		{"max:3 a", "fill:14 t", "", "a f f t", "a f f t", 0, 3},
 		{"max:1 a", "t", "", "a t", "a t", 0, 3},
 		{"max:1 a", "fill:14 t max:0", "", "a t", "a t", 0, 4},

@@ -132,6 +132,7 @@ func (m *merger) whySecretDestroyed(now *catalog.View, ours, theirs *kms.Secret)
 	}
 	switch {
 	case freed != 0 && freed == theirs.NameFreed: // The backup's secret was made after that destruction.
+	case freed <= m.parting.at && freed < theirs.Created: // The same, and the backup has freed the name again.
 	case freed >= max(theirs.Created, theirs.Current().Created):
 		// Only a value that the cluster had can have been destroyed here.
 		had := m.backup.Epoch() == now.Epoch() || theirs.Current().Created <= m.parting.at ||
