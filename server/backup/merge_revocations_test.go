@@ -339,7 +339,7 @@ func TestRevokedSessionsAndTrust(t *testing.T) {
 
 func TestMinimumVersionIsRepeated(t *testing.T) {
 	for rotatedHere, code := range map[bool]kms.Code{false: kms.CodeKeyDisabled, true: ""} {
-		w := newWorld(t)
+		w := worldAt(t, 3) // Without a gap, the cluster's own versions can be below the minimum.
 		old := w.encrypt(w.key)
 		lost := w.leaveBehind()
 		lost.rotate(w.key)
@@ -348,10 +348,12 @@ func TestMinimumVersionIsRepeated(t *testing.T) {
 		own := newest
 		if rotatedHere {
 			own = w.rotate(w.key)
+			w.rotate(w.key)
 		}
-		if answer := w.repeatRevocations(lost.save()); !rotatedHere || len(answer.Missing) > 0 {
-			w.decrypts(code, old)
+		if missing := w.repeatRevocations(lost.save()).Missing; rotatedHere != (len(missing) == 1) {
+			t.Errorf("missing: %v", missing)
 		}
+		w.decrypts(code, old)
 		w.decrypts("", newest, own)
 	}
 }
