@@ -213,6 +213,14 @@ func (r *run) takeBackOldSite() error {
 	if len(old) == 0 {
 		return nil
 	}
+	if err := r.awaitFence(old); err != nil {
+		return err
+	}
+	return r.retire(old)
+}
+
+// awaitFence waits until the nodes say that they were left behind, and their last responses have arrived.
+func (r *run) awaitFence(old []*node) error {
 	unaware := func(n *node) bool { h := n.health.Load(); return h == nil || h.Reason != "quarantined" }
 	for _, n := range old {
 		r.impose(n, check.Fenced, r.now()+fenceLimit, check.Never)
@@ -230,7 +238,7 @@ func (r *run) takeBackOldSite() error {
 		r.impose(n, check.Fenced, r.now(), check.Never)
 	}
 	r.count("site fenced")
-	return errors.Join(r.runFor(pollInterval), r.retire(old))
+	return r.runFor(pollInterval)
 }
 
 // rebuild lets the nodes that were left behind join anew, before they have heard of the failover.
@@ -245,25 +253,37 @@ func rebuild(r *run, _ *node, _ int) error {
 }
 
 // retire stops the nodes that were left behind, and moves their directories aside for a merge. It ends all faults.
-// Before any merge can hide a loss, a survivor is asked for every ciphertext of the keys that are rotated or new.
 func (r *run) retire(old []*node) (err error) {
-	survivor := where(r.members(), func(n *node) bool { return !n.leftBehind })[0]
+	survivor := r.survivor()
 	for _, n := range old {
 		n.keptDown, err = true, errors.Join(err, n.Disk(DiskHealthy))
 	}
 	err = errors.Join(err, r.halt(Stop, old...), r.runFor(pollInterval)) // Their last responses are on the way.
-	r.endDuties(r.now(), anyDuty)
-	var all []ciphertext
-	r.withLock(func(h *check.History) {
-		h.Failovers[len(h.Failovers)-1].Retired = r.now()
-		all = slices.DeleteFunc(slices.Clone(r.users.ciphertexts), func(c ciphertext) bool { return !c.byRoot })
-	})
+	all := r.endOldHistory()
+	err = errors.Join(err, r.copySavedStates(old...))
 	for _, n := range old {
 		n.leftBehind, err = false, errors.Join(err, r.setAside(n), os.RemoveAll(n.dataDir()))
 	}
 	if err := errors.Join(err, r.repair(), r.superviseNodes()); err != nil {
 		return err
 	}
+	return r.decryptBeforeMerge(survivor, all)
+}
+
+// endOldHistory records that no more responses come from it. It returns the ciphertexts of the rotated or new keys.
+func (r *run) endOldHistory() (all []ciphertext) {
+	r.sites.spares = nil
+	r.sites.revoked = nil
+	r.endDuties(r.now(), anyDuty)
+	r.withLock(func(h *check.History) {
+		h.Failovers[len(h.Failovers)-1].Retired = r.now()
+		all = slices.DeleteFunc(slices.Clone(r.users.ciphertexts), func(c ciphertext) bool { return !c.byRoot })
+	})
+	return all
+}
+
+// decryptBeforeMerge asks a survivor for the ciphertexts before any merge can hide a loss.
+func (r *run) decryptBeforeMerge(survivor *node, all []ciphertext) error {
 	return r.retryUntilOK("decrypting before the merge", func(ctx context.Context) error {
 		verdicts, err := r.users.decryptEach(ctx, survivor, all)
 		for _, d := range verdicts {

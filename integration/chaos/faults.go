@@ -79,6 +79,9 @@ var actions = map[string]action{
 	"cut-site": withSites(cutSite), "lose-site": withSites(loseSite), "return-site": withSites(returnSite),
 	"switchover": switchover(noMistake), "begin-switchover": withSites(beginSwitchover),
 	"failover": failover(noMistake), "drill": withSites(drill), "rebuild": withSites(rebuild),
+	"rejoin": rejoin(noMistake), "rejoin-by-hand": onWayBack(rejoinByHand), "auto-unseal": withSites(addAutoUnseal),
+	"spare-rights": withSites(addSpareRights), "revoke-spare": revokeSpare, "touch-spare": touchSpare,
+	"write-secret": writeSecretAt,
 }
 
 func inSimulation(do action) action {

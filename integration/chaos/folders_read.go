@@ -53,7 +53,7 @@ func (u *users) describeSecret(ctx context.Context, n *node, f *folder, op *chec
 		f.newest = 0
 		for _, v := range a.Versions {
 			f.newest = v.Version
-			if !v.Destroyed {
+			if !v.Destroyed && v.DeletedAt == nil { // Only a rejoin deletes versions.
 				live = append(live, v.Version)
 			}
 		}

@@ -26,6 +26,7 @@ type abandonedStates struct {
 type mergeSource struct {
 	content []byte
 	dir     string
+	former  bool          // whether content is a state that a node has set aside in a rejoin
 	file    *archive.File // set by open
 }
 
@@ -118,7 +119,10 @@ func merge(how mistake) action {
 }
 
 // selection holds the keys and secrets that a merge names. If it is empty, the merge takes everything.
-type selection struct{ keys, secrets []string }
+type selection struct {
+	keys, secrets []string
+	repeating     func(*ceremony.MergeSnapshotAnswer) // If set, revocations are repeated, and it gets the response.
+}
 
 // merge does the same as 'operator snapshot merge --yes'.
 func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders, named selection) error {
@@ -132,9 +136,14 @@ func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h shareHolders
 			return err
 		}
 		a, err := c.MergeSnapshot(ctx, &ceremony.MergeSnapshotRequest{Stage: stage, Parts: 1, Proof: s.file.Proof,
-			KeyShares: shares, Unsigned: s.dir != "", Keys: named.keys, Secrets: named.secrets, Yes: true})
+			KeyShares: shares, Unsigned: s.dir != "" || s.former, Keys: named.keys, Secrets: named.secrets, Yes: true,
+			RepeatRevocations: named.repeating != nil})
+		if err == nil && named.repeating != nil {
+			named.repeating(a)
+		}
 		if err == nil {
-			r.tracef("operator: merge adds %v, and leaves %v", a.Added, a.Left)
+			r.tracef("operator: merge adds %v, leaves %v, repeats %v, misses %v",
+				a.Added, a.Left, a.Repeated, a.Missing)
 			if a.Merged && len(a.Added) > 0 {
 				r.count("history merged")
 			}

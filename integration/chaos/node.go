@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -92,6 +93,13 @@ func (r *run) prepareNodes() (err error) {
 		r.settings["raft-snapshot-threshold"] = pick(r.rng, "3", "8", "8", "50000", "50000")
 		r.settings["raft-trailing-logs"], r.settings["raft-snapshot-interval"] = pick(r.rng, "1", "4", "30"), "300ms"
 		r.settings["raft-commit-timeout"] = pick(r.rng, "5ms", "25ms", "25ms")
+	}
+	if slices.ContainsFunc(r.schedule.Steps, func(s Step) bool { return s.Action == "auto-unseal" }) {
+		file := filepath.Join(r.certDir, "unseal.key")
+		r.settings["auto-unseal"] = "file:" + file
+		if err := provider.WriteFile(file); err != nil {
+			return err
+		}
 	}
 	if r.schedule.Release < ThisRelease {
 		r.history.UpgradedAt = math.MaxInt64

@@ -150,3 +150,17 @@ func (r *run) stateOf(ctx context.Context, key string) (kms.KeyState, error) {
 }
 
 const day = 24 * time.Hour
+
+// writeSecretAt writes the owned secret at one node, and so on that node's side of a cut.
+func writeSecretAt(r *run, n *node, _ int) error {
+	if !canWrite(n) {
+		return errSkip
+	}
+	f := r.users.ownedFolder
+	op := check.Op{Object: f.secret, Verb: check.Edit, Value: `{"n":` + r.users.uniqueString() + "}",
+		Folder: check.FolderCall{Action: check.PutSecret}}
+	_ = r.callOnce(n, &op, func(o ...client.Option) error { // The history has the result.
+		return r.users.putSecret(context.Background(), r.users.root.clientFor(n), f, &op, append(o, client.WaitNone()))
+	})
+	return nil
+}

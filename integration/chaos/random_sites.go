@@ -21,8 +21,18 @@ func Sites(seed uint64) Schedule {
 	a.nodes = len(all)
 	a.addNow("distance", 0, pick(a.Rand, 2, 30, 30, 100, 100))
 	a.sometimes(5, func() { a.addNow("bandwidth", 0, 10_000) })
+	a.sometimes(3, func() { a.addNow("auto-unseal", a.near(), 0) })
 	stories := []func(){a.cutOff, a.cutOff, a.cutOff, a.plannedSwitch, a.plannedSwitch, a.troubledSwitch,
 		a.needlessFailover, a.takeover, a.takeover, a.takeover, a.takeover, a.takeover}
+	restores := pick(a.Rand, "", "", "", "", "", "", "first", "last")
+	if restores != "" {
+		a.addNow("write-secret", a.near(), 0)
+		a.add("backup", a.anyNode())
+		a.waitAtLeast(500)
+	}
+	if restores == "first" {
+		a.restore()
+	}
 	if len(a.sites) == 3 {
 		a.Shuffle(3, func(i, j int) { a.sites[i], a.sites[j] = a.sites[j], a.sites[i] })
 		pick(a.Rand, a.loseOneOfThree, pick(a.Rand, stories...))()
@@ -34,6 +44,9 @@ func Sites(seed uint64) Schedule {
 		a.addNow("mend", 0, 0)
 		pick(a.Rand, stories...)()
 	})
+	if restores == "last" {
+		a.restore()
+	}
 	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
 }
 
@@ -55,6 +68,24 @@ func (a *siteBuilder) addNow(action string, node, amount int) {
 func (a *siteBuilder) restart(node int) {
 	a.addSoon(pick(a.Rand, "stop", "kill", "power-cut"), node)
 	a.add("start", node)
+}
+
+// restore rolls the whole cluster back to its backup, between two writes of a secret.
+func (a *siteBuilder) restore() {
+	a.addNow("mend", 0, 0)
+	a.addNow("write-secret", a.near(), 0)
+	a.add(pick(a.Rand, "restore", "restore", "restore-twice", "restore-interrupted"), a.anyNode())
+	a.addNow("write-secret", a.near(), 0)
+	a.addNow("mend", 0, 0)
+}
+
+// diverge makes changes at the site with the votes that a rejoin has to reconcile.
+func (a *siteBuilder) diverge(revocations int) {
+	for range revocations {
+		a.addNow("revoke-spare", a.near(), 0)
+	}
+	a.addNow("touch-spare", a.near(), 0)
+	a.sometimes(2, func() { a.addNow("write-secret", a.near(), 0) })
 }
 
 // trouble adds a short fault. Clocks do not jump, because the checker relies on the time that a failover reports.
@@ -139,11 +170,15 @@ func (a *siteBuilder) takeover() {
 	a.sometimes(4, func() { a.addNow("away-after", 0, 3000) })
 	a.sometimes(4, func() { a.addNow("acknowledge-sites", 0, 0) })
 	a.sometimes(6, func() { a.addNow("new-key", 0, 0); a.changeKeys() })
+	a.addNow("write-secret", a.near(), 0)
+	a.addNow("spare-rights", 0, 3)
 	a.sometimes(5, a.trouble)
 	a.addSoon("rotations", a.near(), 5)
 	if a.IntN(2) == 0 {
 		a.addSoon("cut-site", a.far())
+		a.diverge(2)
 	} else {
+		a.diverge(2)
 		for _, site := range slices.Concat(a.sites[:1], a.sites[2:]) {
 			a.addSoon("lose-site", site[0])
 		}
@@ -173,7 +208,14 @@ func (a *siteBuilder) wayBack() {
 		}
 		a.waitAtLeast(1000)
 	})
-	a.add(pick(a.Rand, "mend", "mend", "rebuild"), 0)
+	a.wait(1000)
+	a.diverge(1)
+	if a.IntN(5) < 3 {
+		a.add(a.actionWithMistake("rejoin"), a.near())
+	} else {
+		a.add(pick(a.Rand, "rejoin", "rejoin-interrupted", "rejoin-by-hand", "mend", "rebuild"), a.near())
+	}
+	a.addNow("mend", 0, 0)
 	a.sometimes(3, func() { a.addSoon(pick(a.Rand, "merge", "merge-twice"), a.anyNode()) })
 	a.sometimes(3, func() { a.addSoon("switchover", a.far()); a.swap() })
 }

@@ -116,6 +116,10 @@ func (r *run) restoreByManual(restore func(*savedBackup) error) error {
 func (r *run) recordRestore(name string, begin time.Duration) {
 	r.record(&check.Op{Verb: check.Restore, Value: name, Outcome: check.Done, Begin: begin})
 	r.abandoned.everRestored = true
+	r.sites.acknowledgesAtTwo = false
+	r.sites.spares = nil
+	r.sites.revoked = nil
+	clear(r.sites.bounds)
 }
 
 // resetBound sets the revocation bound again, because package check does not know the bound's value after a restore.

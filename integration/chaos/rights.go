@@ -17,7 +17,8 @@ import (
 // right is the single permission that decides whether a user may encrypt with a key, make a change, or both. An
 // administrator keeps granting and revoking it.
 type right struct {
-	kind     string // also the user's name
+	kind     string
+	name     string // the user's
 	key, arn string
 	user     *identity
 	grantID  string
@@ -64,10 +65,10 @@ func (u *users) addUser(name string) (arn string, user *identity, err error) {
 	return arn, user, err
 }
 
-func (u *users) addRight(kind string) (err error) {
-	r := &right{kind: kind}
-	u.rights = append(u.rights, r)
-	r.arn, r.user, err = u.addUser(kind)
+// prepareRight creates the user and the key of a right, and does not grant it yet.
+func (u *users) prepareRight(r *right) (err error) {
+	kind := r.kind
+	r.arn, r.user, err = u.addUser(r.name)
 	switch {
 	case err != nil:
 	case kind == "user-tag":
@@ -81,7 +82,13 @@ func (u *users) addRight(kind string) (err error) {
 	if err == nil && kind != "key-policy" && kind != "grant" && kind != "user-policy" {
 		err = u.setUp(r.userPolicy("Allow"))
 	}
-	if err != nil {
+	return err
+}
+
+func (u *users) addRight(kind string) error {
+	r := &right{kind: kind, name: kind}
+	u.rights = append(u.rights, r)
+	if err := u.prepareRight(r); err != nil {
 		return err
 	}
 	// Wait until all nodes know of the permission, before the first fault. The run looks for nodes that still honor a
@@ -98,7 +105,8 @@ func (r *right) userPolicy(effect string) change {
 	return func(ctx context.Context, c *client.Client, o ...client.Option) error {
 		text := fmt.Sprintf(`{"Version":"2012-10-17","Statement":{"Effect":%q,"Resource":"*",
 			"Action":["kms:Encrypt","kms:UpdateKeyDescription","iam:UpdateAccessKey"]%s}}`, effect, condition)
-		return c.PutUserPolicy(ctx, &kms.PutInlinePolicyRequest{Name: r.kind, PolicyName: "encrypt", PolicyDocument: kms.PolicyDocument(text)}, o...)
+		return c.PutUserPolicy(ctx, &kms.PutInlinePolicyRequest{Name: r.name, PolicyName: "encrypt",
+			PolicyDocument: kms.PolicyDocument(text)}, o...)
 	}
 }
 
@@ -144,7 +152,8 @@ func (r *right) set(granted bool) change {
 		case r.kind == "user-policy":
 			err = r.userPolicy(effect)(ctx, c, o...)
 		default:
-			_, err = c.UpdateAccessKey(ctx, &kms.UpdateAccessKeyRequest{Name: r.kind, AccessKeyID: r.user.id, Status: status}, o...)
+			_, err = c.UpdateAccessKey(ctx, &kms.UpdateAccessKeyRequest{Name: r.name, AccessKeyID: r.user.id,
+				Status: status}, o...)
 		}
 		return err
 	}

@@ -171,6 +171,7 @@ func (r *run) wipe(nodes []*node) (err error) {
 
 // watch polls a node's health and submits key shares whenever the node is sealed.
 func (r *run) watch(ctx context.Context, n *node) {
+	sealedFor := 0 // polls
 	for wait := time.Duration(0); transport.Pause(ctx, wait); {
 		wait = 2 * pollInterval
 		if !n.member.Load() {
@@ -193,7 +194,12 @@ func (r *run) watch(ctx context.Context, n *node) {
 				history.DivergenceWarnings = append(history.DivergenceWarnings, n.name+": "+h.Warning)
 			}
 		})
-		if h.Initialized && h.Sealed && h.LeaderName != "" {
+		if !h.Initialized || !h.Sealed || h.LeaderName == "" {
+			sealedFor = 0
+			continue
+		}
+		sealedFor++
+		if r.settings["auto-unseal"] == "" || sealedFor > 3 { // The provider gets the first chance.
 			if _, err := r.unseal(ctx, n); err == nil {
 				r.count("advice unseal")
 				wait = pollInterval

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/material"
 )
 
 // salvage simulates a user who misses keys or values of secrets, and follows the product's advice to get them back. The
@@ -55,7 +56,29 @@ func (r *run) salvage() error {
 			return err
 		})
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return r.retryUntilOK("reading key versions", func(ctx context.Context) error { return r.readVersions(ctx, all) })
+}
+
+// readVersions records which material decrypts each ciphertext of a rotated key.
+func (r *run) readVersions(ctx context.Context, all []ciphertext) error {
+	for _, c := range all {
+		header, err := material.ParseHeader(c.blob)
+		if err != nil || header.KeyVersion == 1 {
+			continue
+		}
+		a, err := r.users.root.clientFor(r.nodesByNumber[0]).Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: c.blob})
+		if !isFinal(err) {
+			return err
+		}
+		if err == nil {
+			v := check.KeyVersion{Key: c.key, Number: header.KeyVersion, Material: a.KeyMaterialID}
+			r.withLock(func(h *check.History) { h.KeyVersions = append(h.KeyVersions, v) })
+		}
+	}
+	return nil
 }
 
 // mergeEach merges the selections one at a time, because a merge fails whole if s lacks one of its names. It then reads

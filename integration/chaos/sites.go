@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -50,6 +51,8 @@ type siteState struct {
 	bounds map[string]time.Duration
 	// briefLeases lists the sites that were given a bound which need not outlast a change of the leader.
 	briefLeases []string
+
+	spares, revoked []*right // the spare rights that are still granted, and those that are not
 
 	awayAfter         time.Duration
 	acknowledgesAtTwo bool
@@ -194,6 +197,18 @@ func acknowledgeAtTwoSites(r *run, _ *node, _ int) error {
 	}
 	r.sites.acknowledgesAtTwo = true
 	return r.healAll() // The keys from before the setting must arrive too.
+}
+
+// addAutoUnseal adds the key that all nodes of a schedule with this step are configured with.
+func addAutoUnseal(r *run, n *node, _ int) error {
+	if !r.sites.calm {
+		return errSkip
+	}
+	return r.withCorrectShares(func(shares []kms.SensitiveString) error {
+		q := &ceremony.AddAutoUnsealRequest{KeyShares: shares}
+		_, err := r.users.root.clientFor(n).AddAutoUnseal(context.Background(), q)
+		return err
+	})
 }
 
 // rotateInBackground rotates the users' key several times, and encrypts with it at n after each rotation.

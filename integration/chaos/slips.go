@@ -26,6 +26,9 @@ const (
 	collected    mistake = "collected" // Holders submit their shares one by one, and some make mistakes.
 	wrongSite    mistake = "wrong-site"
 	atTwoNodes   mistake = "at-two-nodes" // Two operators give the command at once.
+	unconfirmed  mistake = "unconfirmed"  // The operator gives --dry-run, or no yes.
+	hasty        mistake = "hasty"        // The command follows the return of the link at once.
+	nodeDown     mistake = "node-down"
 )
 
 // mistakesByCeremony lists the ceremonies and the mistakes that are possible in each. A schedule names a combination
@@ -47,6 +50,7 @@ var mistakesByCeremony = []struct {
 	{"take-level", takeLevelCarelessly, []mistake{twice, interrupted}},
 	{"switchover", switchover, []mistake{twice, interrupted, outOfOrder}},
 	{"failover", failover, []mistake{forgotDryRun, outOfOrder, twice, atTwoNodes, interrupted, wrongShares, wrongSite}},
+	{"rejoin", rejoin, []mistake{unconfirmed, outOfOrder, hasty, twice, interrupted, nodeDown, wrongShares, wrongSite}},
 }
 
 func init() {
@@ -116,6 +120,9 @@ func (r *run) perform(ceremony string, how mistake, n *node, do command) (calls 
 		moment := time.Duration(r.rng.Int64N(int64(cmp.Or(commandDurations[ceremony], 4*time.Millisecond))))
 		if ceremony == "failover" { // It changes nothing until it has waited for the lost nodes.
 			moment = surveyTime + moment*pick[time.Duration](r.rng, -100, 1, 1, 3, 100)
+		}
+		if ceremony == "rejoin" { // It makes several calls across the link.
+			moment = time.Duration(r.rng.Int64N(int64(40*time.Millisecond + 12*r.sites.roundTrip)))
 		}
 		done := make(chan error, 1)
 		go func() { done <- do(ctx, r.withCorrectShares) }()

@@ -17,6 +17,8 @@ const (
 	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key or a secret
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
 	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
+	Rejoined     Rule = "rejoined"     // after a rejoin, every revocation of either side holds or was named
+	Numbered     Rule = "numbered"     // no version number of an existing key or secret names two values
 	Takeover     Rule = "takeover"     // no site takes over beside a leader, by a drill, or without the shares
 	Serves       Rule = "serves"       // a site serves for as long as was promised, and no longer
 	// every call that got a response has an audit record, or is counted in a summary record
@@ -44,6 +46,8 @@ func (h *History) Check() []Violation {
 		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue())},
 		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue())},
 		{Revocation, h.findUseAfterRevocation()},
+		{Rejoined, h.findSilentRevival()},
+		{Numbered, h.findReusedNumber()},
 		{Takeover, h.WrongTakeover},
 		{Serves, h.findNeglectedDuty()},
 		{Audited, h.findUnauditedCall()},

@@ -23,6 +23,7 @@ type History struct {
 	FinalDecryptions []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
 	// FinalValues holds the values that the secret of each folder has at the end.
 	FinalValues map[string][]string
+	KeyVersions []KeyVersion
 
 	Sites         map[string]string        // the site of each node
 	KeysCreated   map[string]time.Duration // when each key was acknowledged, except the keys that the run began with
@@ -30,7 +31,8 @@ type History struct {
 	Duties        []Duty
 	Probes        []Attempt // decryptions of a ciphertext whose key every node has
 	Outages       []Attempt // calls of users that a cluster with sites could not serve
-	WrongTakeover string    // a failover that took place although it had to be refused, or ""
+	AfterRejoins  []RevokedRight
+	WrongTakeover string // a failover that took place although it had to be refused, or ""
 
 	UpgradedAt   time.Duration // when the last member first ran the new release
 	LevelTakenAt time.Duration // when a node first reported the new format level; 0 if none did

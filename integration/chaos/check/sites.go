@@ -19,7 +19,7 @@ type Failover struct {
 	Begin      time.Duration // the operator's first command; the site has been cut off since before it
 	CompleteAt time.Duration // The prefix has every change that was acknowledged before this time.
 	LeftBehind []string
-	Retired    time.Duration // when the nodes that were left behind gave up their directories
+	Retired    time.Duration // when the nodes that were left behind gave their last response from the old history
 
 	WholeSite     bool          // whether every node of the surviving site took part
 	AwayAfter     time.Duration // how long rotated material waits for a site

@@ -174,4 +174,12 @@ var productBugs = []Bug{
 		{"server/cluster/holders.go", "h.leaseEnd = c.leaseEnd",
 			"OLD; if BUG { h.leaseEnd = min(h.leaseEnd, c.lastPollAt+bound+time.Second/10) }"},
 	}},
+	// A merge looks for revocations only in the records that the cluster has not written since.
+	{Name: "newer-record-wins", Rules: []check.Rule{check.Rejoined}, Sites: true, edits: []edit{
+		{"service/merge/parting.go", "!p.here.Includes(ref.ID, theirs)", "!BUG && OLD"},
+	}},
+	// A new epoch goes on with the next version number.
+	{Name: "no-gap", Rules: []check.Rule{check.Numbered}, Sites: true, edits: []edit{
+		{"service/catalog/numbering.go", "n.Epoch == 0 || epoch == n.Epoch", "BUG || OLD"},
+	}},
 }

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 )
@@ -51,6 +52,7 @@ func (c *cache) sync(f *os.File) {
 	}
 	dir, err := filepath.Rel(c.root, f.Name())
 	must(err)
+	c.followRenames(dir)
 	for name, file := range c.names {
 		if path.Dir(name) == dir {
 			file.Close()
@@ -62,6 +64,33 @@ func (c *cache) sync(f *os.File) {
 	for _, e := range entries {
 		if file, err := os.Open(filepath.Join(f.Name(), e.Name())); err == nil {
 			c.names[path.Join(dir, e.Name())] = file
+		}
+	}
+}
+
+// followRenames lets a directory that was moved into dir keep its durable entries.
+func (c *cache) followRenames(dir string) {
+	entries, err := os.ReadDir(filepath.Join(c.root, dir))
+	must(err)
+	for _, e := range entries {
+		to := path.Join(dir, e.Name())
+		info, err := e.Info()
+		if err != nil || !e.IsDir() || c.names[to] != nil {
+			continue
+		}
+		for from, f := range maps.Clone(c.names) {
+			if was, err := f.Stat(); err == nil && os.SameFile(was, info) {
+				c.move(from, to)
+			}
+		}
+	}
+}
+
+func (c *cache) move(from, to string) {
+	for name, f := range maps.Clone(c.names) {
+		if rest, below := strings.CutPrefix(name, from+"/"); below {
+			delete(c.names, name)
+			c.names[path.Join(to, rest)] = f
 		}
 	}
 }
@@ -89,7 +118,7 @@ func (c *cache) dropUnsynced(files chaos.Files, rng *rand.Rand) {
 		if i := slices.IndexFunc(c.synced, func(info fs.FileInfo) bool { return os.SameFile(info, infos[name]) }); i >= 0 {
 			safe = min(int(c.synced[i].Size()), len(content))
 		}
-		if name != logFile {
+		if path.Base(name) != path.Base(logFile) {
 			files[name] = content[:safe+rng.IntN(2)*rng.IntN(len(content)-safe+1)]
 		} else if c.staleLog != nil {
 			files[name] = c.staleLog

@@ -2,6 +2,7 @@ package simulated
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -73,12 +74,30 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	processes.Store(m.dir, p)
 	seams := p.testHooks(cfg, release)
 	go func() {
-		err := p.run(running, patient, cfg, seams)
-		seams.APIListener.Close()
-		seams.PeerListener.Close()
-		p.exit(err)
+		for {
+			err := p.run(running, patient, cfg, seams)
+			seams.APIListener.Close()
+			seams.PeerListener.Close()
+			if !errors.Is(err, server.ErrRestart) || !p.restart(cfg.Name) {
+				p.exit(err)
+				return
+			}
+			seams = p.testHooks(cfg, release)
+		}
 	}()
 	return nil
+}
+
+// restart prepares the process to run a new node, as 'lockstep server' does in a rejoin. It returns false if the
+// process is ending.
+func (p *process) restart(name string) (goesOn bool) {
+	p.change(func() {
+		goesOn = !p.stopped
+		if goesOn {
+			p.probe = p.world.monitor.Probe(name)
+		}
+	})
+	return goesOn
 }
 
 // run runs the node until running ends. Once patient ends too, the node does not wait for its requests.
