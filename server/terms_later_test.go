@@ -25,3 +25,20 @@ func TestNoTermsForABackupOfALaterLevel(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRepeatingRevocationsHasOtherTerms(t *testing.T) {
+	raw, err := os.ReadFile("backup/archive/testdata/format-1.backup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := archive.Open(bytes.NewReader(raw), int64(len(raw)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, repeat := range []bool{false, true} {
+		q := &ceremony.CollectRequest{Ceremony: ceremony.KindMerge, Proof: f.Proof, RepeatRevocations: repeat}
+		if terms, err := backupTerms(q); err != nil || strings.Contains(terms.String(), "revocations") != repeat {
+			t.Errorf("%v, %v", terms, err)
+		}
+	}
+}
