@@ -75,8 +75,9 @@ func (a commands) enable() *cobra.Command {
 	r := &kms.CreateMountRequest{}
 	cmd := &cobra.Command{Use: "enable PATH", Short: "Enable a transit or KV mount",
 		Long: `Enables a mount in all regions of your account. The key NAME of a transit mount
-has the alias alias/transit:PATH:NAME. A KV mount takes over the secrets whose
-names begin with PATH/; if there are any, --drop-oldest needs 'mount tune'.`,
+has the alias alias/transit:PATH:NAME. If secrets' names begin with PATH/, only a
+KV mount whose PATH has no slash can be enabled. It keeps those secrets, and
+--drop-oldest then needs 'mount tune'.`,
 		Example: "  lockstep mount enable team/transit --type transit\n" +
 			"  lockstep mount enable jobs --type kv --max-versions 10"}
 	cmd.Flags().StringVar(&r.Type, "type", "", "transit or kv")
