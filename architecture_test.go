@@ -246,7 +246,7 @@ func TestImportRules(t *testing.T) {
 
 // The architecture page names every package of the product, by its path or the last element of it.
 func TestArchitectureShowsEveryPackage(t *testing.T) {
-	page, err := os.ReadFile("docs/design/architecture.md")
+	page, err := os.ReadFile("ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +254,7 @@ func TestArchitectureShowsEveryPackage(t *testing.T) {
 	for pkg := range importGraph(t) {
 		named := regexp.MustCompile(`\b` + path.Base(pkg) + `\b`).MatchString(drawn)
 		if !named && !forTests(pkg) && !strings.HasPrefix(pkg, "examples/") {
-			t.Errorf("docs/design/architecture.md does not say what %s is for", pkg)
+			t.Errorf("ARCHITECTURE.md does not say what %s is for", pkg)
 		}
 	}
 }

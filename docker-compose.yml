@@ -1,5 +1,5 @@
 # Three nodes on one machine: mutual TLS between them, TLS on the API, one volume a node.
-# The steps of docs/deploy/compose.md make the certificates and the variables this file asks for. It keeps to
+# The steps of docs/deploy/containers.md make the certificates and the variables this file asks for. It keeps to
 # what both docker-compose 1.29 and Compose v2 read.
 x-node: &node
   build: .

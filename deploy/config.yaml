@@ -59,7 +59,7 @@ audit:
   #retain: 720h
 
 # What unseals this node when it starts, beside key shares: aws-kms:KEY, tpm:DEVICE, peer:DEVICE, exec:PROGRAM or
-# file:PATH. Read docs/operations/auto-unseal.md first.
+# file:PATH. Read docs/operations/key-shares.md first.
 #auto_unseal: ""
 
 # What 'operator init' must show when it comes from another machine. Better set as LOCKSTEP_INIT_TOKEN, and removed after the first unseal.

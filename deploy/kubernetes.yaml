@@ -1,6 +1,6 @@
 # Three nodes as a StatefulSet, each on a machine and a volume of its own.
 #
-# docs/deploy/kubernetes.md has the steps, and deploy/helm/lockstep is the same as a chart. The certificates are made on
+# docs/deploy/containers.md has the steps, and deploy/helm/lockstep is the same as a chart. The certificates are made on
 # your machine, where the CA's key stays:
 #   lockstep cert ca --out ca
 #   lockstep cert node lockstep-0 --host lockstep-0.lockstep-nodes --ca ca --out certs

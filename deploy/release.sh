@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds a release into dist/. docs/deploy/install.md describes the files.
+# Builds a release into dist/. deploy/README.md describes the files.
 #
 #   bash deploy/release.sh          archives, packages, images, lists of components, the chart and SHA256SUMS
 #   bash deploy/release.sh binary   only dist/lockstep, and dist/rootfs for the Dockerfile

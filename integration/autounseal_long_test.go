@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestAutoUnseal follows docs/operations/auto-unseal.md on a cluster in which two nodes keep their key in another
+// TestAutoUnseal follows docs/operations/key-shares.md on a cluster in which two nodes keep their key in another
 // cluster and one in a file. After a power cut all nodes unseal themselves. After an operator has sealed the cluster
 // none does, not even a node that was down at the time, until the cluster has been unsealed with key shares.
 func TestAutoUnseal(t *testing.T) {
@@ -38,8 +38,8 @@ func TestAutoUnseal(t *testing.T) {
 		}
 	}
 
-	const page = "../docs/operations/auto-unseal.md"
-	r.mustRun(strings.ReplaceAll(pageBlock(t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	const page = "../docs/operations/key-shares.md"
+	r.mustRun(strings.ReplaceAll(pageBlock(t, page, "### Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
 	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
 	add := pageBlock(t, page, "that the nodes name:")
 	for _, n := range []*testcluster.Node{nodes[0], nodes[2]} {

@@ -144,7 +144,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	for _, command := range docCommands(t, "restore.md", "When all disks are lost") {
+	for _, command := range docCommands(t, "recovery.md", "When all disks are lost") {
 		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 			if problem, err := o.run(nil, command...); err != nil {
 				return notYet("%s", problem)

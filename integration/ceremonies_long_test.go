@@ -76,7 +76,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		issuePeers(t, ca, spare)
 	})
 	step("a rekey", func() {
-		lines := pageBlock(t, "../docs/operations/rekey.md", "# Replacing key shares")
+		lines := pageBlock(t, "../docs/operations/key-shares.md", "## Replacing key shares")
 		var made struct{ Shares []string }
 		check(t, json.Unmarshal([]byte(r.mustRun(lines[0]+" -o json", c.Shares[:3])), &made))
 		r.mustRun(lines[3], made.Shares[:3])
@@ -158,7 +158,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Wipe()
 			n.Start()
 		}
-		if said, err := o.run(nil, docCommands(t, "restore.md", "When all disks are lost")[0]...); err == nil ||
+		if said, err := o.run(nil, docCommands(t, "recovery.md", "When all disks are lost")[0]...); err == nil ||
 			!strings.Contains(said, "missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
 			t.Errorf("with a node in 'peers' that is gone it says: %s, %v", said, err)
 		}
@@ -169,7 +169,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Configure(cfg)
 			n.Start()
 		}
-		for _, command := range docCommands(t, "restore.md", "When all disks are lost") {
+		for _, command := range docCommands(t, "recovery.md", "When all disks are lost") {
 			c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 				if problem, err := o.run(nil, command...); err != nil {
 					return notYet("%s", problem)
@@ -193,11 +193,12 @@ func (r *rekeying) reconfigure(change func(*server.Config)) {
 	r.c.Unseal()
 }
 
-// setUpAutoUnseal follows docs/operations/auto-unseal.md with a key file, and waits for the nodes to unseal themselves after a power cut.
+// setUpAutoUnseal follows docs/operations/key-shares.md with a key file, and waits for the nodes to unseal
+// themselves after a power cut.
 func (r *rekeying) setUpAutoUnseal() {
-	const page = "../docs/operations/auto-unseal.md"
+	const page = "../docs/operations/key-shares.md"
 	file := filepath.Join(r.t.TempDir(), "unseal.key")
-	r.mustRun(strings.ReplaceAll(pageBlock(r.t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	r.mustRun(strings.ReplaceAll(pageBlock(r.t, page, "### Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
 	r.reconfigure(func(c *server.Config) { c.AutoUnseal = "file:" + file })
 	r.retry("lockstep operator auto-unseal add")
 	r.powerCut()

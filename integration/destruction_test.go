@@ -79,10 +79,10 @@ func TestDestruction(t *testing.T) {
 	until("a node that is stopped", func(left string) bool { return strings.Contains(left, gone.Name+" it does not answer\n") })
 }
 
-// destructionCommands returns the two commands of docs/operations/destruction.md: for all deleted keys, and for one.
+// destructionCommands returns the two commands of docs/operations/backups.md: for all deleted keys, and for one.
 func destructionCommands(t *testing.T) []string {
 	t.Helper()
-	lines := pageBlock(t, "../docs/operations/destruction.md", "# What is left of a deleted key")
+	lines := pageBlock(t, "../docs/operations/backups.md", "## What is left of a deleted key")
 	if len(lines) != 2 {
 		t.Fatalf("the page has %q", lines)
 	}

@@ -112,8 +112,8 @@ func freeBase(t *testing.T, slot int) int {
 	first := 3400 + slot*2800
 	for base := first + os.Getpid()%20*40; base < first+2600; base += 10 {
 		free := true
-		for _, port := range []int{base, base + 1, base + 2, base + 100, base + 101, base + 102} {
-			free = free && freeport.Check(fmt.Sprintf("127.0.0.1:%d", port)) == nil
+		for _, offset := range []int{0, 1, 2, 100, 101, 102, 200, 201, 202} {
+			free = free && freeport.Check(fmt.Sprintf("127.0.0.1:%d", base+offset)) == nil
 		}
 		if free {
 			return base

@@ -61,17 +61,17 @@ func TestExamples(t *testing.T) {
 		}
 	}
 
-	page, err := os.ReadFile("../docs/integrations/go-client.md")
+	page, err := os.ReadFile("../docs/integrations/README.md")
 	check(t, err)
 	_, text, _ := strings.Cut(string(page), "```go\n")
 	text, _, _ = strings.Cut(text, "```\n")
 	check(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(text), 0o600))
 	build = exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/first", filepath.Join(dir, "main.go"))
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("the program of docs/integrations/go-client.md: %v: %s", err, out)
+		t.Fatalf("the program of docs/integrations/README.md: %v: %s", err, out)
 	}
 	if said := must(run(nil, []string{dir + "/first"})); len(said) < 100 {
-		t.Errorf("the program of docs/integrations/go-client.md says %s", said)
+		t.Errorf("the program of docs/integrations/README.md says %s", said)
 	}
 
 	first, again := must(run(nil, []string{dir + "/retry"})), must(run(nil, []string{dir + "/retry"}))

@@ -11,7 +11,7 @@ import (
 )
 
 // TestGrowAndShrink grows a cluster from one node to three and then five, shrinks it to three, replaces a node and
-// shrinks it to one. It uses the commands of docs/operations/members.md under load, and no request may fail.
+// shrinks it to one. It uses the commands of docs/operations/nodes.md under load, and no request may fail.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: true, Stopped: true,
@@ -22,7 +22,7 @@ func TestGrowAndShrink(t *testing.T) {
 				c.Peers = []server.Peer{all[0], all[i]} // one member and the node itself
 			}
 		}})
-	const page, section = "operations/members.md", "Growing and shrinking"
+	const page, section = "operations/nodes.md", "Growing and shrinking"
 	c.Nodes[0].Start()
 	c.Init()
 	c.Unseal()

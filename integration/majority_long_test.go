@@ -15,10 +15,10 @@ import (
 )
 
 // TestOneDirectoryIsLeft permanently destroys the disks of two of three nodes, and runs each command of
-// docs/operations/lost-majority.md.
+// docs/operations/recovery.md.
 func TestOneDirectoryIsLeft(t *testing.T) {
 	t.Parallel()
-	commands := inlineCommands(t, "operations/lost-majority.md", "Recovering from one node")
+	commands := inlineCommands(t, "operations/recovery.md", "Recovering from one node")
 	if len(commands) != 5 {
 		t.Fatalf("the page has %q", commands)
 	}

@@ -79,7 +79,7 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	merges(4, elsewhere, "--dry-run")
 	merges(2, copied, "--key", keys[1], "--yes")
 	for _, section := range []string{"What was destroyed on purpose", "Merging"} {
-		for _, command := range docCommands(t, "merge.md", section) {
+		for _, command := range docCommands(t, "recovery.md", section) {
 			o.must(nil, command...)
 		}
 	}

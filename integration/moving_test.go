@@ -78,7 +78,7 @@ func (m *mover) file(name string, content []byte) {
 // TestMovingFromAWS uses another region of the cluster as a stand-in for AWS KMS, because it speaks the same protocol.
 func TestMovingFromAWS(t *testing.T) {
 	t.Parallel()
-	m := newMover(t, "moving-from-aws.md", "openssl")
+	m := newMover(t, "moving.md", "openssl")
 	m.env = append(m.env, "AWS_ENDPOINT_URL_KMS="+m.c.Nodes[0].APIAddr, "AWS_ACCESS_KEY_ID="+m.c.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+m.c.SecretAccessKey,
 		"AWS_REGION=eu-west-1", "AWS_SESSION_TOKEN=")
 	there := m.c.Nodes[0].ClientWith(client.Config{AccessKeyID: m.c.AccessKeyID, SecretAccessKey: m.c.SecretAccessKey, Region: "eu-west-1"})
@@ -108,7 +108,7 @@ func TestMovingFromAWS(t *testing.T) {
 // TestMovingFromVault uses a server that imitates the API of Vault's transit engine.
 func TestMovingFromVault(t *testing.T) {
 	t.Parallel()
-	m := newMover(t, "moving-from-vault.md", "jq", "curl")
+	m := newMover(t, "moving.md", "jq", "curl")
 	const ciphertext = "vault:v1:AAECAwQFBgcICQoLL2e6d6onl/81O4oEbSgjbc2dBXu7"
 	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var asked struct{ Ciphertext string }

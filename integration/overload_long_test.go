@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// These limits apply to all cases, in addition to the node's idle usage. docs/design/reliability.md states them.
+// These limits apply to all cases, in addition to the node's idle usage. integration/chaos/DESIGN.md states them.
 const (
 	mebibyte    = 1 << 20
 	usualMemory = 192 * mebibyte // heap and stacks, garbage included

@@ -10,12 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// The commands in docs/operations/certificates.md issue valid certificates, and renew them for the same keys.
+// The commands in docs/operations/README.md issue valid certificates, and renew them for the same keys.
 func TestCertificatesByTheirPage(t *testing.T) {
 	t.Parallel()
 	dir, serials := t.TempDir(), map[string]bool{}
-	for _, section := range []string{"Issuing certificates", "Renewing certificates"} {
-		followIn(t, &testcluster.Cluster{}, dir, "operations/certificates.md", section, 0)
+	for block := range 2 { // The first block issues, and the second renews.
+		followIn(t, &testcluster.Cluster{}, dir, "operations/README.md", "Issuing certificates", block)
 		roots, err := transport.LoadPool(filepath.Join(dir, "ca", "ca.pem"))
 		check(t, err)
 		for _, name := range []string{"kms1", "kms1-api"} {
@@ -35,7 +35,7 @@ func TestCertificatesByTheirPage(t *testing.T) {
 // certificates.
 func TestNewCAReachesClients(t *testing.T) {
 	t.Parallel()
-	const page, section = "operations/certificates.md", "Rotating the CA"
+	const page, section = "operations/README.md", "Rotating the CA"
 	dir, none := t.TempDir(), &testcluster.Cluster{}
 	in := func(file string) string { return filepath.Join(dir, file) }
 	ca, err := transport.NewCA("old", transport.Validity{})

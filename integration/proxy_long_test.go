@@ -32,10 +32,10 @@ import (
 
 const balancer = "kms.example.com" // host name in the recipes
 
-// recipe returns the configuration in docs/deploy/load-balancers.md whose first line names file.
+// recipe returns the configuration in docs/operations/nodes.md whose first line names file.
 func recipe(t *testing.T, file string) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/deploy/load-balancers.md")
+	page, err := os.ReadFile("../docs/operations/nodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,11 +44,11 @@ func recipe(t *testing.T, file string) string {
 			return block
 		}
 	}
-	t.Fatalf("docs/deploy/load-balancers.md has no %s", file)
+	t.Fatalf("docs/operations/nodes.md has no %s", file)
 	return ""
 }
 
-// proxies lists the load balancers that have a recipe in docs/deploy/load-balancers.md. Each entry has the recipe's
+// proxies lists the load balancers that have a recipe in docs/operations/nodes.md. Each entry has the recipe's
 // file name, Debian's surrounding configuration and the command to run.
 var proxies = map[string]struct {
 	file   string

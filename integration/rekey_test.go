@@ -116,12 +116,12 @@ func pageBlock(t *testing.T, page, heading string) []string {
 	return nil
 }
 
-// TestRekeyCeremony follows docs/operations/rekey.md on a serving cluster, with a power cut after each step.
+// TestRekeyCeremony follows docs/operations/key-shares.md on a serving cluster, with a power cut after each step.
 func TestRekeyCeremony(t *testing.T) {
 	t.Parallel()
 	r := newRekeying(t)
 	old := r.c.Shares
-	lines := pageBlock(t, "../docs/operations/rekey.md", "# Replacing key shares")
+	lines := pageBlock(t, "../docs/operations/key-shares.md", "## Replacing key shares")
 	if len(lines) != 4 {
 		t.Fatalf("the page has %q", lines)
 	}
@@ -237,7 +237,7 @@ func TestSharesToRecipients(t *testing.T) {
 	}
 	c.Nodes[0].WaitServing()
 	var said []byte
-	for _, line := range pageBlock(t, "../docs/operations/rekey.md", "## Sending shares to their holders") {
+	for _, line := range pageBlock(t, "../docs/operations/key-shares.md", "## Sending shares to their holders") {
 		said = sh(line, old.String())
 	}
 	if !strings.Contains(string(said), "NOT PROVEN   2\n") {
@@ -247,7 +247,8 @@ func TestSharesToRecipients(t *testing.T) {
 	// The access key is lost, and the shares are used to create a new access key.
 	env = append(env, "LOCKSTEP_ACCESS_KEY_ID=", "LOCKSTEP_SECRET_ACCESS_KEY=")
 	var found client.RootAccessKeyAnswer
-	check(t, json.Unmarshal(sh(pageBlock(t, "../docs/operations/rekey.md", "## When the last root access key is lost")[0]+" -o json", old.String()), &found))
+	newRootKey := pageBlock(t, "../docs/operations/key-shares.md", "## When the last root access key is lost")[0]
+	check(t, json.Unmarshal(sh(newRootKey+" -o json", old.String()), &found))
 	if _, err := c.NewClient(found.AccessKeyID, string(found.SecretAccessKey), c.Nodes[0]).ListAccounts(background(t), &kms.ListRequest{}); err != nil {
 		t.Errorf("the new access key: %v", err)
 	}

@@ -191,12 +191,12 @@ func changeLoad(t *testing.T, nodes ...*testcluster.Node) (end func()) {
 	return end
 }
 
-// TestNewCAByItsPage replaces the CA of a running cluster with the commands in docs/operations/certificates.md. The
+// TestNewCAByItsPage replaces the CA of a running cluster with the commands in docs/operations/README.md. The
 // certificates keep their keys.
 func TestNewCAByItsPage(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
-	const page, section = "operations/certificates.md", "Rotating the CA"
+	const page, section = "operations/README.md", "Rotating the CA"
 	dir := t.TempDir()
 	check(t, c.CA.Save(filepath.Join(dir, "ca")))
 	check(t, os.Mkdir(filepath.Join(dir, "certs"), 0o700))

@@ -17,9 +17,9 @@ import (
 // "# fails" must fail, and a text block must appear in the output of the block before it.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"aws", "jq"} {
+	for _, name := range []string{"aws", "curl", "jq"} {
 		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
-			t.Skip(name + " is not installed (apt-get install awscli jq)")
+			t.Skip(name + " is not installed (apt-get install awscli curl jq)")
 		}
 	}
 	page, err := os.ReadFile("../docs/tutorial.md")
@@ -41,7 +41,7 @@ func TestTutorial(t *testing.T) {
 	}
 
 	dir := t.TempDir()
-	startDev(t, freeBase(t, 2), filepath.Join(dir, "data"), filepath.Join(dir, "lockstep.env"))
+	startDev(t, freeBase(t, 2), filepath.Join(dir, "data"), filepath.Join(dir, "lockstep.env"), "--vault")
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(dir, "lockstep")))
 	cmd := exec.CommandContext(background(t), "bash", "-e", "-o", "pipefail", "-c", script)
 	cmd.Dir = dir

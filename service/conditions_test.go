@@ -217,14 +217,14 @@ var untried = map[string]string{
 	"kms:key":       "a type of resources",
 }
 
-// Every condition key in the code or in docs/reference/access.md must have a trial, be listed on that page, and be
+// Every condition key in the code or in docs/reference/compatibility.md must have a trial, be listed there, and be
 // accepted by policy lint.
 func TestEveryConditionKeyIsTried(t *testing.T) {
 	tried := maps.Clone(untried)
 	for _, x := range trials {
 		tried[family(x.key)] = "here"
 	}
-	page, err := os.ReadFile("../docs/reference/access.md")
+	page, err := os.ReadFile("../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +258,7 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 			t.Errorf("%s has no row in trials", name)
 		}
 		if inPage[name] == "" && untried[name] == "" {
-			t.Errorf("%s is not in docs/reference/access.md", name)
+			t.Errorf("%s is not in docs/reference/compatibility.md", name)
 		}
 		d, err := policy.Parse(policy.IdentityPolicy,
 			string(servicetest.Permit("kms:*", "*", `{"Null":{"`+cmp.Or(inPage[name], name)+`":"true"}}`)))

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// docs/design/performance.md quotes the figures that this test logs.
+// bench/README.md quotes the figures that this test logs.
 func TestBytesInTheLog(t *testing.T) {
 	c := servicetest.New(t)
 	c.TakeLevel()

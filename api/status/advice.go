@@ -29,7 +29,7 @@ var Advice = map[string]string{
 	"account_full": "raise that setting on every node, or ask the account's owner to make room",
 
 	"no_leader": "bring the missing nodes or the network back. Only if most voters have lost their data for good: " +
-		"stop all nodes, keep every data directory, and follow docs/operations/lost-majority.md, which begins with " +
+		"stop all nodes, keep every data directory, and follow docs/operations/recovery.md, beginning with " +
 		"'lockstep operator recover --dry-run --data-dir DIR'",
 	"needed": "look whether the missing nodes run and what their logs say, and keep their data directories",
 	"unwell": "look whether {} runs and what its log says",
@@ -81,8 +81,9 @@ var Advice = map[string]string{
 
 	"unseal_fails": "key shares unseal it at any time; look at the node's log, and at the provider that its configuration names (auto_unseal)",
 	"unseal_cycle": "have something else unseal one of the two clusters (auto_unseal), or keep the key shares at hand for a power cut",
-	"unseal_left":  "'lockstep operator auto-unseal remove NAME'; docs/operations/auto-unseal.md says what the key still opens then",
-	"unseal_key":   "with a threshold of the key shares, at that node: 'lockstep operator auto-unseal add'",
+	"unseal_left": "'lockstep operator auto-unseal remove NAME'; " +
+		"docs/operations/key-shares.md says what the key still opens then",
+	"unseal_key": "with a threshold of the key shares, at that node: 'lockstep operator auto-unseal add'",
 
 	"unseal_stopped": "key shares unseal it at any time. The file auto-unseal.stopped in its data_dir says what " +
 		"happened. Make sure of the PIN, then remove that file, which allows one more try (docs/operations/hsm.md)",

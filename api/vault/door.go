@@ -1,5 +1,5 @@
 // Package vault is the door for clients of HashiCorp Vault's and OpenBao's HTTP API. It has a listener of its own,
-// because its paths collide with those of the REST door. docs/reference/vault.md lists what it serves.
+// because its paths collide with those of the REST door. DESIGN.md lists what it serves.
 //
 // The door keeps no state and makes no decisions. A Vault token is an access key or a session, and a transit key is a
 // key with an alias. Every request becomes one or a few ordinary calls to the gate, which are audited under one request

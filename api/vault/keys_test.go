@@ -28,7 +28,7 @@ func TestLifeOfAKey(t *testing.T) {
 	c.send("DELETE", "transit/keys/k", "").is(204)
 	c.get("transit/keys/k").is(404)
 
-	// Undo the deletion as docs/reference/vault.md describes.
+	// Undo the deletion as docs/reference/compatibility.md describes.
 	c.direct(kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: arn})
 	c.direct(kms.OpEnableKey, &kms.KeyRequest{KeyID: arn})
 	c.direct(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/k", TargetKeyID: arn})

@@ -1,5 +1,5 @@
 // Command chaos runs random schedules of faults against whole clusters and prints one summary.
-// docs/design/reliability.md is the manual.
+// integration/chaos/DESIGN.md is the manual.
 package main
 
 import (

@@ -253,10 +253,11 @@ func TestFilesPageWithAge(t *testing.T) {
 	if _, err := exec.LookPath("age"); err != nil {
 		t.Skip(err)
 	}
-	page, err := os.ReadFile("../../docs/reference/files.md")
+	page, err := os.ReadFile("../../docs/reference/keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, page, _ = bytes.Cut(page, []byte("\n## Files\n"))
 	script := "seq 30000 > backup.tar\n"
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(page, -1) {
 		script += string(block[1]) + "cmp backup.tar restored.tar; rm restored.tar\n"

@@ -216,10 +216,12 @@ func TestSetupRefusesBeforeItWrites(t *testing.T) {
 
 // The steps that setup prints are those of the page, which integration/hosts follows.
 func TestSetupPrintsTheStepsOfThePage(t *testing.T) {
-	raw, err := os.ReadFile("../../docs/deploy/systemd.md")
+	raw, err := os.ReadFile("../../docs/deploy/install.md")
+	mustSucceed(t, err)
+	adding, err := os.ReadFile("../../docs/operations/nodes.md")
 	mustSucceed(t, err)
 	oneLine := regexp.MustCompile(`\\\n *`)
-	page := oneLine.ReplaceAllString(string(raw), "")
+	page := oneLine.ReplaceAllString(string(raw)+string(adding), "")
 	t.Chdir(t.TempDir())
 	said := setUp(t, 0, "kms1=kms1.example.com kms2=kms2.example.com kms3=kms3.example.com") +
 		setUp(t, 0, "kms4=kms4.example.com")

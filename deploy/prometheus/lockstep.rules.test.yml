@@ -74,7 +74,7 @@ tests:
             exp_annotations:
               summary: "Prometheus does not scrape every member of lockstep"
               description: "The cluster has 3 members, and fewer of them are targets: nothing would be said of the others."
-              runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/members.md, Replacing a node)."
+              runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/nodes.md, Replacing a node)."
   - name: LockstepNodeNotWatched is silent
     interval: 15s
     input_series:
@@ -273,7 +273,7 @@ tests:
             exp_annotations:
               summary: "lockstep loses its quorum with the next node"
               description: "The leader hears of 2 healthy voters. One more that fails and changes are refused."
-              runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/members.md, Replacing a node)."
+              runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/nodes.md, Replacing a node)."
   - name: LockstepQuorumAtRisk is silent
     interval: 15s
     input_series:

@@ -1,7 +1,7 @@
 # Alerts of a Lockstep cluster. A job of Prometheus is one cluster, see prometheus.yml.
 #
 # severity critical: something is refused or will be soon, somebody should look now. warning: look today.
-# The annotation runbook says what to do first; docs/operations/README.md explains the words.
+# The annotation runbook says what to do first; docs/concepts.md explains the words.
 groups:
   - name: lockstep-nodes
     rules:
@@ -28,7 +28,7 @@ groups:
         annotations:
           summary: "Prometheus does not scrape every member of {{ $labels.job }}"
           description: "The cluster has {{ $value }} members, and fewer of them are targets: nothing would be said of the others."
-          runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/members.md, Replacing a node)."
+          runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/nodes.md, Replacing a node)."
       - alert: LockstepNodeSealed
         expr: lockstep_sealed == 1 and on (job, instance) lockstep_initialized == 1
         for: 5m
@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} loses its quorum with the next node"
           description: "The leader hears of {{ $value }} healthy voters. One more that fails and changes are refused."
-          runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/members.md, Replacing a node)."
+          runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/nodes.md, Replacing a node)."
       - alert: LockstepLeaderUnstable
         expr: max by (job) (increase(lockstep_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}
@@ -436,7 +436,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses requests: {{ $labels.queue }} is full"
           description: "More requests come than the node takes at a time; those beyond are answered 429 or 503."
-          runbook: "Spread the load over the nodes, or raise limits.max_concurrent where processors are idle (docs/operations/README.md, Load)."
+          runbook: "Spread the load over the nodes, or raise limits.max_concurrent where processors are idle (docs/reference/limits.md, Load)."
   - name: lockstep-key-versions
     rules:
       - alert: LockstepKeyVersionsWait
@@ -446,11 +446,11 @@ groups:
         annotations:
           summary: "Key versions of {{ $labels.job }} wait for a site"
           description: "Keys were rotated, but their previous versions go on encrypting until every site has the new ones."
-          runbook: "'lockstep operator site status' names the site that is away or behind. Bring it back before site_away_after has passed (docs/reference/keys.md, Rotation with sites)."
+          runbook: "'lockstep operator site status' names the site that is away or behind. Bring it back before site_away_after has passed (docs/operations/sites.md, Rotation with sites)."
       - alert: LockstepKeyVersionUsedWithoutSite
         expr: sum by (job) (increase(lockstep_key_versions_without_site_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} encrypts with key versions that a site may lack"
           description: "A site has been away for site_away_after. Until it has caught up, it cannot decrypt the new ciphertexts of these keys, even after a failover."
-          runbook: "'lockstep audit search --event ActivateKeyMaterial' lists the keys. Bring the site back, or save a backup and keep it away from the leading site (docs/reference/keys.md, Rotation with sites)."
+          runbook: "'lockstep audit search --event ActivateKeyMaterial' lists the keys. Bring the site back, or save a backup and keep it away from the leading site (docs/operations/sites.md, Rotation with sites)."

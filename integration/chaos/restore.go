@@ -74,7 +74,7 @@ func rollBack(r *run, n *node, _ int) error {
 	})
 }
 
-// loseAll wipes every disk and then follows docs/operations/restore.md.
+// loseAll wipes every disk and then follows docs/operations/recovery.md.
 func loseAll(r *run, n *node, _ int) error {
 	return r.restoreByManual(func(b *savedBackup) error {
 		if err := errors.Join(r.repair(), r.halt(Kill, r.members()...), r.wipe(r.members())); err != nil {

@@ -127,7 +127,7 @@ func allow(r *run, n *node, match []string) error {
 	})
 }
 
-// recoverCluster follows docs/operations/lost-majority.md.
+// recoverCluster follows docs/operations/recovery.md.
 func recoverCluster(r *run, n *node, _ []string) error {
 	if len(r.lostNodes) <= r.schedule.Nodes/2 {
 		return fmt.Errorf("%s asks for a recovery, although a majority has its data%s", n.name, r.describe())

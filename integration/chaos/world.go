@@ -1,7 +1,7 @@
 // Package chaos runs schedules of faults and operator actions against a whole cluster while simulated users work, and
 // passes the users' observations to package check. It knows the cluster only from the outside, through its API, its
 // messages and its files. The same schedule can therefore run on simulated machines (package simulated) and on real
-// processes (package processes). docs/design/reliability.md is the manual.
+// processes (package processes). integration/chaos/DESIGN.md is the manual.
 package chaos
 
 import (

@@ -1,4 +1,4 @@
-// Package hosts follows docs/deploy/systemd.md on containers that boot a fresh Debian with systemd, and that reach each
+// Package hosts follows docs/deploy/install.md on containers that boot a fresh Debian with systemd, and that reach each
 // other over SSH. Its test has the tag long, and 'bash .ci/full hosts' runs it. 'bash .ci/full release' uses the
 // same containers to install, upgrade and remove the deb and the rpm.
 //

@@ -13,10 +13,12 @@ import (
 	"time"
 )
 
-// blocks returns the code blocks under a heading of the page.
-func blocks(t *testing.T, heading string, want int) (all []string) {
+const installPage = "deploy/install.md"
+
+// blocks returns the code blocks under a heading of a page under docs.
+func blocks(t *testing.T, file, heading string, want int) (all []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/deploy/systemd.md")
+	page, err := os.ReadFile("../../docs/" + file)
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -66,7 +68,7 @@ func (o *operator) await(command, text string, times int) {
 }
 
 func TestThreeHostsByThePage(t *testing.T) {
-	ten := blocks(t, "Ten commands", 5)
+	ten := blocks(t, installPage, "Set up the cluster", 5)
 	commands := strings.Split(strings.TrimSpace(strings.Join(ten, "")), "\n")
 	if n := len(slices.Compact(slices.Sorted(slices.Values(commands)))); n > 10 {
 		t.Fatalf("the page has %d different commands", n)
@@ -109,7 +111,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 		t.Errorf("other users can read, or the node can change: %s", open)
 	}
 	// The doctor also judges the free space of the machine that runs the test, so its exit status is not checked.
-	said := o.follow(strings.TrimSpace(blocks(t, "Next", 1)[0])+" || true", "")
+	said := o.follow(strings.TrimSpace(blocks(t, installPage, "Next", 1)[0])+" || true", "")
 	if !strings.Contains(said, "kms1, kms2, kms3: no backups") || strings.Contains(said, "not looked at") {
 		t.Errorf("the doctor says: %s", said)
 	}
@@ -119,7 +121,7 @@ func TestThreeHostsByThePage(t *testing.T) {
 		o.await("lockstep decrypt --profile prod --addr https://"+host+".example.com:8200 < encrypted", "hello", 1)
 	}
 
-	adding := blocks(t, "Adding a node", 2)
+	adding := blocks(t, "operations/nodes.md", "Adding a node", 2)
 	o.follow(adding[0], "")
 	// The fourth node gets its binary and unit as "Without the package" says.
 	o.follow(`scp /usr/bin/lockstep /usr/lib/systemd/system/lockstep.service kms4.example.com:
@@ -127,12 +129,12 @@ ssh kms4.example.com
 sudo install lockstep /usr/local/bin
 sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system/lockstep.service > /dev/null`, "")
 	o.follow(strings.Replace(strings.ReplaceAll(ten[1], "kms1", "kms4"), "sudo apt install ./lockstep_*.deb\n",
-		blocks(t, "Without the package", 1)[0], 1), "")
+		blocks(t, installPage, "Without the package", 1)[0], 1), "")
 	o.unseal(adding[1])
 	decrypts("kms4")
 	o.await("lockstep operator members -o json", `"voter": true`, 4)
 
-	for _, block := range blocks(t, "Renewing certificates", 2) {
+	for _, block := range blocks(t, "operations/README.md", "Renewing certificates", 2) {
 		o.follow(block, "")
 	}
 	o.run("root", "", "sed -i 's/kms1.example.com/& kms.example.com/' /etc/hosts")
@@ -148,7 +150,7 @@ sed s,/usr/bin/,/usr/local/bin/, lockstep.service | sudo tee /etc/systemd/system
 	o.follow("ssh kms3.example.com\nsudo dpkg --purge lockstep", "")
 	machines["kms3"].run("root", "", "ls /var/lib/lockstep/data/* /etc/lockstep/*-key.pem")
 
-	o.follow(blocks(t, "Three nodes on one machine", 1)[0], "")
+	o.follow(blocks(t, installPage, "Three nodes on one machine", 1)[0], "")
 	o.exports = ""
 	o.follow(`for node in a b c; do lockstep server --config trial/$node/config.yaml > $node.log 2>&1 & done
 lockstep operator init --profile trial/operator | grep ^SHARE |

@@ -26,7 +26,7 @@ const programHeader = "lockstep-key-1 "
 var keyNameLine = regexp.MustCompile(`(?m)^key-name: ([A-Za-z0-9._/-]{1,64})\r?$`)
 
 // program is a Provider that starts a child process for each call. A vendor's library thus never runs beside the keys,
-// and no login grows stale. The contract is in docs/operations/hsm.md.
+// and no login grows stale. The contract is in DESIGN.md.
 type program struct {
 	path    string
 	node    string

@@ -1,6 +1,6 @@
 // Package costtest walks the routes of a door with large and awkward requests, and holds what each request costs to a
 // multiple of its size. Every door's tests call Walk with the routes from the door's own table, so a new route is
-// walked without further ado. docs/reference/limits.md states the bounds.
+// walked without further ado. api/door/DESIGN.md states the bounds.
 package costtest
 
 import (

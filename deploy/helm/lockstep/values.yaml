@@ -1,4 +1,4 @@
-# With these values, a release named lockstep is deploy/kubernetes.yaml. See docs/deploy/kubernetes.md.
+# With these values, a release named lockstep is deploy/kubernetes.yaml. See docs/deploy/containers.md.
 
 image:
   repository: ghcr.io/lockstep-kms/lockstep

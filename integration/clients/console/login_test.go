@@ -66,7 +66,7 @@ func TestLoginAndTheAWSCommand(t *testing.T) {
 	provider, err := mockoidc.Run()
 	b.must(err)
 	defer provider.Shutdown()
-	person := &terminal{t, c.Manual(t, "operations/signing-in.md"), c}
+	person := &terminal{t, c.Manual(t, "operations/access.md"), c}
 	issuer := strings.TrimPrefix(provider.Issuer(), "http://")
 
 	person.Await("the cluster takes its level", func() error {
@@ -76,7 +76,7 @@ func TestLoginAndTheAWSCommand(t *testing.T) {
 	person.Write("secret.txt", "not-the-secret\n")
 	person.Manual.Run(person.Block("create https://id.example.com", "https://id.example.com", provider.Issuer(),
 		"CLIENT-ID", provider.ClientID))
-	person.Manual.Run(person.Block("role create", "id.example.com", issuer, "111122223333", c.Account,
+	person.Manual.Run(person.Block("role create admin", "id.example.com", issuer, "111122223333", c.Account,
 		"kms-admins", "design"))
 	key := jsonField(c.Script(t, "lockstep key create -o json"), "key_id")
 	person.sees("lockstep profile add prod --role admin --account "+c.Account+" --addr "+strings.Join(c.Nodes, ","),

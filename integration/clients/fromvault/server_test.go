@@ -146,4 +146,4 @@ func (s *server) mountKV(t *testing.T, path, version string) {
 	}
 }
 
-const page = "integrations/moving-from-vault.md"
+const page = "integrations/moving.md"

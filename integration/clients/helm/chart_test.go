@@ -47,7 +47,7 @@ func read(t *testing.T, name string) string {
 // block returns the first code block of the Kubernetes page that contains text.
 func block(t *testing.T, text string) string {
 	t.Helper()
-	for i, part := range strings.Split(read(t, "docs/deploy/kubernetes.md"), "```") {
+	for i, part := range strings.Split(read(t, "docs/deploy/containers.md"), "```") {
 		if _, code, _ := strings.Cut(part, "\n"); i%2 == 1 && strings.Contains(code, text) {
 			return code
 		}

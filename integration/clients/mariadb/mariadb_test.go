@@ -1,5 +1,5 @@
 // Package mariadb runs Debian's MariaDB with encrypted tables against a cluster. The setup uses the code blocks of
-// docs/integrations/databases.md.
+// docs/integrations/storage.md.
 package mariadb
 
 import (
@@ -153,7 +153,7 @@ func newSite(t *testing.T, o cluster.Options, balancerPage string) *site {
 	}
 	c := cluster.Start(t, o)
 	s := &site{T: t, cluster: c}
-	printed := strings.Fields(s.shell(s.block("integrations/databases.md", "user create")))
+	printed := strings.Fields(s.shell(s.block("integrations/storage.md", "user create")))
 	s.token = printed[len(printed)-1]
 	s.configure(balancerPage, c.Vault)
 	return s
@@ -179,7 +179,7 @@ innodb-buffer-pool-size=32M
 innodb-encryption-rotation-iops=10000
 hashicorp-key-management-cache-version-timeout=200
 `
-	for name, text := range map[string]string{"my.cnf": s.block("integrations/databases.md", "[mariadb]") + own,
+	for name, text := range map[string]string{"my.cnf": s.block("integrations/storage.md", "[mariadb]") + own,
 		"haproxy.cfg": s.block(balancerPage, "mode tcp")} {
 		if text = strings.NewReplacer(names...).Replace(text); strings.Contains(text, "example.com") {
 			t.Fatalf("%s names a host that is not the test's", name)
@@ -196,10 +196,10 @@ hashicorp-key-management-cache-version-timeout=200
 }
 
 func TestMariaDB(t *testing.T) {
-	s := newSite(t, cluster.Options{TLS: true}, "integrations/databases.md")
+	s := newSite(t, cluster.Options{TLS: true}, "integrations/storage.md")
 	c := s.cluster
-	if out := s.shell(s.block("reference/secrets.md", "secret put")); strings.Count(out, "correct horse") != 2 {
-		t.Errorf("the example of secrets.md prints %s", out)
+	if out := s.shell(s.block("reference/keys.md", "secret put")); strings.Count(out, "correct horse") != 2 {
+		t.Errorf("the example of keys.md prints %s", out)
 	}
 	s.shell("lockstep key create --alias alias/cards; lockstep secret put mariadb/7 --random data --key alias/cards")
 	s.restart(nil)
@@ -224,7 +224,7 @@ func TestMariaDB(t *testing.T) {
 	s.must(os.CopyFS(s.path("backup"), os.DirFS(s.path("data"))))
 	s.restart(os.Kill)
 
-	leader := c.Manual(t, "integrations/databases.md").Leader()
+	leader := c.Manual(t, "integrations/storage.md").Leader()
 	c.Kill(t, leader)
 	works("the leader is killed")
 	s.restart(os.Kill)
@@ -233,9 +233,9 @@ func TestMariaDB(t *testing.T) {
 
 	// more versions than Vault would keep
 	s.shell("lockstep key rotate alias/kv/mariadb\n" +
-		strings.Repeat(s.block("integrations/databases.md", "--random data\n"), 11))
+		strings.Repeat(s.block("integrations/storage.md", "--random data\n"), 11))
 	s.await("the rotation", func() bool {
-		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")), "shop/orders\t12\t12")
+		return strings.Contains(s.sql(s.block("integrations/storage.md", "MIN_KEY_VERSION")), "shop/orders\t12\t12")
 	})
 	s.restart(syscall.SIGTERM)
 	works("after a rotation and a restart")

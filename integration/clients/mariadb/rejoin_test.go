@@ -165,11 +165,11 @@ func (s *side) follow(marker string) int {
 }
 
 func TestTheWayBack(t *testing.T) {
-	atB := newSite(t, cluster.Options{TLS: true, TwoSites: true}, "deploy/load-balancers.md")
+	atB := newSite(t, cluster.Options{TLS: true, TwoSites: true}, "operations/nodes.md")
 	c := atB.cluster
 	atA := &site{T: t, cluster: c, token: atB.token}
 	// The cut also keeps the database at site a from site b, whose versions its own site would lack.
-	atA.configure("integrations/databases.md", c.Vault[:3])
+	atA.configure("integrations/storage.md", c.Vault[:3])
 	work := c.Manual(t, "integrations/kubernetes-secrets.md")
 	work.Run(work.Block("user create") + "lockstep setting put site_away_after 1s")
 	a := newSide(atA, work, "a", c.Nodes[:3])

@@ -12,7 +12,7 @@ import (
 )
 
 func TestMariaDBOutlivesTheFirstSite(t *testing.T) {
-	s := newSite(t, cluster.Options{TLS: true, TwoSites: true}, "deploy/load-balancers.md")
+	s := newSite(t, cluster.Options{TLS: true, TwoSites: true}, "operations/nodes.md")
 	// MariaDB's cache of keys would hide a failed read.
 	config := strings.Replace(s.read(s.path("my.cnf")), "use-cache-on-timeout = ON", "use-cache-on-timeout = OFF", 1)
 	s.must(os.WriteFile(s.path("my.cnf"), []byte(config+"hashicorp-key-management-cache-timeout=200\n"), 0o600))
@@ -40,7 +40,7 @@ func TestMariaDBOutlivesTheFirstSite(t *testing.T) {
 	s.must(err)
 	version := s.shell("lockstep secret get mariadb/1 --site b -o json | jq .version.version")
 	s.await("the rotation", func() bool {
-		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")),
+		return strings.Contains(s.sql(s.block("integrations/storage.md", "MIN_KEY_VERSION")),
 			"shop/orders\t"+version+"\t"+version)
 	})
 	s.restart(syscall.SIGTERM)

@@ -51,8 +51,8 @@ func startStore(t *testing.T, program string, c *cluster.Cluster, m *cluster.Man
 func TestSeaweedFS(t *testing.T) {
 	program := weed(t)
 	c := cluster.Start(t, cluster.Options{TLS: true})
-	m := c.Manual(t, "integrations/object-stores.md")
-	m.Run(m.Block("user create"))
+	m := c.Manual(t, "integrations/storage.md")
+	m.Run(m.Block("user create seaweedfs"))
 	env := startStore(t, program, c, m)
 	run := func(script string) {
 		t.Helper()

@@ -68,7 +68,7 @@ func TestAnsible(t *testing.T) {
 	c := cluster.GetTLS(t)
 	u := userOf(t, "/usr/bin/ansible-playbook", c.Env()).with("LC_ALL=C.UTF-8")
 	u = u.with("ANSIBLE_REMOTE_TMP=" + u.dir)
-	u.write("keys.yaml", sample(t, c, "ansible.md", "amazon.aws.kms_key"))
+	u.write("keys.yaml", sample(t, c, "README.md", "amazon.aws.kms_key"))
 	for _, want := range []string{"changed=1", "changed=0"} {
 		if out := u.run("keys.yaml"); !strings.Contains(out, want) {
 			t.Fatalf("want %s: %s", want, out)
@@ -125,7 +125,7 @@ func TestRubyS3Encryption(t *testing.T) {
 	u := userOf(t, "/usr/bin/ruby", c.Env())
 	u.write("objects.rb", `require "aws-sdk-s3"
 s3 = Aws::S3::Client.new(endpoint: ARGV.fetch(0), force_path_style: true)
-`+sample(t, c, "libraries.md", "EncryptionV2"))
+`+sample(t, c, "README.md", "EncryptionV2"))
 	if out := u.run("objects.rb", s3.URL); out != "three apples\n" {
 		t.Errorf("read back %q", out)
 	}
@@ -149,7 +149,7 @@ func TestMongoFieldEncryption(t *testing.T) {
 		t.Fatal(err)
 	}
 	u := userOf(t, "/usr/bin/python3", c.Env())
-	settings := sample(t, c, "mongodb.md", "master_key")
+	settings := sample(t, c, "storage.md", "master_key")
 	u.write("settings.py", strings.ReplaceAll(settings, "arn:aws:kms:us-east-1:111122223333:key/KEY-ID", key))
 	u.run(script, "encrypt", "three apples")
 	if strings.Contains(u.read("field.bson"), "apples") {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestPageOfIntegrations runs the commands of docs/integrations/sops.md and cosign.md.
+// TestPageOfIntegrations runs the commands of sops and cosign in docs/integrations/README.md.
 func TestPageOfIntegrations(t *testing.T) {
 	c := cluster.Get(t)
 	key := newKey(t, c, c.Region)
@@ -24,7 +24,7 @@ func TestPageOfIntegrations(t *testing.T) {
 		u.write("secret.yaml", secretFile)
 		u.write("build.tar", "a release")
 		name, ran := filepath.Base(u.path), 0
-		page, err := os.ReadFile("../../../docs/integrations/" + name + ".md")
+		page, err := os.ReadFile("../../../docs/integrations/README.md")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ import (
 
 type object = map[string]any
 
-// site is a cluster whose operator has set up logins as docs/reference/vault-logins.md says.
+// site is a cluster whose operator has set up logins as docs/operations/access.md says.
 type site struct {
 	*cluster.Cluster
 	*cluster.Manual
@@ -37,12 +37,12 @@ type site struct {
 // newSite returns a site with an issuer and a role of its own. The role may perform the actions.
 func newSite(t *testing.T, actions ...string) *site {
 	c, name := cluster.GetTLS(t), "t"+strings.ToLower(rand.Text()[:12])
-	s := &site{Cluster: c, Manual: c.Manual(t, "reference/vault-logins.md"), t: t, role: name,
+	s := &site{Cluster: c, Manual: c.Manual(t, "operations/access.md"), t: t, role: name,
 		issuer: "https://" + name + ".cluster.local"}
 	key := jose.JSONWebKey{Key: must(rsa.GenerateKey(rand.Reader, 2048))(t), KeyID: "1", Algorithm: "RS256", Use: "sig"}
 	s.signer = must(jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: key}, nil))(t)
 	s.Write("jwks.json", string(must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))(t)))
-	s.Run(s.Block("oidc-provider create", "kubernetes.default.svc", name, "create shop", "create "+name))
+	s.Run(s.Block("create https://kubernetes", "kubernetes.default.svc", name, "create shop", "create "+name))
 	s.allow(name, actions...)
 	return s
 }

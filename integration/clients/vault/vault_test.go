@@ -54,12 +54,12 @@ func client(t *testing.T, c *cluster.Cluster, node int, token string) *api.Clien
 	return v
 }
 
-// TestGoClient acts as an application with the policy of docs/reference/vault.md, until its access key is deactivated.
+// TestGoClient is an application with the policy of docs/operations/access.md, until its access key is deactivated.
 func TestGoClient(t *testing.T) {
 	c, user := cluster.GetTLS(t), aws.String("shop")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	_, policy, _ := strings.Cut(string(must(os.ReadFile("../../../docs/reference/vault.md"))(t)), "```json\n")
+	_, policy, _ := strings.Cut(string(must(os.ReadFile("../../../docs/operations/access.md"))(t)), "```json\n")
 	policy, _, _ = strings.Cut(policy, "```")
 	users := iam.NewFromConfig(c.Config(t))
 	must(users.CreateUser(ctx, &iam.CreateUserInput{UserName: user}))(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// printSteps prints what was written and what to do next. A test holds the commands equal to docs/deploy/systemd.md.
+// printSteps prints what was written and what to do next. A test holds the commands equal to docs/deploy/install.md.
 func (p *plan) printSteps(app *cli.App, r *result) error {
 	var b strings.Builder
 	verb := map[bool]string{true: "wrote", false: "kept "}
