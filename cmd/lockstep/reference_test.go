@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/manual"
 )
 
-// TestGeneratedPage checks the table of commands in the manual.
+// TestGeneratedPage checks the tables of commands in the manual.
 func TestGeneratedPage(t *testing.T) {
 	var rows [][]string
 	for _, cmd := range newRootCommand(cli.SystemStreams()).Commands() {
@@ -17,6 +17,13 @@ func TestGeneratedPage(t *testing.T) {
 	}
 	text := manual.Table([]string{"command", "purpose", "subcommands"}, rows)
 	manual.Check(t, "../../docs/reference/commands.md", "commands", text)
+
+	rows = nil
+	for _, removal := range removals {
+		rows = append(rows, []string{manual.Code(removal.commands...), removal.note})
+	}
+	text = manual.Table([]string{"command", "what it keeps, and how to undo it"}, rows)
+	manual.Check(t, "../../docs/reference/removing.md", "removals", text)
 }
 
 // commandRows returns a row for cmd, followed by a row for each group of commands below it.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +11,7 @@ import (
 )
 
 // harmless lists the last words of commands that remove nothing. Any other command counts as destructive, so a new
-// command must be added here or to the page.
+// command must be added here or to removals.
 var harmless = strings.Fields(`
 	bind bound identity kill man recipient setup switchover
 	activate add add-client-id add-user allow assume-role attach attached auto-unseal aws ca cancel-deletion
@@ -28,27 +27,23 @@ var harmless = strings.Fields(`
 // despiteTheirNames are the commands that remove something although their last word is harmless elsewhere.
 var despiteTheirNames = []string{"volume rotate", "key tags add", "account alias create", "account disable"}
 
-func TestEveryDestructiveCommandIsInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operations/removing.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The commands of a row are in its first cell, or in the second one where the first has none.
+func TestEveryDestructiveCommandSaysHowToUndoIt(t *testing.T) {
+	root := newRootCommand(cli.SystemStreams())
 	var listed []string
-	for line := range strings.Lines(string(page)) {
-		if cells := strings.Split(line, "|"); len(cells) > 3 {
-			cell := cells[1]
-			if !strings.Contains(cell, "`") {
-				cell = cells[2]
+	for _, removal := range removals {
+		listed = append(listed, removal.commands...)
+		for _, name := range removal.commands {
+			cmd, _, err := root.Find(strings.Fields(name))
+			if err != nil || !strings.Contains(cmd.Long, strings.ReplaceAll(removal.note, "`", "'")) {
+				t.Errorf("%q is no command, or its help lacks its note", name)
 			}
-			listed = append(listed, strings.Split(cell, "`")...)
 		}
 	}
-	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(root, func(cmd *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 		removes := !slices.Contains(harmless, cmd.Name()) || slices.Contains(despiteTheirNames, name)
 		if removes && !slices.Contains(listed, name) {
-			t.Errorf("docs/operations/removing.md lacks %q: say what it asks and keeps, and how to undo it", name)
+			t.Errorf("removals lacks %q: say what it asks and keeps, and how to undo it", name)
 		}
 	})
 }
