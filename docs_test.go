@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -23,5 +24,35 @@ func TestIndexLinksEveryPage(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestSourcesNamePagesThatExist follows the addresses of pages in messages, help, alerts, units, scripts and comments.
+// An address in parentheses may name a heading after a comma, as the alerts do. Links between pages have their test in
+// cmd/lockstep.
+func TestSourcesNamePagesThatExist(t *testing.T) {
+	address := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:, ([A-Z][\w ]+)\))?`)
+	found := 0
+	err := fs.WalkDir(os.DirFS("."), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (name == ".git" || name == "dist" || entry.Name() == "testdata"):
+			return fs.SkipDir
+		case !entry.Type().IsRegular() || path.Ext(name) == ".md" || name == "lockstep": // 'go build' leaves a binary.
+			return nil
+		}
+		source, err := os.ReadFile(name)
+		for _, match := range address.FindAllStringSubmatch(string(source), -1) {
+			found++
+			page, err := os.ReadFile(match[1])
+			if err != nil || match[2] != "" && !strings.Contains(string(page), "# "+match[2]+"\n") {
+				t.Errorf("%s: nothing is at %s", name, match[0])
+			}
+		}
+		return err
+	})
+	if err != nil || found < 50 {
+		t.Fatalf("%d addresses were found: %v", found, err)
 	}
 }
