@@ -165,7 +165,13 @@ func failBareNodesOver(r *run, n *node, _ int) error {
 			return errors.Join(err, ask(ctx, nil))
 		}
 		return r.onBareNode(m, func(b *BareNode) error {
-			r.fork(elsewhere, b.lacks)
+			for _, s := range b.SitesSeen().Sites { // A survivor that was restarting is left behind too.
+				for _, late := range here {
+					late.leftBehind = late.leftBehind || slices.Contains(s.LeftBehind, late.name)
+					late.votes = !late.leftBehind
+				}
+			}
+			r.fork(r.leftBehind(), b.lacks)
 			return nil
 		})
 	})

@@ -21,9 +21,13 @@ func TestReplicaOfADestroyedKeyStaysAway(t *testing.T) {
 	key := w.tenants().NewKey(t, w.Root, st.RegionalKey).KeyID
 	lost := w.leaveBehind()
 	lost.do(kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: st.SecondRegion})
-	w.Advance(time.Hour) // A failover holds the deletions of its first minutes.
-	w.destroy(key)
-	lists(t, w.mergeRepeating(lost.save()).Added)
+	w.tenants().ScheduleDeletion(t, key, 7)
+	w.Advance(8 * day)
+	w.release()
+	w.must(w.node.RunDue(t.Context()))
+	answer := w.mergeRepeating(lost.save())
+	lists(t, answer.Added)
+	lists(t, answer.Left, key+" was destroyed on purpose", "has the material of a key that was destroyed")
 }
 
 func TestKeyWithoutItsDenyingAliasComesBackDisabled(t *testing.T) {
