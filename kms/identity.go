@@ -41,6 +41,10 @@ type Identity struct {
 	Generation uint32 `cbor:"16,keyasint,omitempty"`
 	// A role's sessions are revoked if they were issued before this time (Unix milliseconds).
 	ValidFrom int64 `cbor:"17,keyasint,omitempty"`
+
+	// Changed has the time of the last change of each part that gives rights, for merges. The parts are "inline NAME",
+	// "policy NAME", "group NAME", "boundary" and "trust". The part "" stands for all.
+	Changed map[string]int64 `cbor:"18,keyasint,omitempty"`
 }
 
 // Key returns a string that identifies i within its account, for use in its record id. Names that differ only in case

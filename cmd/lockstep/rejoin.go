@@ -49,6 +49,10 @@ up. Keys that were given up are then lost for good.`,
 			r.KeyShares, err = g.shares(ctx, c, args[1:], q, func() (int, error) {
 				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
+				if code := kms.CodeOf(err); code == kms.CodeSealed || code == kms.CodeNoLease || code == kms.CodeCannotConfirm {
+					return 0, fmt.Errorf("no node at these addresses serves (%s): ask the site that took over, "+
+						"and unseal only that one first", code)
+				}
 				if err != nil {
 					return 0, err
 				}
@@ -121,13 +125,18 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 	}
 	for _, m := range answer.Merges {
 		fmt.Fprintf(w, "Site %s has the state of %s.\n", answer.Site, m.At.Format(time.RFC3339))
-		if len(m.Added)+len(m.Left)+len(m.Repeated)+len(m.Missing)+m.Unreadable == 0 {
-			fmt.Fprintln(w, "Nothing of it is left to merge.")
+		if len(m.Added)+len(m.Repeated) == 0 {
+			fmt.Fprint(w, "Nothing is added or repeated now. What an earlier run has repeated is listed by\n"+
+				"  lockstep audit search --event RepeatRevocation -o json\n")
 		}
 		if m.Unreadable > 0 {
 			fmt.Fprintf(w, "%s of it cannot be opened.\n", text.Count(m.Unreadable, "record"))
 		}
+		left := atOldSite(m.Left)
+		m.Added = atOldSite(m.Added)
+		m.Left = nil
 		printMergeDifferences(w, &m, added)
+		listDifferences(w, "NOT MERGED", left, m.OthersLeft)
 	}
 	if len(answer.Merges) == 0 {
 		fmt.Fprintf(w, "Nothing is merged from site %s now.\n", answer.Site)
@@ -141,6 +150,16 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		}
 	}
 	listDifferences(w, "NOT FINISHED", answer.Unfinished, 0)
+}
+
+// atOldSite rewords the texts of a merge, which call its source a backup.
+func atOldSite(all []ceremony.Difference) []ceremony.Difference {
+	words := strings.NewReplacer("in the backup", "at the old site", "the backup", "the old site")
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].How = words.Replace(all[i].How)
+	}
+	return all
 }
 
 func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
@@ -162,7 +181,7 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		}
 	}
 	if len(answer.Joined) > 0 {
-		fmt.Fprintf(w, "\nTo unseal the nodes, and to move the votes to them:\n"+
+		fmt.Fprintf(w, "\nTo unseal those that are sealed, and to move the votes to them:\n"+
 			"  lockstep operator unseal --cluster\n  lockstep operator site switchover %s\n", answer.Site)
 	}
 }

@@ -119,7 +119,8 @@ var Sites = &Feature{Name: "Sites", Level: fsm.FailoverLevel, Schemas: []string{
 var Rejoins = &Feature{Name: "Rejoining a site", Level: 4,
 	Fields: []string{"membership.Node.Former", "membership.Former.ID", "membership.Former.Site",
 		"membership.Former.Settled", "membership.Former.GivenUp", "membership.Former.Merged", "membership.Reach.Epoch",
-		"membership.Reach.Term", "membership.Reach.Index", "membership.Former.Restore", "membership.Former.Name"},
+		"membership.Reach.Term", "membership.Reach.Index", "membership.Former.Restore", "membership.Former.Name",
+		"kms.Identity.Changed"},
 	Calls: []string{"rejoin.list", "rejoin.read", "rejoin.set_aside"}}
 
 // RestoredBounds makes a restore into empty nodes bring the sites' bounds. Release 3 would compute another state.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -23,7 +24,7 @@ func TestReplicaOfADestroyedKeyStaysAway(t *testing.T) {
 	lost.do(kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: st.SecondRegion})
 	w.tenants().ScheduleDeletion(t, key, 7)
 	w.Advance(8 * day)
-	w.release()
+	w.do(kms.OpRelease, &ceremony.ReleaseRequest{Destroy: true})
 	w.must(w.node.RunDue(t.Context()))
 	answer := w.mergeRepeating(lost.save())
 	lists(t, answer.Added)

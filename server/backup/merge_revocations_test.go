@@ -124,7 +124,11 @@ func (w *world) attach(policy string) *kms.AttachPolicyRequest {
 
 func TestRepeatedRevocationsHold(t *testing.T) {
 	for since, then := range map[string]func(w, lost *world){
-		"a rotation":         func(w, _ *world) { w.rotate(w.key) },
+		"a rotation": func(w, _ *world) { w.rotate(w.key) },
+		"a tag on the user": func(w, _ *world) {
+			w.do(kms.OpTagUser, &kms.TagIdentityRequest{Name: "u", Tags: map[string]string{"x": "y"}})
+			w.do(kms.OpUntagUser, &kms.UntagIdentityRequest{Name: "u", TagKeys: []string{"x"}})
+		},
 		"a rekey":            func(w, _ *world) { w.reseal() },
 		"a second failover":  func(w, _ *world) { w.rotate(w.key); w.leaveBehind() },
 		"dropped tombstones": func(_, lost *world) { lost.Advance(8 * day); lost.DropTombstones() },
@@ -263,8 +267,8 @@ func TestWhatCannotBeReconciledIsNamed(t *testing.T) {
 	lost.Root = lost.tenants().NewAccessKey(t, kms.RootName)
 	lost.do(kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName, AccessKeyID: w.Root.AccessKeyID})
 	answer := w.repeatRevocations(lost.save())
-	lists(t, answer.Repeated, "is disconnected here")
-	lists(t, answer.Missing, "policy/p there; both", "policy/q there; both", "key policy", "tag frozen", "tag team=b",
+	lists(t, answer.Repeated, "is disconnected here", "policy/p there, and loses it")
+	lists(t, answer.Missing, "policy/q there; both", "key policy", "tag frozen", "tag team=b",
 		"names the key", "other roles", "bound lowered to 1s", "the root would have none left")
 	if !w.encryptsAs(u) {
 		t.Error("a right that was given here is gone")

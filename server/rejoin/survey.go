@@ -57,7 +57,11 @@ func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
 		}
 	}
 	asking.Wait()
-	if len(all) == 0 {
+	// The site that leads has been back since an earlier failover, so the operator means another.
+	leader, _, _ := membership.Find(v, n.Cluster.Status().LeaderName)
+	mistaken := leader.Site == site && !slices.ContainsFunc(all, (*state).isOpen) &&
+		len(membership.Unmerged(v, membership.All(v))) > 0
+	if len(all) == 0 || mistaken {
 		return nil, errNothingBehind(v, site)
 	}
 	slices.SortFunc(all, func(a, b *state) int {
@@ -104,12 +108,14 @@ const stepsByHand = "Without it, stop each node that was left behind, move its d
 
 func errNothingBehind(v *fsm.View, site string) error {
 	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
-		return kms.Errorf(kms.CodeConflict, "No node of site %s was left behind. Name the site that comes back: %s.",
+		return kms.Errorf(kms.CodeConflict, "No node of site %s is left behind. Name the site that comes back: %s.",
 			site, strings.Join(sites, " or "))
 	}
+	if last, _ := v.Restored(); last.Epoch == v.Began() {
+		return kms.Errorf(kms.CodeConflict, "After a restore into empty nodes there is no rejoin. %s", stepsByHand)
+	}
 	return kms.Errorf(kms.CodeConflict, "This node knows of no failover that left site %s behind. If there was one, "+
-		"ask the site that took over. A site that was only cut off catches up by itself. After a restore into empty "+
-		"nodes there is no rejoin. %s", site, stepsByHand)
+		"ask the site that took over. A site that was only cut off catches up by itself.", site)
 }
 
 // whyUnread says why a state was not read, and what the operator can do.

@@ -292,6 +292,7 @@ func editAuthorizedIdentity(r *gate.Request, old *catalog.Identity, event string
 	if err := edit(c, &i); err != nil {
 		return nil, err
 	}
+	noteChangedParts(r, &old.Identity, &i)
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &i, r.View.IDs().IdentitiesOf(i.Account, i.Type))
 }
 

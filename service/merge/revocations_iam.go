@@ -48,7 +48,12 @@ func compareAccessKey(c *comparison, ours, theirs *kms.Credential) error {
 		c.missing(there + ", but the root would have none left here: create another, and deactivate this one")
 		return nil
 	}
-	ours.Disabled = c.repeat(there, "is deactivated here", "activate it")
+	name := path.Base(holder)
+	if ours.Identity == ours.Account {
+		name = "--root"
+	}
+	ours.Disabled = c.repeat(there, "is deactivated here",
+		"'lockstep access-key activate "+name+" "+ours.AccessKeyID+"'")
 	return nil
 }
 
@@ -82,7 +87,7 @@ func compareIdentity(c *comparison, ours, theirs *kms.Identity) error {
 		}
 	}
 	for _, name := range union(maps.Keys(ours.Inline), maps.Keys(theirs.Inline)) {
-		c.compareInline(ours, name, "an inline policy "+name, theirs.Inline[name])
+		c.part(ours, "inline "+name).compareInline(ours, name, "an inline policy "+name, theirs.Inline[name])
 	}
 	if err := c.compareSources(ours, &ours.Attached, theirs.Attached, "policy", policyDocuments); err != nil {
 		return err
@@ -90,12 +95,21 @@ func compareIdentity(c *comparison, ours, theirs *kms.Identity) error {
 	if err := c.compareSources(ours, &ours.Groups, theirs.Groups, "group", groupDocuments); err != nil {
 		return err
 	}
-	c.compareBoundary(ours, theirs.Boundary)
+	c.part(ours, "boundary").compareBoundary(ours, theirs.Boundary)
 	c.compareTags(ours.Tags, theirs.Tags)
 	if ours.Type == kms.TypeRole {
 		c.compareRole(ours, theirs)
 	}
 	return nil
+}
+
+// part returns the comparison for one part of an identity, which is contested only if the cluster has changed that part.
+func (c *comparison) part(ours *kms.Identity, name string) *comparison {
+	narrow := *c
+	if c.r.View.Numbering().Epoch != 0 && !c.madeHere(ours) {
+		narrow.contested = c.contested && max(ours.Changed[name], ours.Changed[""]) >= c.parting.at
+	}
+	return &narrow
 }
 
 // lockOut denies everything to a user or role that was deleted there.
@@ -157,6 +171,7 @@ func groupDocuments(v *catalog.View, account, name string) (all []string, err er
 func (c *comparison) compareSources(who *kms.Identity, ours *[]string, theirs []string, noun string,
 	read documentsOf) error {
 	for _, source := range without(theirs, *ours) {
+		c := c.part(who, noun+" "+path.Base(source))
 		documents, err := read(c.backup, who.Account, source)
 		if err != nil {
 			return err
@@ -167,6 +182,7 @@ func (c *comparison) compareSources(who *kms.Identity, ours *[]string, theirs []
 		}
 	}
 	for _, source := range without(*ours, theirs) {
+		c := c.part(who, noun+" "+path.Base(source))
 		documents, err := read(c.r.View, who.Account, source)
 		if err != nil {
 			return err
@@ -198,8 +214,9 @@ func (c *comparison) compareBoundary(ours *kms.Identity, theirs string) {
 }
 
 func (c *comparison) compareRole(ours, theirs *kms.Identity) {
-	if narrowed, repeat := c.compareDocuments("a trust policy", policy.TrustPolicy, ours.Trust, theirs.Trust,
-		""); repeat {
+	trust := c.part(ours, "trust")
+	narrowed, repeat := trust.compareDocuments("a trust policy", policy.TrustPolicy, ours.Trust, theirs.Trust, "")
+	if repeat {
 		ours.Trust = narrowed
 	}
 	if theirs.MaxSession < ours.MaxSession && c.repeatUncontested("has shorter sessions there", "gets them here",

@@ -27,7 +27,7 @@ func compareKey(c *comparison, ours, theirs *kms.Key) error {
 	case ours.State != kms.StateEnabled:
 	case theirs != nil && theirs.State == kms.StatePendingImport && slices.ContainsFunc(ours.Materials, renewed):
 		c.missing("lost its imported material there, perhaps by its expiry, and was imported again here")
-	case c.repeat(why, "is disabled here", "'lockstep key enable "+ours.ID+"'"):
+	case c.repeat(c.aliasesOf(ours)+why, "is disabled here", "'lockstep key enable "+ours.ID+"'"):
 		ours.State = kms.StateDisabled
 	}
 	if theirs == nil {
@@ -44,6 +44,15 @@ func compareKey(c *comparison, ours, theirs *kms.Key) error {
 	}
 	c.compareTags(ours.Tags, theirs.Tags)
 	return c.compareKeyPolicy(ours, theirs)
+}
+
+// aliasesOf returns the beginning of a text about a key, with a name that people know it by, or "".
+func (c *comparison) aliasesOf(k *kms.Key) string {
+	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
+	if some := c.backup.AliasesOf(k.Scope, raw, "", 1); len(some) > 0 {
+		return "(" + some[0].Name + ") "
+	}
+	return ""
 }
 
 // whyUnusable says how the backup's history has taken a key out of use, or returns "".

@@ -70,7 +70,7 @@ func (s *secretMerge) findRevocations() {
 		case s.rejoining:
 			s.hide(v, at)
 			s.p.noteRepeated("secret", s.arn, "has a version %d that was %s there: it is deleted here, which "+
-				"'lockstep secret undelete' undoes", v.Version, how)
+				"'lockstep secret undelete %s %[1]d' undoes", v.Version, how, s.ours.Name)
 		default:
 			s.p.noteMissing("secret", s.arn, "has a version %d that was %s there, and is readable here", v.Version, how)
 		}

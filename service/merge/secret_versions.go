@@ -47,6 +47,8 @@ func (s *secretMerge) addVersions() error {
 			return nil
 		case why != "":
 			s.p.noteStranded("secret", s.arn, "has a version %d that %s", v.Version, why)
+		case number == v.Version && follows && v == s.theirs.Current() && len(s.before.Versions) > 0 && !isGone(v):
+			s.p.noteAdded("secret", s.arn, "gets version %d, which becomes its current value", number)
 		case number == v.Version:
 			s.p.noteAdded("secret", s.arn, "gets version %d", number)
 		default:
