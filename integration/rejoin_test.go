@@ -16,6 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 const rejoinA = "lockstep operator site rejoin a"
@@ -189,6 +191,11 @@ func TestRejoinAfterARekeyCollectsTheOldShares(t *testing.T) {
 		n.Start()
 	}
 	w.mustRefuse(rejoinA+" --yes", next.Shares, "was rekeyed")
+	h, err := w.b.Client().Health(background(t))
+	check(t, err)
+	w.wantRefused(w.a[0], "stranger", h.Epoch)
+	w.wantRefused(w.a[0], w.b.Name, 1)
+	w.wantRefused(w.b, w.a[0].Name, h.Epoch)
 	for i, want := range []string{"1 of 3", "2 of 3", "MEMBERS AGAIN"} {
 		w.says(rejoinA+" --collect --yes", w.c.Shares[i:i+1], want)
 	}
@@ -212,5 +219,23 @@ func (r *rekeying) mustRefuse(line string, shares []string, want string) {
 	r.t.Helper()
 	if said, err := r.run(line, shares); err == nil || !strings.Contains(said, want) {
 		r.t.Fatalf("%s: %v: %s", line, err, said)
+	}
+}
+
+// wantRefused asks a node for its former states, with a new certificate for the given name.
+func (w *takenOver) wantRefused(at *testcluster.Node, name string, epoch uint64) {
+	w.t.Helper()
+	pair, err := w.c.CA.IssueNode(name, nil, transport.Validity{})
+	check(w.t, err)
+	cert, err := pair.TLS()
+	check(w.t, err)
+	peer, err := transport.New(transport.Config{Listen: "127.0.0.1:0", Name: name, Cert: cert, CA: w.c.CA.Pool(),
+		Local:   func() transport.Hello { return transport.Hello{NodeID: "another", Epoch: epoch} },
+		Resolve: func(string) (string, error) { return at.PeerAddr(), nil }})
+	check(w.t, err)
+	defer peer.Close()
+	_, err = rpc.Call[any](background(w.t), peer, at.Name, "rejoin.list", struct{}{})
+	if kind := rpc.KindOf(err); kind != rpc.KindRefused && kind != rpc.KindNoMember {
+		w.t.Errorf("%s answers %s of epoch %d with %v", at.Name, name, epoch, err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -49,9 +50,9 @@ up. Keys that were given up are then lost for good.`,
 			r.KeyShares, err = g.shares(ctx, c, args[1:], q, func() (int, error) {
 				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
-				if code := kms.CodeOf(err); code == kms.CodeSealed || code == kms.CodeNoLease || code == kms.CodeCannotConfirm {
-					return 0, fmt.Errorf("no node at these addresses serves (%s): ask the site that took over, "+
-						"and unseal only that one first", code)
+				if kms.CodeOf(err) == kms.CodeSealed {
+					return 0, errors.New("the nodes at these addresses are sealed: ask the site that took over; " +
+						"only that one has to be unsealed")
 				}
 				if err != nil {
 					return 0, err

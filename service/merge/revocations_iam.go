@@ -103,7 +103,7 @@ func compareIdentity(c *comparison, ours, theirs *kms.Identity) error {
 	return nil
 }
 
-// part returns the comparison for one part of an identity, which is contested only if the cluster has changed that part.
+// part returns the comparison for one part of an identity, which is contested only if the cluster has changed it.
 func (c *comparison) part(ours *kms.Identity, name string) *comparison {
 	narrow := *c
 	if c.r.View.Numbering().Epoch != 0 && !c.madeHere(ours) {

@@ -265,7 +265,8 @@ func readVersion(r *gate.Request, s *kms.Secret, n int) (*kms.SecretVersion, []b
 			s.Name).WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	case v.Deleted != 0:
 		return nil, nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is deleted; 'lockstep secret undelete "+
-			"%[2]s %[1]d' brings it back.", n, s.Name).WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
+			"%[2]s %[1]d' brings it back.", n, s.Name).
+			WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	}
 	value, err := openValue(r, s, v)
 	return v, value, err
