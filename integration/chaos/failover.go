@@ -219,7 +219,7 @@ func (r *run) takeBackOldSite() error {
 	return r.retire(old)
 }
 
-// awaitFence waits until the nodes say that they were left behind, and their last responses have arrived.
+// awaitFence waits until the nodes say that they were left behind.
 func (r *run) awaitFence(old []*node) error {
 	unaware := func(n *node) bool { h := n.health.Load(); return h == nil || h.Reason != "quarantined" }
 	for _, n := range old {

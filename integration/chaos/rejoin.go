@@ -140,7 +140,13 @@ func (w *wayBack) reconnect(wait bool) error {
 	if err := w.awaitFence(w.old); err != nil {
 		return err
 	}
-	return w.decryptBeforeMerge(w.asked, w.endOldHistory())
+	// The old nodes keep running, so a call that they took before they noticed could respond after the history's end.
+	w.users.stop()
+	all := w.endOldHistory()
+	if !w.paused {
+		w.users.start()
+	}
+	return w.decryptBeforeMerge(w.asked, all)
 }
 
 // begin makes the first attempt, in which the mistake happens.
