@@ -57,6 +57,10 @@ type Op struct {
 	Repeated   bool   // whether an attempt before the last had an unknown outcome
 
 	Folder FolderCall // set if the object is a folder
+
+	// stray is set if an attempt that was never committed may be in a log that a failover left behind. A merge cannot
+	// tell it from an acknowledged change, and adds it too.
+	stray bool
 }
 
 func (o Op) String() string {

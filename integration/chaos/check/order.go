@@ -40,6 +40,9 @@ func (s object) step(o Op) (bool, object) {
 		return o.Value == s.value, s
 	case Add:
 		s.value, s.added = Count(count(s.value)+1), s.added+1
+		if o.stray {
+			s.added++
+		}
 	case Backup:
 		s.saved = "\n" + o.Value + "=" + s.value + s.saved
 	case Restore:

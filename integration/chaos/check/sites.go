@@ -41,6 +41,9 @@ func (f Failover) mayLack(node string, at time.Duration) bool {
 	return at >= f.CompleteAt && f.inOld(node, at)
 }
 
+// shortestElection is the least time that a change takes if its leader is lost, and its node makes another attempt.
+const shortestElection = 500 * time.Millisecond
+
 // forkShift is longer than any run with sites. It is round, so that the true time can be read from a shifted one.
 const forkShift = 10_000 * time.Second
 
@@ -57,6 +60,7 @@ func (h *History) unforked() []Op {
 			if o.Verb == Write && o.Outcome == Refused && o.End >= f.Begin {
 				continue // The caller named a grant of the other history.
 			}
+			o.stray = o.stray || o.Begin <= f.Retired && (o.Repeated || o.End-o.Begin >= shortestElection)
 			// Each history may have applied one attempt. A node repeats a change itself if the leader is lost.
 			changes := slices.Contains([]Verb{Add, Write, Create, Change, Edit}, o.Verb)
 			spans := changes && o.Begin <= f.Begin && f.Begin <= o.End
