@@ -48,7 +48,8 @@ type question struct {
 
 // volatileFields lists the fields that can change without a write, such as times of last use and human-readable
 // messages.
-var volatileFields = []string{"last_use", "recent_callers", "last_used_at", "operations", "message", "request_id",
+var volatileFields = []string{"expiration",
+	"last_use", "recent_callers", "last_used_at", "operations", "message", "request_id",
 	"tracking_start_date"}
 
 // client returns the HTTP client for a caller.
