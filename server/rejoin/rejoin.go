@@ -33,8 +33,9 @@ import (
 const (
 	eventSettled = "node.former_state"
 
-	joinTimeout = time.Minute
-	joinPoll    = 100 * time.Millisecond
+	confirmTimeout = 10 * time.Second
+	joinTimeout    = time.Minute
+	joinPoll       = 100 * time.Millisecond
 )
 
 // Node is one node's part in rejoins, both as the member that is asked and as a node that was left behind.
