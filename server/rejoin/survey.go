@@ -60,7 +60,8 @@ func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
 	asking.Wait()
 	// The site that leads has been back since an earlier failover, so the operator means another.
 	leader, _, _ := membership.Find(v, n.Cluster.Status().LeaderName)
-	mistaken := leader.Site == site && !slices.ContainsFunc(all, (*state).isOpen) &&
+	recent := func(s *state) bool { return s.isOpen() || s.record.Settled/1000 >= fsm.EpochTime(v.Began()) }
+	mistaken := leader.Site == site && !slices.ContainsFunc(all, recent) &&
 		len(membership.Unmerged(v, membership.All(v))) > 0
 	if len(all) == 0 || mistaken {
 		return nil, errNothingBehind(v, site)
