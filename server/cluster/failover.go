@@ -66,7 +66,7 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(authorize(sealConfigOf(v)), n.CheckQuarantine(), checkSite(v, q.Site)); err != nil {
+	if err := cmp.Or(authorize(SealConfigOf(v)), n.CheckQuarantine(), checkSite(v, q.Site)); err != nil {
 		return nil, err
 	}
 	all, refusal := n.surveyUntilQuiet(ctx, v)

@@ -64,14 +64,15 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 	}
 	r.Began, _ = n.id.cfg.Dir.Epochs()
 	r.Epoch = max(v.Epoch(), n.id.cfg.Dir.LatestPledge()) // A node that is down may have entered a pledged epoch.
-	r.CompleteAt, r.SealConfig = v.LogTime(), sealConfigOf(v)
+	r.CompleteAt, r.SealConfig = v.LogTime(), SealConfigOf(v)
 	if n.lease.confirmedAt.Load() != 0 {
 		r.CompleteAt = n.Clock() - n.lag().Milliseconds()
 	}
 	return r
 }
 
-func sealConfigOf(v *fsm.View) (body []byte) {
+// SealConfigOf returns the body of the seal configuration in v, or nil if the cluster has no keys.
+func SealConfigOf(v *fsm.View) (body []byte) {
 	v.Ascend(fsm.KindSealConfig, "", func(_ fsm.ID, r fsm.Record) bool {
 		body = r.Body
 		return false

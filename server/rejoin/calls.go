@@ -121,7 +121,7 @@ func (n *Node) serveList(ctx context.Context, _ transport.Peer, q listRequest) (
 		return nil, err
 	}
 	if v != nil {
-		add(n.Dir.NodeID(), reach, sealConfigOf(v))
+		add(n.Dir.NodeID(), reach, cluster.SealConfigOf(v))
 	}
 	// A damaged state is not offered, so it stays unmerged, and does not stand in the way of the others.
 	states, damage := keptIn(n.Dir)

@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/offline"
-	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -97,13 +96,8 @@ func (n *Node) sealConfigOfKept(k kept) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.sealConfigs.Store(k.aside.NodeID, sealConfigOf(v))
-	return sealConfigOf(v), nil
-}
-
-func sealConfigOf(v *fsm.View) []byte {
-	config, _ := v.Get(fsm.KindSealConfig, catalog.SealConfigID)
-	return config.Body
+	n.sealConfigs.Store(k.aside.NodeID, cluster.SealConfigOf(v))
+	return cluster.SealConfigOf(v), nil
 }
 
 // RemoveExpired removes the former states whose time the cluster has seen pass, and returns their paths. A restore may

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -79,7 +80,7 @@ func covering(v *fsm.View, s *state) (all []membership.Former) {
 
 // proveShares returns an error unless the shares open the cluster or one of the former states.
 func (r *run) proveShares() error {
-	err := r.Prove(sealConfigOf(r.FSM.View()), r.request.KeyShares)
+	err := r.Prove(cluster.SealConfigOf(r.FSM.View()), r.request.KeyShares)
 	for _, s := range r.states {
 		if kms.CodeOf(err) == kms.CodeShareSuperseded && s.offer != nil && len(s.offer.SealConfig) > 0 {
 			err = r.Prove(s.offer.SealConfig, r.request.KeyShares)

@@ -97,7 +97,7 @@ type run struct {
 func (r *run) givesUp(s *state) bool { return slices.Contains(r.request.GiveUp, s.node) }
 
 func (r *run) newAnswer() *ceremony.RejoinSiteAnswer {
-	set, _ := seal.DecodeConfig(sealConfigOf(r.FSM.View())) // An unsealed node has decoded it before.
+	set, _ := seal.DecodeConfig(cluster.SealConfigOf(r.FSM.View())) // An unsealed node has decoded it before.
 	if old := shareSets(slices.DeleteFunc(slices.Clone(r.states), r.givesUp)); len(old) > 0 {
 		set = old[0]
 	}
