@@ -84,8 +84,8 @@ func TestFollowsATakeoverAndComesBack(t *testing.T) {
 		withParted(t, cfg, func(t *testing.T, p *parted) {
 			p.runs("a", 1, true)
 			p.runs("b", 2, true)
-			p.disablesAt("b1", farAway)
-			p.disablesAt("b1", 0)
+			p.disablesAt("b", farAway)
+			p.disablesAt("b", 0)
 			if !slices.Equal(p.named, []string{"http://a1", "http://a2"}) || len(p.PreferredAddrs(t.Context())) != 2 {
 				t.Errorf("named %v, prefers %v", p.named, p.PreferredAddrs(t.Context()))
 			}
@@ -96,7 +96,7 @@ func TestFollowsATakeoverAndComesBack(t *testing.T) {
 			if cfg.Attempts == 0 {
 				p.runs("a", 2, false)
 				time.Sleep(time.Minute)
-				p.disablesAt("a1", 10*time.Second)
+				p.disablesAt("a", 10*time.Second)
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestComparesOnlyWhileASiteIsMissed(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		p.runs("b", 2, true)
-		p.disablesAt("b1", farAway)
+		p.disablesAt("b", farAway)
 	})
 }
 
