@@ -1,9 +1,0 @@
-package aws
-
-import "github.com/lockstep-kms/lockstep/service/validate"
-
-// Deprecated: use package validate.
-type (
-	Findings = validate.Findings
-	Pattern  = validate.Pattern
-)

@@ -1,4 +1,0 @@
-package auth
-
-// Deprecated: use MappingMatches.
-var Maps = MappingMatches

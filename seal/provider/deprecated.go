@@ -1,4 +1,0 @@
-package provider
-
-// Deprecated: use SameScheme.
-var Knows = SameScheme

@@ -1,7 +1,0 @@
-package autounseal
-
-// Deprecated: use EncodeHeld.
-var Tell = EncodeHeld
-
-// Deprecated: use MergeHeld.
-var Learn = MergeHeld

@@ -1,4 +1,0 @@
-package disk
-
-// Deprecated: use Probe.
-type Look[T any] = Probe[T]

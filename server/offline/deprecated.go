@@ -1,4 +1,0 @@
-package offline
-
-// Deprecated: use State.
-type Kept = State
