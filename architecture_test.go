@@ -129,7 +129,7 @@ var privileges = []privilege{
 	},
 	{
 		"read the catalog without a request",
-		[]string{"service/catalog.Catalog.View", "service/catalog.Catalog.Hold"},
+		[]string{"service/catalog.Catalog.View", "service/catalog.Catalog.Pin"},
 		[]string{"service/catalog", "service/gate", "service/service.go", "service/keys/scheduler.go",
 			"service/keys/usage.go", "service/operator/rekey.go", "service/operator/reseal.go", "server/accounts.go",
 			"server/arrival.go", "server/keystores.go", "server/metrics.go", "server/parts.go", "server/sponsor.go",

@@ -69,12 +69,12 @@ func (n *node) checkKeyStores(ctx context.Context, client *keystore.Client) {
 }
 
 func (n *node) checkKeyStore(client *keystore.Client, scope kms.Scope, id string) {
-	hold, err := n.catalog.Hold()
+	pin, err := n.catalog.Pin()
 	if err != nil {
 		return
 	}
-	defer hold.Release()
-	store, err := hold.View().OpenKeyStore(scope, id)
+	defer pin.Unpin()
+	store, err := pin.View().OpenKeyStore(scope, id)
 	if err != nil {
 		return // It was deleted meanwhile.
 	}

@@ -86,7 +86,7 @@ func (n *node) registerPeerHandlers() {
 		return answer, nil
 	})
 	n.transport.Handle(methodOperatorSeal, func(context.Context, transport.Peer, []byte) ([]byte, error) {
-		return autounseal.EncodeHeld(n.dir.Held()), nil
+		return autounseal.EncodeOperatorSeal(n.dir.OperatorSeal()), nil
 	})
 	n.transport.Handle(methodSealStatus, func(context.Context, transport.Peer, []byte) ([]byte, error) {
 		if n.catalog.Sealed() {
@@ -184,9 +184,9 @@ func askAll(ctx context.Context, members func(context.Context) []string, call fu
 	return answers, silent
 }
 
-// AllowKey implements gate.Cluster.
-func (n *node) AllowKey(ctx context.Context, name, key string) (uint64, error) {
-	index, err := n.cluster.AllowKey(ctx, name, key)
+// AdmitCertificateKey implements gate.Cluster.
+func (n *node) AdmitCertificateKey(ctx context.Context, name, key string) (uint64, error) {
+	index, err := n.cluster.AdmitCertificateKey(ctx, name, key)
 	return index, kmsError(err)
 }
 

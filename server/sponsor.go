@@ -50,7 +50,7 @@ func (a peerUnsealNode) Others(ctx context.Context) []string { return a.n.otherM
 func (peerUnsealNode) Uptime() time.Duration { return platform.BootClock() }
 
 func (a peerUnsealNode) Keys() (*seal.Barrier, []seal.Wrapper) {
-	v, held := a.n.catalog.View(), a.n.dir.Held()
+	v, held := a.n.catalog.View(), a.n.dir.OperatorSeal()
 	if v == nil || held.Node || held.Cluster {
 		return nil, nil
 	}

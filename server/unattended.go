@@ -16,7 +16,7 @@ import (
 // maxAutoUnsealLag limits auto-unseal: a node unseals itself only if it lags behind the leader by less than this.
 const maxAutoUnsealLag = 10 * time.Second
 
-// methodOperatorSeal asks a member whether an operator has sealed the cluster; see autounseal.EncodeHeld.
+// methodOperatorSeal asks a member whether an operator has sealed the cluster; see autounseal.EncodeOperatorSeal.
 const methodOperatorSeal = "seal.held"
 
 func (c *Config) validateAutoUnseal(bad func(string, ...any)) {
@@ -70,10 +70,12 @@ func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 		}
 		return answer, err
 	})
-	if was := u.dir.Held(); autounseal.MergeHeld(was, told) != was {
-		u.updateOperatorSeal(func(h storage.Held) storage.Held { return autounseal.MergeHeld(h, told) })
+	if was := u.dir.OperatorSeal(); autounseal.MergeOperatorSeal(was, told) != was {
+		u.updateOperatorSeal(func(h storage.OperatorSeal) storage.OperatorSeal {
+			return autounseal.MergeOperatorSeal(h, told)
+		})
 	}
-	now := u.dir.Held()
+	now := u.dir.OperatorSeal()
 	if u.cluster.HasSites() { // A site that is away may have half of the members, and must not keep the others sealed.
 		return now.Node || now.Cluster, u.cluster.IsMajority(func(name string) bool {
 			_, ok := responded.Load(name)
@@ -86,7 +88,7 @@ func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 // Open implements autounseal.Node.
 func (u autoUnsealNode) Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error {
 	seals, err := u.sealHistory.unlessSealedWithin(0, func() error {
-		if h := u.dir.Held(); h.Node || h.Cluster {
+		if h := u.dir.OperatorSeal(); h.Node || h.Cluster {
 			return errSealedAfterShare()
 		}
 		if now, nowIn, known := u.SealConfig(); !known || now.MAC != c.MAC || nowIn != epoch {
@@ -114,8 +116,8 @@ func (n *node) sealOnPurpose(ctx context.Context, by string, cluster bool) {
 // updateOperatorSeal records in the data directory whether an operator has sealed this node or the cluster. The record
 // is written to disk in the background. The returned function waits for the write, but only briefly, because nothing
 // may delay sealing.
-func (n *node) updateOperatorSeal(change func(storage.Held) storage.Held) (wait func()) {
-	done, write := make(chan struct{}), n.dir.Hold(change)
+func (n *node) updateOperatorSeal(change func(storage.OperatorSeal) storage.OperatorSeal) (wait func()) {
+	done, write := make(chan struct{}), n.dir.UpdateOperatorSeal(change)
 	go func() {
 		defer close(done)
 		if err := write(); err != nil {

@@ -26,7 +26,7 @@ func TestLevelNotTakenThroughEveryDoor(t *testing.T) {
 		for _, w := range ways(op) {
 			f := newFront(t)
 			request := f.requestOf(t, w, op)
-			f.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error { return level.Allow(f.FSM.View(), later) }})
+			f.SetFaults(servicetest.Faults{Propose: func(*fsm.Txn) error { return level.Require(f.FSM.View(), later) }})
 			before := f.State().Index()
 			a := f.ask(t, w, w.make(op, request, false), f.Root)
 			want := words[w.door]

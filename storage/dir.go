@@ -23,7 +23,7 @@ import (
 //	lock        flock(2) held by the process that uses the directory; its text names that process
 //	node.json   the node's identity; see nodeIdentity
 //	epoch.json  which history (epoch) of the cluster the log belongs to; see epochs
-//	held.json   whether an operator has sealed the node or the cluster; see Held
+//	held.json   whether an operator has sealed the node or the cluster; see OperatorSeal
 //	raft/       raft.db (OpenLog) and snapshots/ (OpenSnapshots)
 //	left-behind-ID/  the state of an earlier node; see SetAside
 //
@@ -55,8 +55,8 @@ type Dir struct {
 	node   nodeIdentity // guarded by mu
 	epochs epochs       // guarded by mu
 
-	held       atomic.Pointer[Held] // what operators have sealed; the content of held.json
-	heldFileMu sync.Mutex           // locked while held.json is written
+	operatorSeal       atomic.Pointer[OperatorSeal] // what operators have sealed; the content of held.json
+	operatorSealFileMu sync.Mutex                   // locked while held.json is written
 }
 
 // Open opens the data directory dir and locks it against other processes. It creates a missing directory with mode
@@ -79,8 +79,8 @@ func Open(dir string) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{path: path, lock: lock}
-	hold := loadHeld(path)
-	d.held.Store(&hold)
+	hold := loadOperatorSeal(path)
+	d.operatorSeal.Store(&hold)
 	if d.node, err = loadNode(path); errors.Is(err, fs.ErrNotExist) {
 		err = d.createNode()
 	}

@@ -266,8 +266,9 @@ func TestEveryBitOfTheIdentity(t *testing.T) {
 	path := t.TempDir()
 	d, err := Open(path)
 	must(t, err)
-	must(t, errors.Join(d.SetEpochs(1, 7), d.SetClusterID("c1d2"), d.Hold(func(Held) Held { return Held{Node: true} })(), d.Close()))
-	for _, name := range []string{nodeFile, epochFile, heldFile} {
+	must(t, errors.Join(d.SetEpochs(1, 7), d.SetClusterID("c1d2"),
+		d.UpdateOperatorSeal(func(OperatorSeal) OperatorSeal { return OperatorSeal{Node: true} })(), d.Close()))
+	for _, name := range []string{nodeFile, epochFile, operatorSealFile} {
 		file := filepath.Join(path, name)
 		content, err := os.ReadFile(file)
 		must(t, err)
@@ -278,7 +279,8 @@ func TestEveryBitOfTheIdentity(t *testing.T) {
 			content[bit/8] ^= 1 << (bit % 8)
 			must(t, writeAt(f, content))
 			if got, err := Open(path); err == nil {
-				if began, newest := got.Epochs(); got.node != d.node || began != 1 || newest != 7 || got.Held() != d.Held() {
+				if began, newest := got.Epochs(); got.node != d.node || began != 1 || newest != 7 ||
+					got.OperatorSeal() != d.OperatorSeal() {
 					t.Fatalf("%s is taken with %s", name, content)
 				}
 				must(t, got.Close())

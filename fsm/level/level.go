@@ -4,9 +4,9 @@
 // A node stops at a record of an unknown kind, and refuses a record or token with an unknown field. Nodes of two
 // releases can therefore form one cluster only while every node writes data that the older release understands. Every
 // addition has a format level in this package's table. The cluster takes a level once all its members support it (see
-// server/cluster/DESIGN.md). Code that writes a new format must call Allow first:
+// server/cluster/DESIGN.md). Code that writes a new format must call Require first:
 //
-//	if err := level.Allow(state, level.SessionTags); err != nil {
+//	if err := level.Require(state, level.SessionTags); err != nil {
 //	    return err // says which nodes block the level, and what to do
 //	}
 //
@@ -53,9 +53,9 @@ type State interface {
 // Taken reports whether f may be written and sent. It takes no lock and is very cheap.
 func Taken(s State, f *Feature) bool { return s.Level() >= f.Level }
 
-// Allow returns nil if f may be written and sent. Otherwise it returns a CodeLevelNotTaken error that says what blocks
-// the level. Call it before a request writes anything.
-func Allow(s State, f *Feature) error {
+// Require returns nil if f may be written and sent. Otherwise it returns a CodeLevelNotTaken error that says what
+// blocks the level. Call it before a request writes anything.
+func Require(s State, f *Feature) error {
 	if Taken(s, f) {
 		return nil
 	}
@@ -71,16 +71,16 @@ func Allow(s State, f *Feature) error {
 		"'lockstep operator level' says when it will be taken; 'lockstep operator level take' takes it now.", f.Name, f.Level)
 }
 
-// AllowWrites is like Allow, for the kinds of records that a transaction writes. It is called for every proposed
-// transaction, as a safeguard. Without it, code that forgot to call Allow could send a record of a new kind to an older
-// node, which would stop.
+// AllowWrites is like Require, for the kinds of records that a transaction writes. It is called for every proposed
+// transaction, as a safeguard. Without it, code that forgot to call Require could send a record of a new kind to an
+// older node, which would stop.
 func AllowWrites(s State, t *fsm.Txn) error {
 	for i := range t.Writes {
 		if f := byKind[t.Writes[i].Kind]; f != nil && !Taken(s, f) {
-			return Allow(s, f)
+			return Require(s, f)
 		}
 		if w := &t.Writes[i]; w.Delete && len(w.Scopes) > 0 && !Taken(s, BoundedStorage) {
-			return Allow(s, BoundedStorage)
+			return Require(s, BoundedStorage)
 		}
 	}
 	return nil

@@ -51,7 +51,7 @@ func TestAllow(t *testing.T) {
 		"not taken yet": {state{1, []Node{{Name: "node-1", Level: 2}}}, []string{"not taken", "lockstep operator level take"}},
 		"only allowed":  {state{1, []Node{{Name: "node-4"}}}, []string{"not taken"}},
 	} {
-		err := Allow(c.state, tags)
+		err := Require(c.state, tags)
 		if Taken(c.state, tags) != (len(c.says) == 0) || (err == nil) != (len(c.says) == 0) {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -154,8 +154,8 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 		}
 	}
 	for _, feature := range regexp.MustCompile(`(\w+) += &Feature\{.*(?:Fields|Values): `).FindAllSubmatch(table, -1) {
-		if !regexp.MustCompile(`(\.Allow\(|level\.Taken\(v, )level\.` + string(feature[1])).Match(writers) {
-			t.Errorf("nobody asks View.Allow(level.%s) before writing it", feature[1])
+		if !regexp.MustCompile(`(\.Require\(|level\.Taken\(v, )level\.` + string(feature[1])).Match(writers) {
+			t.Errorf("nobody asks View.RequireLevel(level.%s) before writing it", feature[1])
 		}
 	}
 }

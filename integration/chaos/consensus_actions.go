@@ -75,7 +75,7 @@ func takeVote(do action) action {
 func allowBareNode(r *run, n *node, key string) error {
 	return orderInBackground("allow", func(ctx context.Context, b *BareNode, n *node) error {
 		if key != "" {
-			_, err := b.AllowKey(ctx, n.name, key)
+			_, err := b.AdmitCertificateKey(ctx, n.name, key)
 			return err
 		}
 		_, err := b.Allow(ctx, n.name)

@@ -225,7 +225,7 @@ func differencesAccepted(q *ceremony.RestoreSnapshotRequest, answer *ceremony.Re
 // checkRestoreAllowed refuses a restore if the cluster's format level does not allow it, or if a rekey is pending. A
 // restore in the middle of a rekey would leave the rekey's beginning and its end in different states.
 func checkRestoreAllowed(v *fsm.View) error {
-	if err := level.Allow(v, level.Restores); err != nil {
+	if err := level.Require(v, level.Restores); err != nil {
 		return err
 	}
 	rekeying := false
@@ -257,12 +257,12 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	if from.catalog == nil { // A new cluster has nothing to compare with.
 		return answer, nil
 	}
-	hold, err := k.Catalog.Hold()
+	pin, err := k.Catalog.Pin()
 	if err != nil { // The node was sealed in the meantime, and cannot compute the differences.
 		return nil, err
 	}
-	defer hold.Release()
-	then, now, list := from.catalog.View(), hold.View(), sha256.New()
+	defer pin.Unpin()
+	then, now, list := from.catalog.View(), pin.View(), sha256.New()
 	findRevived(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "back %q\n", d)
 		if len(answer.Revived) == maxListedDifferences {
@@ -290,7 +290,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 		answer.List = hex.EncodeToString(list.Sum(nil)[:16])
 	}
 	// If the node was sealed during the comparison, wiped records would have looked unchanged.
-	return answer, hold.Err()
+	return answer, pin.Err()
 }
 
 func (k *Keeper) isInitialized() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
@@ -307,9 +307,9 @@ func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, s fsm.Switch, 
 	s.Epoch = fsm.NextEpoch(k.Clock(), binary.LittleEndian.Uint32(random[:]), now.Epoch(), epoch)
 	unchanged := []fsm.Ref{{Kind: fsm.KindSealConfig, ID: seal.RecordID}, {Kind: fsm.KindRestore, ID: fsm.SwitchID}}
 	// A cluster without keys has no catalog, and no rekey to guard against.
-	if hold, err := k.Catalog.Hold(); err == nil {
-		unchanged = append(unchanged, hold.View().IDs().Rekey())
-		hold.Release()
+	if pin, err := k.Catalog.Pin(); err == nil {
+		unchanged = append(unchanged, pin.View().IDs().Rekey())
+		pin.Unpin()
 	} else if k.isInitialized() {
 		return 0, err
 	}

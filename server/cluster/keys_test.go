@@ -105,12 +105,12 @@ func TestKeyOfARemovedNodeIsRefused(t *testing.T) {
 		c.refused(f)
 		leader := c.leader(f.name)
 		own := f.r.id.cfg.KeyHash[:]
-		_, err := leader.r.AllowKey(ctx, f.name, membership.Fingerprint(make([]byte, 32)))
+		_, err := leader.r.AdmitCertificateKey(ctx, f.name, membership.Fingerprint(make([]byte, 32)))
 		wantKind(t, err, rpc.KindNotFound)
-		_, err = leader.r.AllowKey(ctx, f.name, "SHA256:00")
+		_, err = leader.r.AdmitCertificateKey(ctx, f.name, "SHA256:00")
 		wantKind(t, err, rpc.KindInvalid)
-		for range 2 { // AllowKey is idempotent.
-			if _, err := c.others(f)[0].r.AllowKey(ctx, f.name, membership.Fingerprint(own)); err != nil {
+		for range 2 { // AdmitCertificateKey is idempotent.
+			if _, err := c.others(f)[0].r.AdmitCertificateKey(ctx, f.name, membership.Fingerprint(own)); err != nil {
 				t.Fatal(err)
 			}
 		}

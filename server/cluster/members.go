@@ -452,9 +452,9 @@ func (n *Node) Allow(ctx context.Context, name string) (index uint64, err error)
 	return n.askAdmin(ctx, adminRequest{Name: name})
 }
 
-// AllowKey is like Allow, for a node whose certificate uses the key of a removed node. key is the Fingerprint of that
-// key.
-func (n *Node) AllowKey(ctx context.Context, name, key string) (index uint64, err error) {
+// AdmitCertificateKey is like Allow, for a node whose certificate uses the key of a removed node. key is the
+// Fingerprint of that key.
+func (n *Node) AdmitCertificateKey(ctx context.Context, name, key string) (index uint64, err error) {
 	hash, err := membership.ParseFingerprint(key)
 	if err != nil {
 		return 0, err
@@ -470,7 +470,7 @@ func (n *Node) allowKey(ctx context.Context, hash []byte) error {
 		if err := n.Confirm(ctx); err != nil {
 			return err
 		}
-		t, err := membership.AllowKey(n.fsm.View(), hash, n.LogNow())
+		t, err := membership.AdmitCertificateKey(n.fsm.View(), hash, n.LogNow())
 		if t == nil || err != nil {
 			return err
 		}

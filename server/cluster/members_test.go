@@ -163,7 +163,7 @@ func TestRemovedNameStaysOutUntilAllowed(t *testing.T) {
 		if n := len(c.leader().r.raft.Servers()); n != 2 {
 			t.Fatalf("%d servers, want 2", n)
 		}
-		if _, err := c.leader().r.AllowKey(context.Background(), f.name,
+		if _, err := c.leader().r.AdmitCertificateKey(context.Background(), f.name,
 			membership.Fingerprint(f.r.id.cfg.KeyHash[:])); err != nil {
 			t.Fatal(err)
 		}

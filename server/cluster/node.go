@@ -42,16 +42,16 @@ type Node struct {
 
 	// set while this node is the leader and has applied all previously acknowledged entries
 	leadership      atomic.Pointer[leadership]
-	readIndexRounds *rpc.Shared[uint64]     // runs readIndexRound for concurrent callers
-	polls           *rpc.Shared[pollResult] // this node's polls of the leader
-	pendingConfirms atomic.Int64            // number of Confirm calls in progress
-	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxPendingConfirms
+	readIndexRounds *rpc.Coalescer[uint64]     // runs readIndexRound for concurrent callers
+	polls           *rpc.Coalescer[pollResult] // this node's polls of the leader
+	pendingConfirms atomic.Int64               // number of Confirm calls in progress
+	refusedConfirms atomic.Uint64              // number of Confirm calls refused because of maxPendingConfirms
 
 	allMembers, presentMembers *audience // whom AwaitAll and AwaitPresent wait for
 	memberCache                membership.Cache
 
 	failoverLock *semaphore.Weighted         // held while this node pledges to a failover, or begins one
-	replays      *rpc.Shared[*fsm.View]      // runs replayLog for concurrent callers
+	replays      *rpc.Coalescer[*fsm.View]   // runs replayLog for concurrent callers
 	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
 	siteMissed   atomic.Bool                 // pollAnswer.MissesSite of the last poll
 
@@ -111,10 +111,10 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.pollNow = make(chan struct{}, 1)
-	n.readIndexRounds = rpc.NewShared(n.ctx, rpc.Pace{}, n.readIndexRound)
-	n.polls = rpc.NewShared(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)
+	n.readIndexRounds = rpc.NewCoalescer(n.ctx, rpc.Pace{}, n.readIndexRound)
+	n.polls = rpc.NewCoalescer(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)
 	n.allMembers, n.presentMembers = n.newAudience(methodAwait), n.newAudience(methodAwaitPresent)
-	n.failoverLock, n.replays = semaphore.NewWeighted(1), rpc.NewShared(n.ctx, rpc.Pace{}, n.replayLog)
+	n.failoverLock, n.replays = semaphore.NewWeighted(1), rpc.NewCoalescer(n.ctx, rpc.Pace{}, n.replayLog)
 	n.proposer = propose.New(n.ctx, n.proposerConfig())
 	err := n.activateRecovery()
 	if err != nil {

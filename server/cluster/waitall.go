@@ -40,13 +40,13 @@ type round struct {
 // audience is the set of nodes that a caller waits for: all that may hold a lease, or only those that are present.
 type audience struct {
 	*Node
-	method string             // methodAwait or methodAwaitPresent
-	rounds *rpc.Shared[round] // see awaitTogether
+	method string                // methodAwait or methodAwaitPresent
+	rounds *rpc.Coalescer[round] // see awaitTogether
 }
 
 func (n *Node) newAudience(method string) *audience {
 	a := &audience{Node: n, method: method}
-	a.rounds = rpc.NewShared(n.ctx, rpc.Pace{}, a.awaitRound)
+	a.rounds = rpc.NewCoalescer(n.ctx, rpc.Pace{}, a.awaitRound)
 	return a
 }
 

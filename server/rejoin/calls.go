@@ -209,7 +209,9 @@ func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRe
 		return done, err
 	}
 	// An operator who sealed the whole old site meant this node, but not the nodes that it is about to meet.
-	write := n.Dir.Hold(func(h storage.Held) storage.Held { return storage.Held{Node: h.Node || h.Cluster} })
+	write := n.Dir.UpdateOperatorSeal(func(h storage.OperatorSeal) storage.OperatorSeal {
+		return storage.OperatorSeal{Node: h.Node || h.Cluster}
+	})
 	if err := write(); err != nil {
 		return done, err
 	}

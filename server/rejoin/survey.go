@@ -39,7 +39,7 @@ func (s *state) isRunning() bool { return s.offer != nil && s.offer.Running }
 // survey returns the former states of a site. Those that can be read come first, and among them the furthest.
 func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
 	v := n.FSM.View()
-	if err := level.Allow(v, level.Rejoins); err != nil {
+	if err := level.Require(v, level.Rejoins); err != nil {
 		return nil, kms.Errorf(kms.CodeOf(err), "%s %s", kms.AsError(err).Message, stepsByHand)
 	}
 	// A node without a site could not be named otherwise.

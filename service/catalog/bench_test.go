@@ -204,7 +204,7 @@ func BenchmarkKey(b *testing.B) {
 			id := raw(benchKey(min(n, 4711)))
 			b.ReportAllocs()
 			for b.Loop() {
-				h, err := l.Hold()
+				h, err := l.Pin()
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -215,7 +215,7 @@ func BenchmarkKey(b *testing.B) {
 				if _, err := h.View().Material(k, 1); err != nil {
 					b.Fatal(err)
 				}
-				h.Release()
+				h.Unpin()
 			}
 		})
 	}
@@ -232,11 +232,11 @@ func BenchmarkEncrypt(b *testing.B) {
 				ids[i] = raw(benchKey(1 + i*7919%n))
 			}
 			encrypt := func(id [16]byte) {
-				h, err := l.Hold()
+				h, err := l.Pin()
 				if err != nil {
 					b.Fatal(err)
 				}
-				defer h.Release()
+				defer h.Unpin()
 				k, err := h.View().Key(scopeA, id)
 				if err != nil {
 					b.Fatal(err)

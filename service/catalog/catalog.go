@@ -140,7 +140,7 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 	return b, nil
 }
 
-// Seal makes further calls to Hold fail, and waits up to 5 s for existing Holds to be released. It then wipes all
+// Seal makes further calls to Pin fail, and waits up to 5 s for existing Pins to end. It then wipes all
 // decrypted data and the keyring. It does nothing if the catalog is already sealed.
 func (c *Catalog) Seal() { c.sealWithin(drainTime) }
 
@@ -167,15 +167,15 @@ func (c *Catalog) Sealed() bool { return c.session.Load() == nil }
 
 // BackupMAC calls seal.Barrier.BackupMAC on the catalog's barrier. It fails if the catalog is sealed.
 func (c *Catalog) BackupMAC(config seal.Config, manifest []byte) ([32]byte, error) {
-	hold, err := c.Hold()
+	pin, err := c.Pin()
 	if err != nil {
 		return [32]byte{}, err
 	}
-	defer hold.Release()
-	return hold.session.barrier.BackupMAC(config, manifest)
+	defer pin.Unpin()
+	return pin.session.barrier.BackupMAC(config, manifest)
 }
 
-// View returns the current decrypted view, or nil while the catalog is sealed. Requests use Hold instead.
+// View returns the current decrypted view, or nil while the catalog is sealed. Requests use Pin instead.
 func (c *Catalog) View() *View {
 	if s := c.session.Load(); s != nil {
 		return s.view.Load()

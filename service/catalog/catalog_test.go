@@ -347,16 +347,16 @@ func (*memorySink) Cancel() error { return nil }
 func TestSealedStates(t *testing.T) {
 	state := fsm.New(fsm.Options{})
 	empty := New(state, "aws", nil)
-	_, err := empty.Hold()
+	_, err := empty.Pin()
 	wantCode(t, "nothing applied yet", err, kms.CodeSealed)
 	state.Apply(&raft.Log{Index: 1, Type: raft.LogCommand, Data: fsm.EncodeCheckpoint(1)})
-	_, err = empty.Hold()
+	_, err = empty.Pin()
 	wantCode(t, "not initialized", err, kms.CodeNotInitialized)
 	wantCode(t, "wait", empty.WaitOpened(t.Context(), 1), kms.CodeNotInitialized)
 
 	l := newLab(t)
 	defer l.close()
-	_, err = l.Hold()
+	_, err = l.Pin()
 	wantCode(t, "sealed", err, kms.CodeSealed)
 	if l.Catalog.View() != nil || l.OpenedIndex() != 0 || !l.Sealed() || l.RevocationBound() != kms.DefaultRevocationBound {
 		t.Error("a sealed catalog shows a view")
@@ -400,7 +400,7 @@ func TestSealDrains(t *testing.T) {
 		k := keyNumber(scopeA, 1)
 		l.commit(append(l.writeAccount(scopeA.Account), l.writeKey(k)...)...)
 		l.unseal(l.Catalog)
-		h, err := l.Hold()
+		h, err := l.Pin()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -419,8 +419,8 @@ func TestSealDrains(t *testing.T) {
 		if !l.Sealed() || l.Catalog.View() != nil {
 			t.Error("the gate is open")
 		}
-		if _, err := l.Hold(); kms.CodeOf(err) != kms.CodeSealed {
-			t.Errorf("a hold after the gate closed: %v", err)
+		if _, err := l.Pin(); kms.CodeOf(err) != kms.CodeSealed {
+			t.Errorf("a pin after the gate closed: %v", err)
 		}
 		time.Sleep(4 * time.Second) // on synctest's fake clock
 		m, err := h.View().Material(e, 1)
@@ -435,10 +435,10 @@ func TestSealDrains(t *testing.T) {
 		}
 		select {
 		case <-sealed:
-			t.Fatal("it sealed under a hold")
+			t.Fatal("it sealed under a pin")
 		default:
 		}
-		h.Release()
+		h.Unpin()
 		<-sealed
 		if h.Err() != nil {
 			t.Error("dropped although it let go in time")
@@ -463,7 +463,7 @@ func TestSealDoesNotWaitForEver(t *testing.T) {
 		k := keyNumber(scopeA, 1)
 		l.commit(l.writeKey(k)...)
 		l.unseal(l.Catalog)
-		h, err := l.Hold()
+		h, err := l.Pin()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -481,12 +481,12 @@ func TestSealDoesNotWaitForEver(t *testing.T) {
 		if waited := time.Since(began); waited != drainTime {
 			t.Errorf("it waited %s", waited)
 		}
-		wantCode(t, "the hold", h.Err(), kms.CodeSealed)
+		wantCode(t, "the pin", h.Err(), kms.CodeSealed)
 		_, err = m.Encrypt(nil, e.Raw, 1, nil, []byte("p"))
 		wantCode(t, "the material", err, kms.CodeSealed)
 		_, err = v.Material(keyEntry(e), 1)
 		wantCode(t, "a first use", err, kms.CodeSealed)
-		h.Release()
+		h.Unpin()
 		l.unseal(l.Catalog)
 		if err := useMaterial(l.view(), k); err != nil {
 			t.Errorf("unsealed again: %v", err)
@@ -503,9 +503,9 @@ func TestHoldAfterTheGateClosed(t *testing.T) {
 	l.Catalog.Seal()
 	l.session.Store(before)
 	defer l.session.Store(nil)
-	_, err := l.Hold()
+	_, err := l.Pin()
 	wantCode(t, "hold", err, kms.CodeSealed)
-	if n := before.openHolds.Load(); n != 0 {
+	if n := before.openPins.Load(); n != 0 {
 		t.Errorf("%d holds are left", n)
 	}
 }

@@ -4,14 +4,14 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 )
 
-// Allow returns nil if the cluster has reached the format level that feature f requires, so that f may be written.
-// Otherwise it returns a CodeLevelNotTaken error.
-func (v *View) Allow(f *level.Feature) error {
+// RequireLevel returns nil if the cluster has reached the format level that feature f requires, so that f may be
+// written. Otherwise it returns a CodeLevelNotTaken error.
+func (v *View) RequireLevel(f *level.Feature) error {
 	v.readLevel()
-	return level.Allow(v.state, f)
+	return level.Require(v.state, f)
 }
 
-// Taken reports whether Allow permits f.
+// Taken reports whether RequireLevel permits f.
 func (v *View) Taken(f *level.Feature) bool {
 	v.readLevel()
 	return level.Taken(v.state, f)

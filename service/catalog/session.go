@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// drainTime is how long sealing waits for open Holds to be released.
+// drainTime is how long sealing waits for open Pins to end.
 const drainTime = 5 * time.Second
 
 // session holds the decrypted state from one Unseal to the next Seal. It is unrelated to the sessions of roles and
@@ -28,10 +28,10 @@ type session struct {
 	log       *slog.Logger
 	view      atomic.Pointer[View] // set before the session is published, never nil again
 
-	closed        atomic.Bool   // no new Holds are granted
-	drainTimedOut atomic.Bool   // sealing stopped waiting for Holds, so no more responses may be sent
-	openHolds     atomic.Int64  // number of open Holds
-	drained       chan struct{} // capacity 1; signalled when openHolds reaches 0 after closed is set
+	closed        atomic.Bool   // no new Pins are granted
+	drainTimedOut atomic.Bool   // sealing stopped waiting for Pins, so no more responses may be sent
+	openPins      atomic.Int64  // number of open Pins
+	drained       chan struct{} // capacity 1; signalled when openPins reaches 0 after closed is set
 
 	mu              sync.Mutex            // serializes first uses of material
 	latest          *fsm.View             // guarded by mu; material is decrypted from this state, never an older one
@@ -56,62 +56,62 @@ func newSession(b *seal.Barrier, partition string, log *slog.Logger) *session {
 		handlesByRecord: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys)}
 }
 
-// Hold prevents the decrypted state from being wiped while a request reads it. Release a Hold promptly: sealing waits
-// up to 5 s for all Holds, after which Err tells the remaining requests to drop their responses.
-type Hold struct{ session *session }
+// Pin prevents the decrypted state from being wiped while a request reads it. Unpin promptly: sealing waits
+// up to 5 s for all Pins, after which Err tells the remaining requests to drop their responses.
+type Pin struct{ session *session }
 
-// Hold returns a Hold on the decrypted state. It returns CodeSealed or CodeNotInitialized if the node is not unsealed.
-func (c *Catalog) Hold() (Hold, error) {
+// Pin returns a Pin on the decrypted state. It returns CodeSealed or CodeNotInitialized if the node is not unsealed.
+func (c *Catalog) Pin() (Pin, error) {
 	s := c.session.Load()
 	if s == nil {
-		return Hold{}, c.errSealed()
+		return Pin{}, c.errSealed()
 	}
-	s.openHolds.Add(1)
+	s.openPins.Add(1)
 	if s.closed.Load() {
-		Hold{s}.Release()
-		return Hold{}, c.errSealed()
+		Pin{s}.Unpin()
+		return Pin{}, c.errSealed()
 	}
-	return Hold{s}, nil
+	return Pin{s}, nil
 }
 
 // View returns the latest view.
-func (h Hold) View() *View { return h.session.view.Load() }
+func (p Pin) View() *View { return p.session.view.Load() }
 
-// Err returns CodeSealed once sealing has stopped waiting for this Hold. The caller must then not send its response.
-func (h Hold) Err() error {
-	if h.session.drainTimedOut.Load() {
+// Err returns CodeSealed once sealing has stopped waiting for this Pin. The caller must then not send its response.
+func (p Pin) Err() error {
+	if p.session.drainTimedOut.Load() {
 		return errSealed()
 	}
 	return nil
 }
 
 // Sealing returns CodeSealed once sealing has begun. The view is no longer updated after that point.
-func (h Hold) Sealing() error {
-	if h.session.closed.Load() {
+func (p Pin) Sealing() error {
+	if p.session.closed.Load() {
 		return errSealed()
 	}
 	return nil
 }
 
-// Release ends the Hold. It must be called exactly once.
-func (h Hold) Release() {
-	if h.session.openHolds.Add(-1) == 0 && h.session.closed.Load() {
+// Unpin ends the Pin. It must be called exactly once.
+func (p Pin) Unpin() {
+	if p.session.openPins.Add(-1) == 0 && p.session.closed.Load() {
 		select {
-		case h.session.drained <- struct{}{}:
+		case p.session.drained <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// drain waits until all Holds on the closed session are released, or until limit fires.
+// drain waits until all Pins on the closed session have ended, or until limit fires.
 func (s *session) drain(limit <-chan time.Time) {
-	for s.openHolds.Load() > 0 {
+	for s.openPins.Load() > 0 {
 		select {
 		case <-s.drained:
 		case <-limit:
 			s.drainTimedOut.Store(true)
 			s.log.Warn("sealing timed out waiting for requests: their responses are dropped", "requests",
-				s.openHolds.Load())
+				s.openPins.Load())
 			return
 		}
 	}

@@ -90,7 +90,7 @@ func storedSince(t *testing.T, release uint32) {
 		})
 		if leveled == slices.Contains(then, stored) {
 			t.Errorf("release %d does not know %q: name it among the Fields or Values of a feature of a higher level "+
-				"in level/table.go, and write it only after View.Allow", release, name)
+				"in level/table.go, and write it only after View.RequireLevel", release, name)
 		}
 	}
 }

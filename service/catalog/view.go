@@ -19,7 +19,7 @@ import (
 var ErrNotFound = errors.New("catalog: no such object")
 
 // View is the decrypted state as of one Raft command. It is immutable and safe for concurrent readers. Catalog.Seal
-// wipes its key material and secrets, so requests must read it through a Hold.
+// wipes its key material and secrets, so requests must read it through a Pin.
 //
 // Every method that reads the state must record that read; see Recording.
 type View struct {

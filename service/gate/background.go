@@ -14,12 +14,12 @@ const systemSource = "lockstep"
 // Background returns a Request for work that the node starts by itself. The request has no principal and is not
 // authenticated. The caller must release it.
 func (s *Gate) Background(ctx context.Context) (*Request, error) {
-	hold, err := s.Catalog.Hold()
+	pin, err := s.Catalog.Pin()
 	if err != nil {
 		return nil, err
 	}
 	r := s.newRequest(ctx, &Call{Source: systemSource})
-	r.hold, r.hasHold = hold, true
+	r.pin, r.isPinned = pin, true
 	r.refreshView()
 	return r, nil
 }

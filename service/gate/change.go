@@ -77,7 +77,7 @@ func (r *Request) leaseOrConfirm(ctx context.Context) error {
 		return r.confirmChange(ctx)
 	}
 	r.refreshView() // A valid lease proves only that the latest view is recent enough.
-	return r.hold.Sealing()
+	return r.pin.Sealing()
 }
 
 // confirmChange is like confirm, but it waits out an election and fails as the change's proposal would.
@@ -198,7 +198,7 @@ func (r *Request) checkRetryable(txn *fsm.Txn) error {
 		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
 			"now. Try again in a minute.").RetryIn(time.Second)
 	}
-	return r.hold.Sealing()
+	return r.pin.Sealing()
 }
 
 func errContended() error {

@@ -50,11 +50,11 @@ type Node interface {
 // Cluster is the interface through which operations inspect and manage the cluster. Errors are *kms.Error.
 type Cluster interface {
 	Members(ctx context.Context) ([]kms.Member, error)
-	// AllowMember lets the named node join the cluster, and RemoveMember removes it. AllowKey is like AllowMember, but
-	// also readmits the certificate key of a removed node, given by its fingerprint. Each returns the log index at
-	// which the change was applied.
+	// AllowMember lets the named node join the cluster, and RemoveMember removes it. AdmitCertificateKey is like
+	// AllowMember, but also readmits the certificate key of a removed node, given by its fingerprint. Each returns the
+	// log index at which the change was applied.
 	AllowMember(ctx context.Context, name string) (index uint64, err error)
-	AllowKey(ctx context.Context, name, key string) (index uint64, err error)
+	AdmitCertificateKey(ctx context.Context, name, key string) (index uint64, err error)
 	RemoveMember(ctx context.Context, name string) (index uint64, err error)
 	// SetVote grants or removes a member's vote, and returns the index at which the change was applied.
 	SetVote(ctx context.Context, name string, vote bool) (index uint64, err error)

@@ -15,7 +15,7 @@ import (
 // node was sealed in the meantime.
 func (r *Request) finish(answer any, err error) (any, error) {
 	r.answer = answer
-	if kms.CodeOf(err) == kms.CodeSealed && r.hasHold && !r.gate.Catalog.Sealed() && r.hold.Err() == nil {
+	if kms.CodeOf(err) == kms.CodeSealed && r.isPinned && !r.gate.Catalog.Sealed() && r.pin.Err() == nil {
 		// Wiped key material reports CodeSealed, but the node is not sealed. So the material was wiped because the key
 		// was destroyed while this call was using it.
 		err = kms.Errorf(kms.CodeUnavailable, "The key material was taken away while it was used; try again.").RetryIn(time.Second)
@@ -48,10 +48,10 @@ func (r *Request) checkStillValid() error {
 			return err
 		}
 	}
-	if !r.hasHold {
+	if !r.isPinned {
 		return nil
 	}
-	err := r.hold.Err()
+	err := r.pin.Err()
 	if err != nil && r.applied {
 		return kms.Errorf(kms.CodeOutcomeUnknown, "The change was made, but this node was sealed before it could answer. Another node answers a request with the same idempotency key.")
 	}

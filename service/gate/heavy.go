@@ -50,7 +50,7 @@ func (r *Request) WaitForKeygenSlot(spec kms.KeySpec) (leave func(), err error) 
 	if !ok {
 		return nil, kms.Errorf(kms.CodeThrottled, "Too many RSA keys are being made on this node; try again later.").RetryIn(5 * time.Second)
 	}
-	if err := r.hold.Err(); err != nil { // The node was sealed during the wait.
+	if err := r.pin.Err(); err != nil { // The node was sealed during the wait.
 		leave()
 		return nil, err
 	}

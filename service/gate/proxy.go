@@ -19,7 +19,7 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 		// No guard takes a call back. The gate meets this refusal by confirming the view and deciding again.
 		return kms.Errorf(kms.CodeInvalidState, "This node has not caught up with the leader.")
 	}
-	if err := r.hold.Sealing(); err != nil {
+	if err := r.pin.Sealing(); err != nil {
 		return err
 	}
 	if r.Ctx.Err() != nil {

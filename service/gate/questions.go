@@ -59,22 +59,22 @@ func AskMembers[A any](r *Request, number uint64, question any, take func(A) boo
 
 // Answer handles an encrypted question from another member and returns the encrypted response.
 func (s *Gate) Answer(ctx context.Context, sealed []byte) ([]byte, error) {
-	hold, err := s.Catalog.Hold()
+	pin, err := s.Catalog.Pin()
 	if err != nil {
 		return nil, err
 	}
-	defer hold.Release()
+	defer pin.Unpin()
 	var question map[uint64]cbor.RawMessage
-	if err := openMessage(hold.View(), questionPurpose, nil, sealed, &question); err != nil {
+	if err := openMessage(pin.View(), questionPurpose, nil, sealed, &question); err != nil {
 		return nil, err
 	}
 	for number, answer := range s.QuestionHandlers {
 		if asked, ok := question[number]; ok {
-			a, err := answer(ctx, s, hold.View(), asked)
+			a, err := answer(ctx, s, pin.View(), asked)
 			if err != nil {
 				return nil, err
 			}
-			return sealMessage(hold.View(), answerPurpose, sealed, a)
+			return sealMessage(pin.View(), answerPurpose, sealed, a)
 		}
 	}
 	// The question comes from a later release.

@@ -218,7 +218,7 @@ func (r *Request) noteUse() {
 	at := r.started.UnixMilli() // The local clock is cheaper to read than the cluster's (LogNow).
 	if id := r.Principal.AccessKeyID; id != "" && r.Principal.Session == nil {
 		service, _, _ := strings.Cut(r.Op.Action, ":")
-		r.hold.View().NoteAccessKey(id, at, service, r.Scope.Region)
+		r.pin.View().NoteAccessKey(id, at, service, r.Scope.Region)
 	}
 	for _, k := range r.used[:r.usedKeyCount] {
 		k.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, r.eventID)

@@ -63,12 +63,12 @@ type parsed struct {
 // decision holds the state of authorizing and running the request on one view of the catalog. If the gate switches to a
 // newer view, it runs the request again.
 type decision struct {
-	hold       catalog.Hold // keeps the catalog from being wiped while the request reads it
-	hasHold    bool         // whether hold has been acquired and not yet released
-	confirmed  bool         // The view includes everything that was committed when the request arrived.
-	confirmErr error        // error from the failed attempt to confirm the view
-	leased     bool         // The request is served under the lease, without asking the leader.
-	validUntil int64        // see ValidUntil
+	pin        catalog.Pin // keeps the catalog from being wiped while the request reads it
+	isPinned   bool        // whether hold has been acquired and not yet released
+	confirmed  bool        // The view includes everything that was committed when the request arrived.
+	confirmErr error       // error from the failed attempt to confirm the view
+	leased     bool        // The request is served under the lease, without asking the leader.
+	validUntil int64       // see ValidUntil
 
 	workLeft      policy.Work     // remaining budget for policy evaluation
 	loopWorkSpent policy.Work     // budget spent on earlier items; see NextItem
@@ -126,18 +126,18 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 // Release may be called more than once.
 func (r *Request) Release() {
 	r.endTurn()
-	if r.hasHold {
-		r.hasHold = false
-		r.hold.Release()
+	if r.isPinned {
+		r.isPinned = false
+		r.pin.Unpin()
 	}
 }
 
 // CheckSealed returns CodeSealed if the node was sealed while this request was running. Sealing waits only a few
 // seconds for running requests, so call CheckSealed after a long wait.
-func (r *Request) CheckSealed() error { return r.hold.Err() }
+func (r *Request) CheckSealed() error { return r.pin.Err() }
 
 // CheckSealing returns CodeSealed once sealing has begun. From then on the view no longer changes.
-func (r *Request) CheckSealing() error { return r.hold.Sealing() }
+func (r *Request) CheckSealing() error { return r.pin.Sealing() }
 
 // SetWebIdentity makes a web identity the caller, after the operation has verified its token. The audit record then
 // belongs to the principal's account.

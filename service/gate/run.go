@@ -12,11 +12,11 @@ import (
 
 // run serves the call, up to but not including its audit record.
 func (r *Request) run(ctx context.Context) (any, error) {
-	hold, err := r.gate.Catalog.Hold()
+	pin, err := r.gate.Catalog.Pin()
 	if err != nil {
 		return nil, err
 	}
-	r.hold, r.hasHold = hold, true
+	r.pin, r.isPinned = pin, true
 	r.refreshView()
 	if err := r.awaitIndex(ctx); err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (r *Request) isCutOff() bool {
 
 // refreshView switches the request to the latest view.
 func (r *Request) refreshView() {
-	r.View = r.hold.View()
+	r.View = r.pin.View()
 	r.epoch, r.index = r.View.Epoch(), r.View.Index()
 }
 
@@ -94,7 +94,7 @@ func (r *Request) confirm(ctx context.Context) error {
 		return err
 	}
 	// Once sealing has begun, the view is not updated any more. It may then be outdated although Confirm succeeded.
-	if err := r.hold.Sealing(); err != nil {
+	if err := r.pin.Sealing(); err != nil {
 		return err
 	}
 	r.refreshView()

@@ -90,7 +90,7 @@ func (r *Request) renewTurn() error {
 	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
 		return r.errContextEnded()
 	}
-	if err := r.hold.Sealing(); err != nil || r.View.SameState(r.hold.View()) {
+	if err := r.pin.Sealing(); err != nil || r.View.SameState(r.pin.View()) {
 		return err
 	}
 	r.refreshView()
@@ -110,10 +110,10 @@ func (r *Request) TakeTurn() error {
 	}
 	// The wait can take seconds, during which the key may have been disabled. If the state has changed, fail a
 	// cryptographic operation here. Request.attempt sees viewOutdated and runs it again on the new state.
-	if r.viewOutdated = r.Op.Crypto && r.leased && !r.View.SameState(r.hold.View()); r.viewOutdated {
+	if r.viewOutdated = r.Op.Crypto && r.leased && !r.View.SameState(r.pin.View()); r.viewOutdated {
 		return kms.Errorf(kms.CodeUnavailable, "The state changed while the request waited; try again.")
 	}
-	return r.hold.Err() // The node may have been sealed during the wait.
+	return r.pin.Err() // The node may have been sealed during the wait.
 }
 
 func (r *Request) endTurn() {

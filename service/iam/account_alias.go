@@ -30,7 +30,7 @@ func createAccountAlias(r *gate.Request, q *kms.AccountAliasRequest) (*gate.Chan
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.AccountAliases); err != nil {
+	if err := r.View.RequireLevel(level.AccountAliases); err != nil {
 		return nil, err
 	}
 	if a.Alias == q.AccountAlias {

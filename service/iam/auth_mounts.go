@@ -36,7 +36,7 @@ func putAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) (*gate.Change, er
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.AuthMounts); err != nil {
+	if err := r.View.RequireLevel(level.AuthMounts); err != nil {
 		return nil, err
 	}
 	m := &kms.AuthMount{Schema: 1, Path: q.Path, Account: cmp.Or(q.AccountID, r.Scope.Account), Issuer: q.Issuer,

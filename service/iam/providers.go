@@ -237,7 +237,7 @@ func allowSignInSettings(r *gate.Request, p *kms.Provider) error {
 	if len(p.ClientSecret) == 0 && p.Scope == "" {
 		return nil
 	}
-	return r.View.Allow(level.SignInSettings)
+	return r.View.RequireLevel(level.SignInSettings)
 }
 
 // validateCABundle rejects a new bundle of CA certificates that contains a damaged certificate, which would otherwise

@@ -23,7 +23,7 @@ func revokeOwnSession(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 	if s.OfKey != "" {
 		remedy = "'lockstep access-key deactivate' of " + s.OfKey + " ends all sessions of that access key"
 	}
-	if err := r.View.Allow(level.RevokedSessions); err != nil {
+	if err := r.View.RequireLevel(level.RevokedSessions); err != nil {
 		return nil, kms.Errorf(kms.CodeLevelNotTaken, "the token was not revoked; %s. %s", remedy,
 			kms.AsError(err).Message)
 	}

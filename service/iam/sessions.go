@@ -203,7 +203,7 @@ func inheritTransitiveTags(r *gate.Request, q kms.AssumeRoleRequest) (*kms.Assum
 		q.Tags, q.TransitiveTagKeys = tags, slices.Concat(s.Transitive, q.TransitiveTagKeys)
 	}
 	if len(q.TransitiveTagKeys) > 0 {
-		return &q, r.View.Allow(level.SessionTags)
+		return &q, r.View.RequireLevel(level.SessionTags)
 	}
 	return &q, nil
 }
@@ -451,7 +451,7 @@ func ignoredTagsReason(r *gate.Request, i *catalog.Identity) string {
 	if !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
 		return "The trust policy has no statement that allows " + tagSessionAction + " to the issuer's tokens."
 	}
-	if err := r.View.Allow(level.SessionTags); err != nil {
+	if err := r.View.RequireLevel(level.SessionTags); err != nil {
 		return kms.AsError(err).Message
 	}
 	return ""

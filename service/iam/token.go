@@ -88,7 +88,7 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends now: log in again.").
 			WithCause(gate.ErrSessionEnds)
 	}
-	if err := r.View.Allow(level.RevokedSessions); err != nil {
+	if err := r.View.RequireLevel(level.RevokedSessions); err != nil {
 		return nil, err
 	}
 	return issueCredentials(r, parent.Child(), parent.Account, seconds, parent.Issued)

@@ -194,7 +194,7 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	}
 	plain := secret.Bytes(record.Plain)
 	if material.IsLongMacKey(k.Spec, plain) {
-		if err := r.View.Allow(level.LongMacKeys); err != nil {
+		if err := r.View.RequireLevel(level.LongMacKeys); err != nil {
 			return nil, err
 		}
 	}

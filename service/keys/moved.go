@@ -69,7 +69,7 @@ func importVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *km
 	if err := addVaultVersion(r, k, changed, m, v); err != nil {
 		return err
 	}
-	symmetric, tooEarly := k.Spec == kms.SymmetricDefault, r.View.Allow(level.TransitKeys)
+	symmetric, tooEarly := k.Spec == kms.SymmetricDefault, r.View.RequireLevel(level.TransitKeys)
 	if tooEarly != nil && (len(record.HMAC) > 0 || v.Convergent ||
 		!symmetric && (len(changed.Materials) > 1 || v.KDF != "")) {
 		return tooEarly
@@ -133,7 +133,7 @@ func keepHMACKey(r *gate.Request, m *kms.Material, record *catalog.Material) err
 // addVaultVersion adds an imported Vault version to a key's materials. It never replaces material: if the key already
 // has that version, the imported material must be identical.
 func addVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Material, v *kms.VaultImport) error {
-	if err := r.View.Allow(level.MovedKeys); err != nil {
+	if err := r.View.RequireLevel(level.MovedKeys); err != nil {
 		return err
 	}
 	// Two versions may have the same bytes, but they must not share a record.

@@ -91,7 +91,7 @@ func createTransit(r *gate.Request, q *TransitCreateRequest) (*gate.Change, erro
 	if q.Transit == (kms.Transit{}) {
 		return createKey(r, &q.CreateKeyRequest)
 	}
-	tooEarly := r.View.Allow(level.TransitKeys)
+	tooEarly := r.View.RequireLevel(level.TransitKeys)
 	if r.NeedsConfirming(tooEarly) { // A key keeps its usages for good, and no guard covers a view at the first level.
 		return nil, tooEarly
 	}
@@ -148,7 +148,7 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.MinVersions); err != nil {
+	if err := r.View.RequireLevel(level.MinVersions); err != nil {
 		return nil, err
 	}
 	changed := k.Key

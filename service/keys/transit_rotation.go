@@ -48,7 +48,7 @@ func checkTransitRotatable(r *gate.Request, k *catalog.Key, onDemand bool) error
 	case k.Replica():
 		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
 	}
-	return r.View.Allow(level.TransitKeys)
+	return r.View.RequireLevel(level.TransitKeys)
 }
 
 func rotateTransit(r *gate.Request, _ *TransitRotateRequest) (*gate.Change, error) {
@@ -57,7 +57,7 @@ func rotateTransit(r *gate.Request, _ *TransitRotateRequest) (*gate.Change, erro
 		err = checkTransitRotatable(r, k, true)
 	}
 	if err == nil && k.OnDemand >= maxOnDemandRotations {
-		if err = r.View.Allow(level.TransitKeys); err == nil {
+		if err = r.View.RequireLevel(level.TransitKeys); err == nil {
 			err = r.CheckGrowth()
 		}
 	}
@@ -106,7 +106,7 @@ func scheduleTransit(r *gate.Request, q *TransitScheduleRequest) (*gate.Change, 
 	if r.Op == kms.OpEnableKeyRotation {
 		s := kms.Rotation{Period: int32(q.days())}
 		if !q.fitsAWS() {
-			if err := r.View.Allow(level.TransitKeys); err != nil {
+			if err := r.View.RequireLevel(level.TransitKeys); err != nil {
 				return nil, err
 			}
 			s.Seconds = int64(q.Period / time.Second)

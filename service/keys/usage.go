@@ -90,7 +90,7 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 	if len(u.Operations) == 0 {
 		return nil
 	}
-	if u.Days = recentCounts(r, u.Days); r.View.Allow(level.UseCounts) != nil {
+	if u.Days = recentCounts(r, u.Days); r.View.RequireLevel(level.UseCounts) != nil {
 		u.Days = nil // The cluster's level cannot store daily counts yet, so they stay in the nodes' memory.
 	}
 	ref := r.View.IDs().Usage(k.Scope, k.ID)

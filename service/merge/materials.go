@@ -229,7 +229,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
 			p.noteStranded("key", arn, "has other imported material in the backup: import that into a new key")
 		default:
-			if err := r.View.Allow(level.MergedMaterial); err != nil {
+			if err := r.View.RequireLevel(level.MergedMaterial); err != nil {
 				return err
 			}
 			merged.Missing, o.records[merged.ID] = false, record

@@ -206,7 +206,7 @@ func update(r *gate.Request, q *kms.UpdateMountRequest) (*gate.Change, error) {
 // write applies settings to a mount and stores it. inUse says whether the mount may hold secrets already.
 func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountRequest, inUse bool) (
 	*gate.Change, error) {
-	if err := r.View.Allow(level.Mounts); err != nil {
+	if err := r.View.RequireLevel(level.Mounts); err != nil {
 		return nil, err
 	}
 	old := m
@@ -267,7 +267,7 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 	m, err := r.View.Mount(r.Scope, q.Path)
 	c, ids := &gate.Change{Event: "mount.deleted", Answer: &kms.Empty{}}, r.View.IDs()
 	if errors.Is(err, catalog.ErrNotFound) {
-		return c, r.View.Allow(level.Mounts)
+		return c, r.View.RequireLevel(level.Mounts)
 	}
 	if err != nil {
 		return nil, err
@@ -275,7 +275,7 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 	if region := held(r, q.Path, r.View.HoldsSecrets); region != "" && m.Type == kms.MountKV {
 		return nil, errNotEmpty(q.Path, "secrets", region)
 	}
-	if err := r.View.Allow(level.Mounts); err != nil {
+	if err := r.View.RequireLevel(level.Mounts); err != nil {
 		return nil, err
 	}
 	ref := ids.Mount(m.Account, m.Path)

@@ -63,7 +63,7 @@ func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer
 // AutoUnsealTerms returns the terms that share holders must approve before this node's auto-unseal provider is added.
 // It returns an error if the node has no provider.
 func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
-	if err := r.View.Allow(level.AutoUnseal); err != nil {
+	if err := r.View.RequireLevel(level.AutoUnseal); err != nil {
 		return ceremony.Terms{}, err
 	}
 	if r.Provider() == nil {
@@ -73,7 +73,7 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	at := r.ProviderSetting()
 	program := strings.HasPrefix(at, provider.SchemeExec)
 	if program {
-		if err := r.View.Allow(level.UnsealPrograms); err != nil {
+		if err := r.View.RequireLevel(level.UnsealPrograms); err != nil {
 			return ceremony.Terms{}, err
 		}
 	}

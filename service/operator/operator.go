@@ -67,7 +67,7 @@ func readMembers(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint6
 func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest) (any, uint64, error) {
 	r.NoteResource(q.Name, gate.TypeMember)
 	if q.Key != "" {
-		index, err := r.Cluster.AllowKey(ctx, q.Name, q.Key)
+		index, err := r.Cluster.AdmitCertificateKey(ctx, q.Name, q.Key)
 		return &kms.Empty{}, index, err
 	}
 	index, err := r.Cluster.AllowMember(ctx, q.Name)
@@ -90,7 +90,7 @@ func demoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (a
 
 func setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
 	r.NoteResource(name, gate.TypeMember)
-	if err := r.View.Allow(level.Votes); err != nil {
+	if err := r.View.RequireLevel(level.Votes); err != nil {
 		return nil, 0, err
 	}
 	index, err := r.Cluster.SetVote(ctx, name, vote)
@@ -98,7 +98,7 @@ func setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any,
 }
 
 func transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLeadershipRequest) (any, uint64, error) {
-	if err := r.View.Allow(level.Votes); err != nil {
+	if err := r.View.RequireLevel(level.Votes); err != nil {
 		return nil, 0, err
 	}
 	leader, err := r.Cluster.TransferLeadership(ctx, q.Name)

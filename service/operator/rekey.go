@@ -99,7 +99,7 @@ func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 // checkCanRekey returns an error if the format level does not allow a rekey, or if another rekey or a restore is in
 // progress.
 func checkCanRekey(r *gate.Request) error {
-	if err := r.View.Allow(level.Rekeying); err != nil {
+	if err := r.View.RequireLevel(level.Rekeying); err != nil {
 		return err
 	}
 	switch pending, err := r.View.Rekey(); {

@@ -106,7 +106,7 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 		if pending, err := r.View.Rekey(); err != nil || pending != nil || !due(r.View) {
 			return nil, err // A later run tries again.
 		}
-		if err := r.View.Allow(level.Retirement); err != nil {
+		if err := r.View.RequireLevel(level.Retirement); err != nil {
 			return nil, err
 		}
 		c := &gate.Change{Event: "terms.retired"}

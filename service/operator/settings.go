@@ -65,7 +65,7 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 		return nil, err
 	}
 	if q.Name == kms.SettingSiteAwayAfter || q.Name == kms.SettingAcknowledgeSites {
-		if err := r.View.Allow(level.WaitingVersions); err != nil {
+		if err := r.View.RequireLevel(level.WaitingVersions); err != nil {
 			return nil, err
 		}
 	}

@@ -71,7 +71,7 @@ func checkVotersRemain(ctx context.Context, r *gate.Request, q *kms.SwitchoverSi
 
 // changeSites makes a change, and describes the sites after it.
 func changeSites(ctx context.Context, r *gate.Request, change func() (index uint64, err error)) (any, uint64, error) {
-	if err := r.View.Allow(level.Sites); err != nil {
+	if err := r.View.RequireLevel(level.Sites); err != nil {
 		return nil, 0, err
 	}
 	index, err := change()

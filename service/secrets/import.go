@@ -56,7 +56,7 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.ImportedSecrets); err != nil {
+	if err := r.View.RequireLevel(level.ImportedSecrets); err != nil {
 		return nil, err
 	}
 	a := &kms.ImportSecretAnswer{Current: s.Current().Version}

@@ -119,7 +119,7 @@ func findOrCreate(r *gate.Request, name string) (*kms.Secret, error) {
 	if err := authorize(r, name); err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.Secrets); err != nil {
+	if err := r.View.RequireLevel(level.Secrets); err != nil {
 		return nil, err
 	}
 	s, err := r.View.Secret(r.Scope, name)

@@ -195,7 +195,7 @@ func addVersion(r *gate.Request, c *gate.Change, s *kms.Secret, m *kms.Mount, va
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) (
 	size int, err error) {
 	if len(value) > kms.DefaultMaxSecretValue {
-		if err := r.View.Allow(level.LargeValues); err != nil {
+		if err := r.View.RequireLevel(level.LargeValues); err != nil {
 			return 0, err
 		}
 	}

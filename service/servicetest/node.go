@@ -141,8 +141,8 @@ func (m fakeCluster) AllowMember(context.Context, string) (uint64, error) {
 	return m.cluster.State().Index(), nil
 }
 
-// AllowKey implements gate.Cluster.
-func (m fakeCluster) AllowKey(ctx context.Context, name, _ string) (uint64, error) {
+// AdmitCertificateKey implements gate.Cluster.
+func (m fakeCluster) AdmitCertificateKey(ctx context.Context, name, _ string) (uint64, error) {
 	return m.AllowMember(ctx, name)
 }
 

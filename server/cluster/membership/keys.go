@@ -155,9 +155,9 @@ func Offer(v *fsm.View, name string, key []byte, based int64) *fsm.Txn {
 	return t
 }
 
-// AllowKey returns the transaction that lets a node join with the key of a removed node. It returns nil if the key is
-// already allowed.
-func AllowKey(v *fsm.View, hash []byte, based int64) (*fsm.Txn, error) {
+// AdmitCertificateKey returns the transaction that lets a node join with the key of a removed node. It returns nil if
+// the key is already allowed.
+func AdmitCertificateKey(v *fsm.View, hash []byte, based int64) (*fsm.Txn, error) {
 	var writes []fsm.Write
 	for _, name := range removedNodesWithKey(v, hash) {
 		keys := keysOf(v, name)

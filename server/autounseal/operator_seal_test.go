@@ -7,15 +7,16 @@ import (
 )
 
 func TestHeld(t *testing.T) {
-	var off storage.Held // a node that is down while the cluster is sealed
+	var off storage.OperatorSeal // a node that is down while the cluster is sealed
 	a, b := Seal(true, 1000)(off), Seal(true, 1003)(off)
 	if !a.Node || !a.Cluster || a.At != 1000 {
 		t.Fatalf("sealed: %+v", a)
 	}
-	if got := MergeHeld(off, [][]byte{EncodeHeld(a), []byte("what"), EncodeHeld(off)}); !got.Cluster || got.Node {
+	if got := MergeOperatorSeal(off,
+		[][]byte{EncodeOperatorSeal(a), []byte("what"), EncodeOperatorSeal(off)}); !got.Cluster || got.Node {
 		t.Errorf("a node that was off knows %+v", got)
 	}
-	if got := MergeHeld(off, [][]byte{EncodeHeld(Seal(false, 1000)(off))}); got != off {
+	if got := MergeOperatorSeal(off, [][]byte{EncodeOperatorSeal(Seal(false, 1000)(off))}); got != off {
 		t.Errorf("another node was sealed alone: %+v", got)
 	}
 	// Key shares unseal b, whose clock is behind. Node a still waits for its own shares, but the node that was down
@@ -24,14 +25,14 @@ func TestHeld(t *testing.T) {
 	if b.Node || b.Cluster || b.At != 1004 {
 		t.Fatalf("unsealed: %+v", b)
 	}
-	if got := MergeHeld(off, [][]byte{EncodeHeld(a), EncodeHeld(b)}); got.Cluster {
+	if got := MergeOperatorSeal(off, [][]byte{EncodeOperatorSeal(a), EncodeOperatorSeal(b)}); got.Cluster {
 		t.Errorf("after that a node that was off knows %+v", got)
 	}
-	if got := MergeHeld(a, [][]byte{EncodeHeld(b), EncodeHeld(off)}); !got.Node || got.Cluster {
+	if got := MergeOperatorSeal(a, [][]byte{EncodeOperatorSeal(b), EncodeOperatorSeal(off)}); !got.Node || got.Cluster {
 		t.Errorf("after that a node that was sealed knows %+v", got)
 	}
 	// Weeks later, a node returns that has been down since it was sealed. Its outdated state must not block anyone.
-	if got := MergeHeld(b, [][]byte{EncodeHeld(a), EncodeHeld(b)}); got != b {
+	if got := MergeOperatorSeal(b, [][]byte{EncodeOperatorSeal(a), EncodeOperatorSeal(b)}); got != b {
 		t.Errorf("an old word counts: %+v", got)
 	}
 	if got := Seal(true, 1)(b); got.At <= b.At {

@@ -8,9 +8,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Shared runs f on behalf of concurrent callers, one run at a time. Callers share a run only if they asked before it
+// Coalescer runs f on behalf of concurrent callers, one run at a time. Callers share a run only if they asked before it
 // began, so a result is never older than the call.
-type Shared[T any] struct {
+type Coalescer[T any] struct {
 	ctx  context.Context
 	pace Pace
 	f    func(ctx context.Context) (T, error)
@@ -21,7 +21,7 @@ type Shared[T any] struct {
 	nextDue time.Time     // when the next run is due by pace.Gap; owned by the runAll goroutine
 }
 
-// Pace limits how often a Shared runs. The zero value sets no limit.
+// Pace limits how often a Coalescer runs. The zero value sets no limit.
 type Pace struct {
 	// Gap returns the time from the start of a run with the given number of callers until the next run is due.
 	Gap func(callers int) time.Duration
@@ -32,19 +32,19 @@ type Pace struct {
 
 // sharedRun is one run of f. value and err are set before done is closed.
 type sharedRun[T any] struct {
-	callers int // guarded by Shared.mu until the run starts
+	callers int // guarded by Coalescer.mu until the run starts
 	done    chan struct{}
 	value   T
 	err     error
 }
 
-// NewShared returns a Shared that passes ctx to every run of f.
-func NewShared[T any](ctx context.Context, pace Pace, f func(context.Context) (T, error)) *Shared[T] {
-	return &Shared[T]{ctx: ctx, pace: pace, f: f}
+// NewCoalescer returns a Coalescer that passes ctx to every run of f.
+func NewCoalescer[T any](ctx context.Context, pace Pace, f func(context.Context) (T, error)) *Coalescer[T] {
+	return &Coalescer[T]{ctx: ctx, pace: pace, f: f}
 }
 
 // Ask waits for the result of a run that began after the call.
-func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
+func (g *Coalescer[T]) Ask(ctx context.Context) (T, error) {
 	g.mu.Lock()
 	if g.next == nil {
 		g.next = &sharedRun[T]{done: make(chan struct{})}
@@ -65,7 +65,7 @@ func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 	}
 }
 
-func (g *Shared[T]) runAll() {
+func (g *Coalescer[T]) runAll() {
 	for more := true; more; {
 		if rest := time.Until(g.nextDue.Add(-g.pace.Burst)); rest > 0 {
 			transport.Pause(g.ctx, rest) // If ctx ends, waiting callers get the context's error from f.

@@ -9,11 +9,11 @@ import (
 )
 
 // A run is shared only by the callers that asked before it began.
-func TestShared(t *testing.T) { synctest.Test(t, testShared) }
+func TestCoalescer(t *testing.T) { synctest.Test(t, testCoalescer) }
 
-func testShared(t *testing.T) {
+func testCoalescer(t *testing.T) {
 	begin, runs := make(chan struct{}), 0
-	g := NewShared(context.Background(), Pace{}, func(context.Context) (int, error) {
+	g := NewCoalescer(context.Background(), Pace{}, func(context.Context) (int, error) {
 		runs++
 		n := runs
 		<-begin
@@ -42,7 +42,7 @@ func testShared(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	blocked := NewShared(context.Background(), Pace{}, func(context.Context) (int, error) {
+	blocked := NewCoalescer(context.Background(), Pace{}, func(context.Context) (int, error) {
 		<-t.Context().Done()
 		return 0, nil
 	})
@@ -52,10 +52,10 @@ func testShared(t *testing.T) {
 }
 
 // An idle period earns no more runs than Pace.Burst allows.
-func TestSharedKeepsItsPace(t *testing.T) {
+func TestCoalescerKeepsItsPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pace := Pace{Gap: func(int) time.Duration { return time.Second }, Burst: 3 * time.Second}
-		g := NewShared(t.Context(), pace, func(context.Context) (time.Time, error) { return time.Now(), nil })
+		g := NewCoalescer(t.Context(), pace, func(context.Context) (time.Time, error) { return time.Now(), nil })
 		for range 2 {
 			began := time.Now()
 			for run, want := range []time.Duration{0, 0, 0, 0, time.Second, 2 * time.Second} {
