@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
@@ -26,7 +26,7 @@ type arrivalWorld struct {
 }
 
 func newArrivalWorld(t *testing.T) *arrivalWorld {
-	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Config: func(i int, c *config.Node) {
 		if c.Site = "a"; i == 3 {
 			c.Site, c.Replica = "b", true
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestAutoUnseal follows docs/operations/key-shares.md on a cluster in which two nodes keep their key in another
@@ -23,7 +23,7 @@ func TestAutoUnseal(t *testing.T) {
 	r := &rekeying{t: t, c: testcluster.Start(t, testcluster.Options{Processes: true,
 		Env: []string{"AWS_ACCESS_KEY_ID=backups", "AWS_SECRET_ACCESS_KEY=elsewhere", "LOCKSTEP_AUTO_UNSEAL_AWS_ENDPOINT_URL_KMS=" + other.Nodes[0].APIAddr,
 			"LOCKSTEP_AUTO_UNSEAL_AWS_ACCESS_KEY_ID=" + other.AccessKeyID, "LOCKSTEP_AUTO_UNSEAL_AWS_SECRET_ACCESS_KEY=" + other.SecretAccessKey},
-		Config: func(i int, c *server.Config) {
+		Config: func(i int, c *config.Node) {
 			c.AutoUnseal = "aws-kms:" + key
 			if i == 2 {
 				c.AutoUnseal = "file:" + file

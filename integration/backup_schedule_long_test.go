@@ -10,9 +10,9 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 func TestScheduledBackupInBucketRestores(t *testing.T) {
@@ -34,7 +34,7 @@ func TestScheduledBackupRestores(t *testing.T) {
 
 func testScheduledBackupRestores(t *testing.T, nodes int, to string, p store.Store, env []string) {
 	c := testcluster.Start(t, testcluster.Options{Nodes: nodes, Processes: true, TLS: true, Env: env,
-		Config: func(_ int, c *server.Config) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, to }})
+		Config: func(_ int, c *config.Node) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, to }})
 	backups := func(want int) (names []string) {
 		t.Helper()
 		c.Eventually(30*time.Second, "a backup is made by schedule", func(ctx context.Context) error {

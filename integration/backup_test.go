@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // operator runs lockstep commands as a cluster's operator would, with the key shares on standard input.
@@ -94,7 +95,7 @@ func TestRestoreNeedsInitToken(t *testing.T) {
 
 	for _, token := range []string{"", "the-token-of-the-configuration"} {
 		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true,
-			Config: func(_ int, c *server.Config) {
+			Config: func(_ int, c *config.Node) {
 				c.InitToken = token
 			}})
 		node, err := url.Parse(c.Leader().APIAddr)

@@ -14,20 +14,20 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestCeremoniesAfterRelease1 upgrades the binary of a whole release 1 cluster, and then runs every ceremony on it in
 // turn. The ciphertexts of release 1 must decrypt after each ceremony.
 func TestCeremoniesAfterRelease1(t *testing.T) {
 	t.Parallel()
-	var peers []server.Peer
+	var peers []config.Peer
 	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true,
-		Binary: testcluster.Release(t, testcluster.Release1), Config: func(i int, c *server.Config) {
+		Binary: testcluster.Release(t, testcluster.Release1), Config: func(i int, c *config.Node) {
 			if peers = c.Peers; i < 3 {
 				c.Peers = peers[:3]
 			} else {
-				c.Peers = []server.Peer{peers[0], peers[i]}
+				c.Peers = []config.Peer{peers[0], peers[i]}
 			}
 		}})
 	spare, all := c.Nodes[3], c.Nodes
@@ -165,7 +165,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		for _, n := range c.Nodes {
 			check(t, n.Stop())
 			cfg := n.Config
-			cfg.Peers = []server.Peer{peers[0], peers[1], peers[3]}
+			cfg.Peers = []config.Peer{peers[0], peers[1], peers[3]}
 			n.Configure(cfg)
 			n.Start()
 		}
@@ -182,7 +182,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 }
 
 // reconfigure restarts all nodes with a changed configuration.
-func (r *rekeying) reconfigure(change func(*server.Config)) {
+func (r *rekeying) reconfigure(change func(*config.Node)) {
 	r.c.Stop()
 	for _, n := range r.c.Nodes {
 		cfg := n.Config
@@ -199,7 +199,7 @@ func (r *rekeying) setUpAutoUnseal() {
 	const page = "../docs/operations/key-shares.md"
 	file := filepath.Join(r.t.TempDir(), "unseal.key")
 	r.mustRun(strings.ReplaceAll(pageBlock(r.t, page, "### Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
-	r.reconfigure(func(c *server.Config) { c.AutoUnseal = "file:" + file })
+	r.reconfigure(func(c *config.Node) { c.AutoUnseal = "file:" + file })
 	r.retry("lockstep operator auto-unseal add")
 	r.powerCut()
 	for _, n := range r.c.Nodes {
@@ -210,7 +210,7 @@ func (r *rekeying) setUpAutoUnseal() {
 // scheduleBackups turns scheduled backups on, and checks the first one with the commands of docs/operations/backups.md.
 func (r *rekeying) scheduleBackups() {
 	dir := r.t.TempDir()
-	r.reconfigure(func(c *server.Config) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, dir })
+	r.reconfigure(func(c *config.Node) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, dir })
 	for _, line := range pageBlock(r.t, "../docs/operations/backups.md", "## Scheduled backups") {
 		r.retry(strings.ReplaceAll(line, "/srv/lockstep-backups", dir))
 	}

@@ -6,14 +6,14 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestTenantsCertificate has a tenant's machine log in with its certificate and obtain credentials that every node
 // accepts.
 func TestTenantsCertificate(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Config: func(_ int, cfg *config.Node) {
 		cfg.ClientCertificates = true
 	}})
 	ctx, ours := background(t), newAuthority(t)

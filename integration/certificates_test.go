@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -93,7 +93,7 @@ func TestClientCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Sealed: true,
-		Config: func(_ int, cfg *server.Config) {
+		Config: func(_ int, cfg *config.Node) {
 			cfg.ClientCertificates, cfg.APITLS.CAFile = true, filepath.Join(dir, transport.CACertFile)
 		}})
 	ctx, ours, foreign := background(t), newAuthority(t), newAuthority(t)

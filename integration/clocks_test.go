@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
@@ -19,7 +19,7 @@ const wholeDay = 24 * time.Hour
 // startAlone starts a cluster of one node, which keeps its leadership however loaded the machine is.
 func startAlone(t *testing.T) *scheduled {
 	t.Parallel()
-	return startScheduledOf(t, 1, func(int, *server.Config) {})
+	return startScheduledOf(t, 1, func(int, *config.Node) {})
 }
 
 // setClocks offsets all wall clocks by the given duration.

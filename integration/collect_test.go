@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // holders runs the command line as the share holders would. Each run has the next node as its first address.
@@ -85,7 +85,7 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	unsealKey, backup := filepath.Join(dir, "unseal.key"), filepath.Join(dir, "old.backup")
-	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *config.Node) {
 		longRaftTimeouts(i, c)
 		c.AutoUnseal = "file:" + unsealKey
 	}})

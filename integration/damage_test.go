@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
@@ -131,7 +132,7 @@ func TestUnknownCommandStopsTheNode(t *testing.T) {
 }
 
 // frequentCheckpoints makes nodes compare digests often.
-func frequentCheckpoints(_ int, cfg *server.Config) {
+func frequentCheckpoints(_ int, cfg *config.Node) {
 	cfg.Raft.CheckpointInterval = 200 * time.Millisecond
 }
 
@@ -296,8 +297,8 @@ func snapshots(t *testing.T, n *testcluster.Node) []string {
 }
 
 // manySnapshots makes nodes take snapshots often and keep trailing log entries behind them.
-func manySnapshots(trailing uint64) func(int, *server.Config) {
-	return func(_ int, cfg *server.Config) {
+func manySnapshots(trailing uint64) func(int, *config.Node) {
+	return func(_ int, cfg *config.Node) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval, cfg.Raft.TrailingLogs = 8, 50*time.Millisecond, trailing
 	}
 }

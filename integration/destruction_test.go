@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestDestruction deletes a key and tracks its remains. They are in the log and the snapshots until those are replaced,
@@ -17,10 +17,10 @@ import (
 func TestDestruction(t *testing.T) {
 	t.Parallel()
 	testcluster.Binary(t) // Build the binary before any deadline starts.
-	s := startScheduled(t, func(i int, c *server.Config) {
+	s := startScheduled(t, func(i int, c *config.Node) {
 		c.Raft.TrailingLogs, c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 10, 10, 50*time.Millisecond
 		if i == 0 {
-			c.Backup = server.BackupConfig{Schedule: time.Hour, To: t.TempDir(), Retain: 24 * time.Hour}
+			c.Backup = config.Backup{Schedule: time.Hour, To: t.TempDir(), Retain: 24 * time.Hour}
 		}
 	})
 	ctx, cl := background(t), s.Client()

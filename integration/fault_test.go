@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/offline"
 	"github.com/lockstep-kms/lockstep/storage"
 )
@@ -197,7 +198,7 @@ func TestFlippedBitInTheLog(t *testing.T) {
 // catch up from a snapshot, and vote again.
 func TestWipedNodeIsReplaced(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *config.Node) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval, cfg.Raft.TrailingLogs = 10, 100*time.Millisecond, 5
 	}})
 	var keys []string
@@ -241,7 +242,7 @@ func memberID(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) string 
 // node must recover by itself.
 func TestAuditRefusal(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(i int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(i int, cfg *config.Node) {
 		cfg.Audit.File = filepath.Join(filepath.Dir(cfg.DataDir), "audit", "audit.jsonl")
 	}})
 	n := c.Nodes[0]

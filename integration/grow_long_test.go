@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestGrowAndShrink grows a cluster from one node to three and then five, shrinks it to three, replaces a node and
@@ -15,11 +15,11 @@ import (
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: true, Stopped: true,
-		Config: func(i int, c *server.Config) {
+		Config: func(i int, c *config.Node) {
 			if all := c.Peers; i == 0 {
 				c.Peers = all[:1]
 			} else {
-				c.Peers = []server.Peer{all[0], all[i]} // one member and the node itself
+				c.Peers = []config.Peer{all[0], all[i]} // one member and the node itself
 			}
 		}})
 	const page, section = "operations/nodes.md", "Growing and shrinking"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // watchedTool stands before pkcs11-tool. It notes each login with the wrong PIN, and hangs on demand. It also takes
@@ -75,7 +75,7 @@ func (h hsmPage) install(name, text string) { h.shell("cat >"+name+"; chmod 755 
 
 func (h hsmPage) start(setting string) {
 	*h.rekeying = *rekeyingOf(h.t, testcluster.Options{Processes: true, Env: h.env("LOCKSTEP_AUTO_UNSEAL_"),
-		Config: func(_ int, c *server.Config) { c.AutoUnseal = setting }})
+		Config: func(_ int, c *config.Node) { c.AutoUnseal = setting }})
 }
 
 func (h hsmPage) allSay(state ceremony.AutoUnseal) {

@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // identityFixture is a cluster with a key and with the identities that the account's root creates.
@@ -40,7 +40,7 @@ type identityFixture struct {
 // nodes. Only the first node trusts a proxy on loopback. The last node does not contact issuers on loopback.
 func TestIdentities(t *testing.T) {
 	t.Parallel()
-	r := &identityFixture{c: testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+	r := &identityFixture{c: testcluster.Start(t, testcluster.Options{Config: func(i int, c *config.Node) {
 		longRaftTimeouts(i, c)
 		if i == 0 {
 			c.TrustedProxies = []string{"127.0.0.1"}

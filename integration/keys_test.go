@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // nextClient returns a client of the next node. The client does not retry.
@@ -26,7 +26,7 @@ type nextClient func() *client.Client
 // and without retries. It repeats the checks after restarting a node.
 func TestKeysAcrossNodes(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *config.Node) {
 		longRaftTimeouts(i, c)
 		c.Regions = []string{"us-east-1", "eu-west-1"}
 	}})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/service/keystore/keystoretest"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -32,7 +32,7 @@ func startKeyStoreProxy(t *testing.T) keyStoreProxy {
 	return p
 }
 
-func (p keyStoreProxy) allow(c *server.Config) {
+func (p keyStoreProxy) allow(c *config.Node) {
 	c.KeyStoreHosts, c.KeyStoreCAFile = []string{p.Listener.Addr().String()}, p.caFile
 }
 

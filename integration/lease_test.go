@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // setRevocationBound sets the revocation bound and waits until every node uses it.
@@ -32,7 +32,7 @@ func setRevocationBound(t *testing.T, c *testcluster.Cluster, value string) {
 
 // longRaftTimeouts keeps a busy machine from causing an election. Calls fail during an election, and a new leader has
 // to assume leases of the default bound, one minute.
-func longRaftTimeouts(_ int, cfg *server.Config) {
+func longRaftTimeouts(_ int, cfg *config.Node) {
 	cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = 2*time.Second, 2*time.Second
 }
 
@@ -152,7 +152,7 @@ func TestWaitAll(t *testing.T) {
 func TestRestartedIsolatedNode(t *testing.T) {
 	t.Parallel()
 	// A snapshot gives the isolated node its state after the restart, so that it can be unsealed.
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *config.Node) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 4, 50*time.Millisecond
 	}})
 	key := createKey(t, c.Client(), "before")

@@ -11,14 +11,14 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestRequestsPerSecond exceeds an identity's rate limit. The requests must be refused with a retry time while another
 // identity is served. A session token of another cluster does not count as any identity.
 func TestRequestsPerSecond(t *testing.T) {
 	t.Parallel()
-	limited := func(_ int, c *server.Config) { c.Limits.RequestsPerSecond, c.Limits.RequestsBurst = 1, 30 }
+	limited := func(_ int, c *config.Node) { c.Limits.RequestsPerSecond, c.Limits.RequestsBurst = 1, 30 }
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: limited})
 	other := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	ctx, n := background(t), c.Nodes[0]

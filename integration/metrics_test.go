@@ -24,7 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 const (
@@ -236,7 +236,7 @@ func panels(t *testing.T) map[string][]panel {
 func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	t.Parallel()
 	proxy := startKeyStoreProxy(t)
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *config.Node) {
 		proxy.allow(c)
 		c.Site = "a"
 		c.Limits.MaxKeyBytes = 8000
@@ -475,8 +475,8 @@ func TestWhereMetricsAreServed(t *testing.T) {
 }
 
 // production configures nodes to require a token and to serve metrics on separate addresses, which it stores in own.
-func production(t *testing.T, token string, own []string) func(int, *server.Config) {
-	return func(i int, c *server.Config) {
+func production(t *testing.T, token string, own []string) func(int, *config.Node) {
+	return func(i int, c *config.Node) {
 		own[i] = freeport.Addr(t)
 		c.Dev, c.MetricsToken, c.MetricsListen = false, token, own[i]
 	}

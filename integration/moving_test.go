@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // mover follows a page of docs/integrations, in a directory of its own.
@@ -40,7 +40,7 @@ func newMover(t *testing.T, pageName string, programs ...string) *mover {
 	page, err := os.ReadFile("../docs/integrations/" + pageName)
 	check(t, err)
 	m := &mover{t: t, page: strings.Split(string(page), "```"), dir: t.TempDir()}
-	twoRegions := func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }
+	twoRegions := func(_ int, c *config.Node) { c.Regions = []string{"us-east-1", "eu-west-1"} }
 	m.c = testcluster.Start(t, testcluster.Options{Nodes: 1, Config: twoRegions})
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(m.dir, "lockstep")))
 	m.env = append(environment(m.c), "PATH="+m.dir+":"+os.Getenv("PATH"))

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
-	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestRelease3SavesThisRelease checks that the commands of releases 3 and 2 save a backup at the newest level, and that
@@ -27,7 +27,7 @@ import (
 func TestRelease3SavesThisRelease(t *testing.T) {
 	t.Parallel()
 	proxy := startKeyStoreProxy(t)
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: func(i int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: func(i int, cfg *config.Node) {
 		configureForWorld(i, cfg)
 		configureForRelease(t, level.Newest, proxy, cfg)
 	}})

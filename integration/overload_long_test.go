@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -55,7 +55,7 @@ type overload struct {
 // Afterwards its usage must return to the earlier level.
 func TestOverload(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Env: []string{"GOMAXPROCS=2"},
-		Config: func(i int, cfg *server.Config) {
+		Config: func(i int, cfg *config.Node) {
 			longRaftTimeouts(i, cfg)
 			cfg.Raft.CheckpointInterval, cfg.Log.Level = time.Hour, "info"
 			cfg.VaultListen, cfg.MetricsListen = freeport.Addr(t), freeport.Addr(t)

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // prometheus is a running Prometheus.
@@ -121,7 +121,7 @@ func (p prometheus) eventually(what, expr string, ok func([]sample) bool) {
 // native histograms gets them.
 func TestPrometheusAnswersTheDashboards(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.Site = "a" }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *config.Node) { c.Site = "a" }})
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, strings.TrimPrefix(n.APIAddr, "http://"))

@@ -10,14 +10,14 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestRegionLeftOut removes a region that holds a key from the configuration. The node must report this as soon as it
 // can read the keys.
 func TestRegionLeftOut(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *config.Node) {
 		c.Regions = []string{"us-east-1", "eu-west-1"}
 	}})
 	n := c.Nodes[0]

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -34,7 +34,7 @@ type takenOver struct {
 
 // startTakenOver returns with the link back, and the nodes of site a stopped.
 func startTakenOver(t *testing.T) *takenOver {
-	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Config: func(i int, c *config.Node) {
 		if c.Site = "a"; i == 3 {
 			c.Site = "b"
 			c.Replica = true

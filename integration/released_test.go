@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -45,9 +46,9 @@ type kept struct {
 }
 
 // histories maps each archived directory to the Raft settings that produced it.
-var histories = map[string]func(*server.RaftConfig){
-	"log": func(*server.RaftConfig) {},
-	"snapshot": func(r *server.RaftConfig) {
+var histories = map[string]func(*config.Raft){
+	"log": func(*config.Raft) {},
+	"snapshot": func(r *config.Raft) {
 		r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 120, 20*time.Millisecond, 130
 	},
 }
@@ -84,7 +85,7 @@ func restoreKept(t *testing.T, release int) {
 	k := unpackKept(t, filepath.Join("testdata", fmt.Sprint("release", release), "log.tar.gz"), dir)
 	clock := &pastClock{then: k.Time, start: time.Now()}
 	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
-	config := func(i int, cfg *server.Config) {
+	config := func(i int, cfg *config.Node) {
 		configureForWorld(i, cfg)
 		cfg.VaultListen = freeport.Addr(t)
 	}
@@ -116,13 +117,14 @@ func unpackKept(t *testing.T, archive, dir string) (k kept) {
 func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcluster.Node) {
 	t.Helper()
 	o.Nodes, o.Stopped, o.TLS = 1, true, true
-	config := o.Config
-	o.Config = func(i int, cfg *server.Config) {
+	change := o.Config
+	o.Config = func(i int, cfg *config.Node) {
 		configureForWorld(i, cfg)
 		own := filepath.Join(filepath.Dir(cfg.DataDir), "own")
-		cfg.PeerTLS = server.TLSFiles{CAFile: filepath.Join(own, transport.CACertFile), CertFile: filepath.Join(own, "node.pem"), KeyFile: filepath.Join(own, "node-key.pem")}
-		if config != nil {
-			config(i, cfg)
+		cfg.PeerTLS = config.TLSFiles{CAFile: filepath.Join(own, transport.CACertFile),
+			CertFile: filepath.Join(own, "node.pem"), KeyFile: filepath.Join(own, "node-key.pem")}
+		if change != nil {
+			change(i, cfg)
 		}
 	}
 	c := testcluster.Start(t, o)
@@ -130,12 +132,12 @@ func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcl
 }
 
 // keepDirectory creates every kind of object on a node of a release, and archives the node's files.
-func keepDirectory(t *testing.T, release int, archive string, raft func(*server.RaftConfig)) {
+func keepDirectory(t *testing.T, release int, archive string, raft func(*config.Raft)) {
 	t.Helper()
 	proxy := startKeyStoreProxy(t)
 	c, n := oldNode(t, testcluster.Options{Processes: true,
 		Binary: testcluster.Release(t, testcluster.Commits[release]),
-		Config: func(_ int, cfg *server.Config) {
+		Config: func(_ int, cfg *config.Node) {
 			raft(&cfg.Raft)
 			configureForRelease(t, release, proxy, cfg)
 		}})
@@ -264,7 +266,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 	clock := &pastClock{start: time.Now()}
 	proxy := startKeyStoreProxy(t)
 	c, n := oldNode(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) { s.Clock = clock },
-		Config: func(_ int, cfg *server.Config) { configureForRelease(t, release, proxy, cfg) }})
+		Config: func(_ int, cfg *config.Node) { configureForRelease(t, release, proxy, cfg) }})
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // allowCommand matches the command that a refused node logs for an operator to admit it.
@@ -67,7 +67,7 @@ func TestRemovedNodeSealsItself(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "unseal.key")
 			check(t, provider.WriteFile(file))
-			c := testcluster.Start(t, testcluster.Options{Config: func(i int, cfg *server.Config) {
+			c := testcluster.Start(t, testcluster.Options{Config: func(i int, cfg *config.Node) {
 				longRaftTimeouts(i, cfg)
 				cfg.AutoUnseal = "file:" + file
 			}})

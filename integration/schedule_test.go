@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // shiftedClock is a clock that a test can shift.
@@ -56,11 +57,11 @@ type scheduled struct {
 	suspends bool
 }
 
-func startScheduled(t *testing.T, config func(int, *server.Config)) *scheduled {
+func startScheduled(t *testing.T, config func(int, *config.Node)) *scheduled {
 	return startScheduledOf(t, 3, config)
 }
 
-func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config)) *scheduled {
+func startScheduledOf(t *testing.T, nodes int, config func(int, *config.Node)) *scheduled {
 	s := &scheduled{t: t}
 	for range nodes {
 		s.clocks = append(s.clocks, &shiftedClock{begin: time.Now().Add(-time.Hour), passed: &s.passed})

@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestSealedNodeApplies keeps a node sealed while keys are created. Once unsealed, the node serves them at once.
@@ -144,7 +144,7 @@ func TestSealCluster(t *testing.T) {
 // several encodings, in every data directory and log. The access key, the shares and the key material are canaries too.
 func TestNothingReadableAtRest(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *config.Node) {
 		// Snapshot files must be searched too.
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 8, 200*time.Millisecond
 		cfg.MetricsToken = "canary of the metrics_token"
@@ -541,7 +541,7 @@ func auditLines(t *testing.T, n *testcluster.Node, event string) (lines []string
 func TestSystemCallsAreAudited(t *testing.T) {
 	t.Parallel()
 	const token, wrong = "a token of the configuration", "not the token at all, and secret"
-	c := testcluster.Start(t, testcluster.Options{Sealed: true, Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Sealed: true, Config: func(_ int, cfg *config.Node) {
 		cfg.InitToken = token
 	}})
 	ctx := background(t)
@@ -601,7 +601,7 @@ func TestSystemCallsAreAudited(t *testing.T) {
 func TestInitIsNotBegunUnaudited(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Uninitialized: true,
-		Config: func(_ int, cfg *server.Config) {
+		Config: func(_ int, cfg *config.Node) {
 			cfg.Audit.File = "/dev/full"
 		}})
 	c.Leader()

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 const sitesPage = "../docs/operations/sites.md"
@@ -26,7 +26,7 @@ const sitesPage = "../docs/operations/sites.md"
 func startTwoSites(t *testing.T, processes bool) (r *rekeying, a, b []*testcluster.Node) {
 	file := filepath.Join(t.TempDir(), "unseal.key")
 	r = &rekeying{t: t, c: testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: processes,
-		Config: func(i int, c *server.Config) {
+		Config: func(i int, c *config.Node) {
 			c.Raft.ElectionTimeout = time.Second // This default of sites is chosen before the site is set here.
 			if c.Site, c.AutoUnseal = "a", "file:"+file; i >= 3 {
 				c.Site, c.Replica = "b", true

@@ -12,12 +12,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // startSites starts a node for each letter, at the site of that name. A capital letter makes it a replica.
 func startSites(t *testing.T, sites string, o testcluster.Options) *rekeying {
 	o.Nodes = len(sites)
-	o.Config = func(i int, c *server.Config) {
+	o.Config = func(i int, c *config.Node) {
 		c.Site = strings.ToLower(sites[i : i+1])
 		c.Replica = c.Site != sites[i:i+1]
 	}

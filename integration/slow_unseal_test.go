@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -75,7 +76,7 @@ func TestNodeCatchesUpBeforeItUnseals(t *testing.T) {
 	defer catchUp()
 	var stalled atomic.Bool
 	c := testcluster.Start(t, testcluster.Options{
-		Config: func(_ int, c *server.Config) {
+		Config: func(_ int, c *config.Node) {
 			c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 1, 50*time.Millisecond
 		},
 		Hooks: func(i int, s *server.TestHooks) {

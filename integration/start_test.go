@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestColdStartInAnyOrder starts the nodes in every order, each after the previous node has had time to look for peers.
@@ -151,7 +152,7 @@ func TestInitWithoutTheTime(t *testing.T) {
 func TestLostInitAnswer(t *testing.T) {
 	t.Parallel()
 	const token = "a token of the configuration"
-	c := testcluster.Start(t, testcluster.Options{Uninitialized: true, Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Uninitialized: true, Config: func(_ int, cfg *config.Node) {
 		cfg.InitToken = token
 	}})
 	c.Init() // Pretend that the response is lost.

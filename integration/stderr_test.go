@@ -17,7 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestNobodyReadsStandardError runs nodes that log everything to pipes whose readers first do not read and then go
@@ -32,7 +32,7 @@ func TestNobodyReadsStandardError(t *testing.T) {
 	}
 	pipes := make([]*os.File, 3)
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: script,
-		Config: func(i int, c *server.Config) {
+		Config: func(i int, c *config.Node) {
 			c.Log.Level = "debug"
 			path := filepath.Join(filepath.Dir(c.Audit.File), pipeName)
 			err := syscall.Mkfifo(path, 0o600)

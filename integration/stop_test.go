@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestStopIsToldFirst stops the leader behind a load balancer. The health check reports the stop and another node takes
 // the lead while requests are still served. A second signal ends the delay, and the node shuts down cleanly.
 func TestStopIsToldFirst(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, c *config.Node) {
 		c.StopDelay = time.Minute
 	}})
 	n := c.Leader()

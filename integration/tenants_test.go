@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // tenantRefs holds the names of a tenant's objects, as another tenant may have learned them.
@@ -444,7 +444,7 @@ var opsWithoutTarget = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, k
 // refused with the same message as for an object that does not exist, and nothing changes.
 func TestTenantsAreApart(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(i int, c *config.Node) {
 		longRaftTimeouts(i, c)
 		c.Regions = []string{"us-east-1", "eu-west-1"}
 	}})

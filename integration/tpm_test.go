@@ -10,13 +10,13 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // withTPMs starts three processes, each with its own TPM, and adds their keys with the commands in the documentation.
 func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulator, add func(i int)) {
 	tpms = []*tpmtest.Emulator{tpmtest.Start(t), tpmtest.Start(t), tpmtest.Start(t)}
-	r = rekeyingOf(t, testcluster.Options{Processes: true, Config: func(i int, c *server.Config) {
+	r = rekeyingOf(t, testcluster.Options{Processes: true, Config: func(i int, c *config.Node) {
 		c.AutoUnseal = scheme + tpms[i].Path
 	}})
 	lines := pageBlock(t, "../docs/operations/key-shares.md", "### A TPM")

@@ -10,14 +10,14 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestCompressedRecordsAreFound checks that records that exist only in compressed files are found through every node.
 // The trail stays intact even if the node is killed during compression.
 func TestCompressedRecordsAreFound(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, cfg *config.Node) {
 		cfg.Audit.MaxSize = 1 << 20
 	}})
 	node, other := c.Followers()[0], c.Leader()

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/verify"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // trailLine holds the fields of an audit line that these tests read.
@@ -152,7 +152,7 @@ func TestAuditAnchors(t *testing.T) {
 // not a minute later.
 func TestRotationIsAnchored(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *config.Node) {
 		cfg.Audit.MaxSize = 1 << 20
 	}})
 	node, other := c.Followers()[0], c.Leader()
@@ -192,7 +192,7 @@ func TestRotationIsAnchored(t *testing.T) {
 // transfers leadership. It later resumes serving on its own.
 func TestLeaderThatCannotAuditHandsOver(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *config.Node) {
 		cfg.Audit.File = filepath.Join(filepath.Dir(cfg.DataDir), "audit", "audit.jsonl")
 	}})
 	leader := c.Leader()

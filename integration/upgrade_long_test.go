@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
@@ -42,7 +42,7 @@ func TestRollingUpgrade(t *testing.T) {
 func rollingUpgrade(t *testing.T, release int, leaderFirst bool) {
 	before, now := testcluster.Release(t, testcluster.Commits[release]), testcluster.Binary(t)
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before,
-		Config: func(_ int, cfg *server.Config) {
+		Config: func(_ int, cfg *config.Node) {
 			// The nodes compare digests at each checkpoint.
 			cfg.Raft.CheckpointInterval = 200 * time.Millisecond
 			// Each node then starts from a snapshot.

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestRestoreKilled kills every node at each step of a restore: with one part staged, with all parts staged, and around
@@ -140,7 +140,7 @@ func TestAutoUnsealKilled(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "unseal.key")
 	check(t, provider.WriteFile(file))
-	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) {
+	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Processes: true, Config: func(_ int, c *config.Node) {
 		c.AutoUnseal = "file:" + file
 	}}))
 	var name string
@@ -176,7 +176,7 @@ func TestAutoUnsealKilled(t *testing.T) {
 func TestAllowKilled(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true,
-		Config: func(i int, c *server.Config) { c.Peers = c.Peers[:i+1] }})
+		Config: func(i int, c *config.Node) { c.Peers = c.Peers[:i+1] }})
 	all := c.Nodes
 	c.Nodes = all[:1]
 	all[0].Start()

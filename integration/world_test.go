@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // world is an account that holds one of every kind of stored object, along with the questions about them. Two regions
@@ -35,7 +35,7 @@ type world struct {
 const abroadRegion = "eu-west-1"
 
 // configureForWorld configures a node to host a world.
-func configureForWorld(_ int, cfg *server.Config) {
+func configureForWorld(_ int, cfg *config.Node) {
 	cfg.Regions, cfg.ClientCertificates = []string{"us-east-1", abroadRegion}, true
 }
 
@@ -43,7 +43,7 @@ func configureForWorld(_ int, cfg *server.Config) {
 const worldSite = "east"
 
 // configureForRelease adds the settings that addLevels needs. Earlier releases would reject them.
-func configureForRelease(t *testing.T, release int, proxy keyStoreProxy, cfg *server.Config) {
+func configureForRelease(t *testing.T, release int, proxy keyStoreProxy, cfg *config.Node) {
 	if release >= 3 {
 		cfg.Site = worldSite
 		cfg.Limits.MaxSecretValueBytes = 256 << 10

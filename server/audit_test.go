@@ -12,15 +12,16 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
 func TestReopenAudit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit", "audit.jsonl")
-	cfg := defaultConfig()
+	cfg := config.Default()
 	cfg.Audit.File = path
-	s := &Server{node: &node{cfg: cfg}, logs: logs.New(LogConfig{Level: "error"}, "n", nil, io.Discard)}
+	s := &Server{node: &node{cfg: cfg}, logs: logs.New(config.Log{Level: "error"}, "n", nil, io.Discard)}
 	s.node.metrics = s.node.newMetrics(s.logs.Lost)
 	log, err := s.openAudit(cfg)
 	if err != nil {
@@ -86,12 +87,12 @@ func TestEverySinkHasTheRecords(t *testing.T) {
 		}
 	}()
 
-	cfg := defaultConfig()
+	cfg := config.Default()
 	cfg.Name = "n"
 	cfg.Audit.File, cfg.Audit.Require = at("audit.jsonl"), 3
 	url := "syslog+tls://" + listener.Addr().String() + "?cert_file=" + at("n.pem") + "&key_file=" + at("n-key.pem")
 	cfg.Audit.Sinks = []string{"file:" + at("second.jsonl"), url + "&ca_file=" + at(transport.CACertFile)}
-	s := &Server{node: &node{cfg: cfg}, logs: logs.New(LogConfig{Level: "error"}, "n", nil, io.Discard)}
+	s := &Server{node: &node{cfg: cfg}, logs: logs.New(config.Log{Level: "error"}, "n", nil, io.Discard)}
 	s.node.metrics = s.node.newMetrics(s.logs.Lost)
 	log, err := s.openAudit(cfg)
 	if err != nil {

@@ -10,33 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // backupDiskReserve is the free space that backups always leave on a disk. The Raft log or the audit trail may be on
 // the same disk, and the node cannot run without them.
 const backupDiskReserve = 256 << 20
-
-func (c *Config) validateBackup(bad func(string, ...any)) {
-	b := &c.Backup
-	if (b.Schedule == 0) != (b.To == "") {
-		bad("backup: schedule and to go together: how often, and where to")
-	}
-	if b.Schedule != 0 && b.Schedule < time.Minute {
-		bad("backup.schedule: at least 1m, or 0 for none")
-	}
-	if b.Retain != 0 && b.Retain < time.Hour {
-		bad("backup.retain: at least 1h, or 0 for ever")
-	}
-	to, err := store.At(b.To, func(string) string { return "" })
-	switch _, directory := to.(store.Directory); {
-	case err != nil:
-		bad("backup.to: %w", err)
-	case b.To == "-":
-		bad("backup.to: scheduled backups go to a directory or s3://BUCKET/PREFIX, not to standard output")
-	case directory && b.To != "" && c.DataDir != "" && isInsideDir(c.DataDir, b.To):
-		bad("backup.to: a backup in data_dir is lost with it; name a directory elsewhere, best on another machine")
-	}
-}
 
 // backupStore returns the store for a backup destination, which is a directory or an S3 URL. It does not access the
 // destination.
@@ -52,7 +31,7 @@ func backupStore(to string) (store.Store, error) {
 }
 
 // openBackups starts scheduled backups, if they are configured.
-func (s *Server) openBackups(cfg Config) error {
+func (s *Server) openBackups(cfg config.Node) error {
 	if cfg.Backup.Schedule == 0 {
 		return nil
 	}

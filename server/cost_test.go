@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // startAlone runs a cluster of one node until the test ends.
@@ -32,7 +33,7 @@ func startAlone(t *testing.T) *Server {
 	hooks := TestHooks{Logger: slog.New(slog.DiscardHandler), APIListener: listen(), PeerListener: listen()}
 	hooks.Probe = rafttest.Watch(t).Probe(cfg.Name)
 	cfg.PeerAddr, cfg.StopDelay, cfg.AllowUnlockedMemory = hooks.PeerListener.Addr().String(), 0, true
-	cfg.Peers = []Peer{{Name: cfg.Name, Addr: cfg.PeerAddr}}
+	cfg.Peers = []config.Peer{{Name: cfg.Name, Addr: cfg.PeerAddr}}
 	s, err := New(cfg, hooks)
 	if err != nil {
 		t.Fatal(err)

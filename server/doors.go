@@ -20,12 +20,13 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/api/xks"
 	"github.com/lockstep-kms/lockstep/auth/limit"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/service"
 )
 
 // openAPI registers the routes of all doors and opens the API listener. The system door (init, unseal and health) is
 // registered first. It shares some routes with another door, and must handle those routes while the node is sealed.
-func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
+func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
 		Source:      sourceResolver(cfg.TrustedProxies),
@@ -74,7 +75,7 @@ func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
 }
 
 // mountOperationDoors adds the routes of the AWS, REST and XKS doors to router, and returns the REST door.
-func mountOperationDoors(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service,
+func mountOperationDoors(router *mux.Router, d *door.Door, cfg config.Node, version string, svc rest.Service,
 	named func(host string) bool) *rest.Door {
 	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
 	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
@@ -105,7 +106,7 @@ func sourceResolver(proxies []string) func(peer string, forwarded []string) stri
 	}
 	trusted := make([]netip.Prefix, len(proxies))
 	for i, p := range proxies {
-		trusted[i], _ = parseProxy(p) // The configuration has been validated.
+		trusted[i], _ = config.ParseProxy(p) // The configuration has been validated.
 	}
 	return func(peer string, forwarded []string) string { return limit.Source(peer, forwarded, trusted) }
 }

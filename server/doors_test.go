@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/vault"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -49,8 +50,8 @@ var requests = map[string]struct {
 func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id string) {
 	t.Helper()
 	var log bytes.Buffer
-	l := logs.New(LogConfig{Level: "debug", Format: "json"}, "n", nil, &log)
-	cfg := defaultConfig()
+	l := logs.New(config.Log{Level: "debug", Format: "json"}, "n", nil, &log)
+	cfg := config.Default()
 	cfg.Regions = []string{"us-east-1"}
 	d := door.New(door.Config{Logger: l.Of("api")})
 	router := d.Router()
@@ -115,7 +116,7 @@ func TestDoorsCountWhatTheyRefuse(t *testing.T) {
 		var got []string
 		d := door.New(door.Config{BodyLimit: 4096, Refused: func(of string, code kms.Code) { got = append(got, of+" "+string(code)) }})
 		router := d.Router()
-		cfg := defaultConfig()
+		cfg := config.Default()
 		cfg.Regions = []string{"us-east-1"}
 		mountOperationDoors(router, d, cfg, "1", failing{kms.Errorf(kms.CodeAccessDenied, "No.")}, nil)
 		q := httptest.NewRequest(tt.method, tt.path, strings.NewReader(tt.body))
@@ -159,7 +160,7 @@ func TestEveryDoorLogsWhyItFailed(t *testing.T) {
 func TestLeanHTTPCanBeTurnedOff(t *testing.T) {
 	for value, want := range map[string]bool{"": true, "true": true, "false": false} {
 		env := func(name string) (string, bool) { return value, name == "LOCKSTEP_LEAN_HTTP" && value != "" }
-		cfg, _ := LoadConfig("", env, nil) // The error is about the settings that are left out.
+		cfg, _ := config.Load("", env, nil) // The error is about the settings that are left out.
 		s := &Server{node: &node{cfg: cfg}, http: &http.Server{}}
 		listener, _ := s.apiListener()
 		if _, got := listener.(*lean.Listener); got != want {

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -55,7 +56,7 @@ func (n *node) failover(ctx context.Context, q *ceremony.FailoverRequest) (*cere
 		return nil, kms.Errorf(kms.CodeValidation, "A failover takes at most %d key shares and %d survivors.",
 			seal.MaxShares, cluster.MaxMembers)
 	}
-	if slices.ContainsFunc(q.Survivors, func(name string) bool { return !nodeNamePattern.MatchString(name) }) {
+	if slices.ContainsFunc(q.Survivors, func(name string) bool { return !config.IsName(name) }) {
 		return nil, kms.Errorf(kms.CodeValidation, "The survivors must be names of nodes.")
 	}
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
@@ -81,7 +82,7 @@ func (n *node) failover(ctx context.Context, q *ceremony.FailoverRequest) (*cere
 }
 
 func checkSiteName(site string) error {
-	if !nodeNamePattern.MatchString(site) {
+	if !config.IsName(site) {
 		return kms.Errorf(kms.CodeValidation, "Name the site that takes over, as in the setting site of its nodes.")
 	}
 	return nil

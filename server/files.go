@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -32,7 +33,7 @@ type configFiles struct {
 	keyStores *credentials // the CAs of key_store_ca_file
 }
 
-// credentials holds the parsed contents of the files in a TLSFiles. It is immutable.
+// credentials holds the parsed contents of the files in a config.TLSFiles. It is immutable.
 type credentials struct {
 	cert          tls.Certificate // zero if no cert_file is set
 	pool          *x509.CertPool  // certificates of ca_file; nil if no ca_file is set
@@ -42,10 +43,10 @@ type credentials struct {
 
 // readFiles reads and validates the files that cfg names. It also runs every other startup check that is possible
 // without opening the data directory, an audit sink or a port. Both New and Check use it.
-func readFiles(cfg Config) (*configFiles, error) {
+func readFiles(cfg config.Node) (*configFiles, error) {
 	var errs []error
 	f, sinks := &configFiles{}, []*credentials{}
-	read := func(what string, from TLSFiles) *credentials {
+	read := func(what string, from config.TLSFiles) *credentials {
 		c, err := readCredentials(from)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", what, err))
@@ -70,11 +71,11 @@ func readFiles(cfg Config) (*configFiles, error) {
 		}
 	}
 	f.sinks.Store(&sinks)
-	f.keyStores = read("key_store_ca_file", TLSFiles{CAFile: cfg.KeyStoreCAFile})
+	f.keyStores = read("key_store_ca_file", config.TLSFiles{CAFile: cfg.KeyStoreCAFile})
 	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, cfg.DataDir,
 		func(tpm.Key) provider.Provider { return nil })
 	_, backups := backupStore(cfg.Backup.To)
-	// These two checks are not in Config.Validate, because they depend on environment variables.
+	// These two checks are not in config.Node.Validate, because they depend on environment variables.
 	errs = append(errs, unsealing, backups)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func readFiles(cfg Config) (*configFiles, error) {
 // Check validates cfg and the files that it names. It returns the errors that New would return and the warnings that
 // the node would give. It opens no data directory, audit sink or port, and writes nothing, so it is safe to call while
 // the node is running.
-func Check(cfg Config) (warnings []string, err error) {
+func Check(cfg config.Node) (warnings []string, err error) {
 	f, err := readFiles(cfg)
 	if err != nil {
 		return nil, err
@@ -109,12 +110,12 @@ func Check(cfg Config) (warnings []string, err error) {
 }
 
 // sinkTLSFiles returns the TLS files of a syslog sink.
-func sinkTLSFiles(u sink.URL) TLSFiles {
-	return TLSFiles{CAFile: u.CAFile, CertFile: u.CertFile, KeyFile: u.KeyFile}
+func sinkTLSFiles(u sink.URL) config.TLSFiles {
+	return config.TLSFiles{CAFile: u.CAFile, CertFile: u.CertFile, KeyFile: u.KeyFile}
 }
 
 // readCredentials reads and parses the files that are set in f.
-func readCredentials(f TLSFiles) (*credentials, error) {
+func readCredentials(f config.TLSFiles) (*credentials, error) {
 	c := &credentials{}
 	if f.CertFile != "" {
 		certs, err := text.ReadPEM(f.CertFile)
@@ -161,7 +162,7 @@ func checkPEMComplete(file string, pems []byte) error {
 
 // warnings returns the problems with the files that do not prevent the node from starting. Certificate expiry is
 // reported separately (see expiryWarnings).
-func (f *configFiles) warnings(cfg Config, now time.Time) (all []string) {
+func (f *configFiles) warnings(cfg config.Node, now time.Time) (all []string) {
 	for _, one := range []struct {
 		name string
 		*credentials

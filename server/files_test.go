@@ -10,12 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // nodeFiles creates a CA and a node's files, and returns a configuration that refers to them.
-func nodeFiles(t *testing.T) (*transport.CA, Config) {
+func nodeFiles(t *testing.T) (*transport.CA, config.Node) {
 	t.Helper()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -26,7 +27,9 @@ func nodeFiles(t *testing.T) (*transport.CA, Config) {
 	if err := ca.Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := LoadConfig(writeConfig(t, goodConfig), noEnv, map[string]string{
+	cfg, err := config.Load("", func(string) (string, bool) { return "", false }, map[string]string{
+		"name": "node-0", "api-listen": "127.0.0.1:8200", "peer-listen": "127.0.0.1:8300",
+		"peers":    "node-0=127.0.0.1:8300,node-1=127.0.0.1:8301,node-2=127.0.0.1:8302",
 		"data-dir": at("data"), "audit-file": at("log/audit.jsonl"), "peer-tls-ca-file": at(transport.CACertFile),
 		"peer-tls-cert-file": at("node.pem"), "peer-tls-key-file": at("node-key.pem"),
 		"api-tls-cert-file": at("api.pem"), "api-tls-key-file": at("api-key.pem"),
@@ -39,7 +42,7 @@ func nodeFiles(t *testing.T) (*transport.CA, Config) {
 	return ca, cfg
 }
 
-func issueNode(t *testing.T, ca *transport.CA, to TLSFiles, name string, v transport.Validity) {
+func issueNode(t *testing.T, ca *transport.CA, to config.TLSFiles, name string, v transport.Validity) {
 	t.Helper()
 	pair, err := ca.IssueNode(name, nil, v)
 	if err != nil {
@@ -48,7 +51,7 @@ func issueNode(t *testing.T, ca *transport.CA, to TLSFiles, name string, v trans
 	replacePair(t, pair, to)
 }
 
-func issueServer(t *testing.T, ca *transport.CA, to TLSFiles, host string, v transport.Validity) {
+func issueServer(t *testing.T, ca *transport.CA, to config.TLSFiles, host string, v transport.Validity) {
 	t.Helper()
 	pair, err := ca.IssueServer([]string{host}, v)
 	if err != nil {
@@ -57,7 +60,7 @@ func issueServer(t *testing.T, ca *transport.CA, to TLSFiles, host string, v tra
 	replacePair(t, pair, to)
 }
 
-func replacePair(t *testing.T, pair *transport.Pair, to TLSFiles) {
+func replacePair(t *testing.T, pair *transport.Pair, to config.TLSFiles) {
 	t.Helper()
 	writeFile(t, to.KeyFile, pair.KeyPEM)
 	writeFile(t, to.CertFile, pair.CertPEM)
@@ -97,22 +100,32 @@ func TestCheckIsTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, test := range map[string]struct {
-		change func(ca *transport.CA, cfg *Config)
+		change func(ca *transport.CA, cfg *config.Node)
 		says   string
 	}{
-		"another CA": {func(_ *transport.CA, cfg *Config) { writeFile(t, cfg.PeerTLS.CAFile, other.CertPEM()) }, "peer_tls: this node's certificate: x509: certificate signed by unknown authority"},
-		"another name": {func(ca *transport.CA, cfg *Config) {
+		"another CA": {func(_ *transport.CA, cfg *config.Node) { writeFile(t, cfg.PeerTLS.CAFile, other.CertPEM()) },
+			"peer_tls: this node's certificate: x509: certificate signed by unknown authority"},
+		"another name": {func(ca *transport.CA, cfg *config.Node) {
 			issueNode(t, ca, cfg.PeerTLS, "node-1", transport.Validity{})
 		}, `peer_tls: this node's certificate names node "node-1", but the node is "node-0"`},
-		"expired":           {func(ca *transport.CA, cfg *Config) { issueNode(t, ca, cfg.PeerTLS, "node-0", past) }, "expired"},
-		"another key":       {func(ca *transport.CA, cfg *Config) { cfg.APITLS.KeyFile = cfg.PeerTLS.KeyFile }, "api_tls: certificate"},
-		"no CA in a file":   {func(_ *transport.CA, cfg *Config) { cfg.APITLS.CAFile = cfg.APITLS.KeyFile }, "api_tls: "},
-		"a KMS without URL": {func(_ *transport.CA, cfg *Config) { cfg.AutoUnseal = "aws-kms:k" }, "auto_unseal: AWS_ENDPOINT_URL_KMS"},
-		"a bucket's CA":     {func(_ *transport.CA, cfg *Config) { cfg.Backup.To, cfg.Backup.Schedule = "s3://b", time.Hour }, "backup.to: "},
-		"a key store's CA": {func(_ *transport.CA, cfg *Config) {
+		"expired": {func(ca *transport.CA,
+			cfg *config.Node) {
+			issueNode(t, ca, cfg.PeerTLS, "node-0", past)
+		}, "expired"},
+		"another key": {func(ca *transport.CA, cfg *config.Node) { cfg.APITLS.KeyFile = cfg.PeerTLS.KeyFile },
+			"api_tls: certificate"},
+		"no CA in a file": {func(_ *transport.CA, cfg *config.Node) { cfg.APITLS.CAFile = cfg.APITLS.KeyFile },
+			"api_tls: "},
+		"a KMS without URL": {func(_ *transport.CA, cfg *config.Node) { cfg.AutoUnseal = "aws-kms:k" },
+			"auto_unseal: AWS_ENDPOINT_URL_KMS"},
+		"a bucket's CA": {func(_ *transport.CA, cfg *config.Node) {
+			cfg.Backup.To, cfg.Backup.Schedule = "s3://b",
+				time.Hour
+		}, "backup.to: "},
+		"a key store's CA": {func(_ *transport.CA, cfg *config.Node) {
 			cfg.KeyStoreCAFile = cfg.APITLS.KeyFile
 		}, "key_store_ca_file: "},
-		"a collector's CA": {func(_ *transport.CA, cfg *Config) {
+		"a collector's CA": {func(_ *transport.CA, cfg *config.Node) {
 			cfg.Audit.Sinks = []string{"syslog+tls://collector.example:6514?ca_file=/nowhere/ca.pem"}
 		}, "audit.sinks: syslog+tls://collector.example:6514"},
 	} {

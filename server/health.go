@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // Health implements sys.Node.
@@ -77,7 +78,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 // loopback address.
 func (n *node) isOwnHost(host string) bool {
 	at := url.URL{Host: host}
-	if u, err := url.Parse(n.cfg.APIAddr); err == nil && strings.EqualFold(u.Hostname(), at.Hostname()) || isLoopback(at.Hostname()) {
+	if u, err := url.Parse(n.cfg.APIAddr); err == nil && strings.EqualFold(u.Hostname(), at.Hostname()) ||
+		config.IsLoopback(at.Hostname()) {
 		return true
 	}
 	c := n.files.api.Load()

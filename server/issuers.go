@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // issuerAddressRules returns the rules that say which addresses the node may contact to fetch an OpenID Connect
@@ -24,14 +25,14 @@ func (n *node) issuerAddressRules() (oidc.Reach, error) {
 		members, _ := n.cluster.Members(brief)
 		// memberListensOn's DNS lookups use the deadline of the whole fetch, not the short one above. A slow lookup
 		// therefore cannot bypass this check: when the lookup times out, so does the fetch.
-		return n.cfg.listensOn(at) ||
-			slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.memberListensOn(ctx, m, at) })
+		return listensOn(&n.cfg, at) ||
+			slices.ContainsFunc(members, func(m cluster.Member) bool { return memberListensOn(ctx, &n.cfg, m, at) })
 	}
 	return reach, err
 }
 
 // listensOn reports whether this node listens on the given address.
-func (c *Config) listensOn(at netip.AddrPort) bool {
+func listensOn(c *config.Node, at netip.AddrPort) bool {
 	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
 	}
@@ -46,7 +47,7 @@ func (c *Config) listensOn(at netip.AddrPort) bool {
 // peer host with this node's API port, and m's advertised API address. The advertised address is skipped if this node's
 // own api_addr and api_listen have different ports. It then likely belongs to a proxy, which may serve OpenID Connect
 // issuers too.
-func (c *Config) memberListensOn(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
+func memberListensOn(ctx context.Context, c *config.Node, m cluster.Member, at netip.AddrPort) bool {
 	host, _, _ := net.SplitHostPort(m.PeerAddr)
 	api := portOf(c.APIListen)
 	if (at.Port() == portOf(m.PeerAddr) || at.Port() == api) && resolvesTo(ctx, host, at.Addr()) {

@@ -5,15 +5,17 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // TestNodesPorts checks that an issuer is never fetched from an address where a node serves. The test dials nothing.
 func TestNodesPorts(t *testing.T) {
-	direct := Config{APIListen: ":8200", PeerListen: "0.0.0.0:8300", MetricsListen: "127.0.0.1:9100", APIAddr: "https://192.0.2.1:8200"}
+	direct := config.Node{APIListen: ":8200", PeerListen: "0.0.0.0:8300", MetricsListen: "127.0.0.1:9100",
+		APIAddr: "https://192.0.2.1:8200"}
 	proxied := direct
 	proxied.APIAddr = "https://198.51.100.1" // The other nodes are behind a proxy too.
 	for _, c := range []struct {
-		config Config
+		config config.Node
 		api    string // the other node's API address
 		at     string
 		want   bool
@@ -32,7 +34,7 @@ func TestNodesPorts(t *testing.T) {
 	} {
 		at := netip.MustParseAddrPort(c.at)
 		other := cluster.Member{PeerAddr: "192.0.2.2:8301", APIAddr: c.api}
-		if got := c.config.listensOn(at) || c.config.memberListensOn(t.Context(), other, at); got != c.want {
+		if got := listensOn(&c.config, at) || memberListensOn(t.Context(), &c.config, other, at); got != c.want {
 			t.Errorf("%s, with %s and %s: %v", c.at, c.config.APIAddr, c.api, got)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/version"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/disk"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/metrics"
@@ -179,7 +180,7 @@ func (n *node) checkMetricsToken(bearer string) error {
 }
 
 // openMetricsListener opens the separate listener for metrics, if metrics_listen is set.
-func (s *Server) openMetricsListener(cfg Config, scrapes http.Handler) error {
+func (s *Server) openMetricsListener(cfg config.Node, scrapes http.Handler) error {
 	if cfg.MetricsListen == "" {
 		return nil
 	}
@@ -198,7 +199,7 @@ func (s *Server) openMetricsListener(cfg Config, scrapes http.Handler) error {
 
 // writtenPaths returns the directories that the node writes to, and the audit trail files in them. The data directory
 // comes first. The directories of audit.file and of any further file sinks follow, without duplicates.
-func writtenPaths(cfg Config) (directories []disk.Directory, trails []disk.Trail) {
+func writtenPaths(cfg config.Node) (directories []disk.Directory, trails []disk.Trail) {
 	directories, seen := []disk.Directory{{Name: "data", Path: cfg.DataDir}}, map[string]bool{}
 	add := func(name, file string) {
 		if dir := filepath.Dir(file); !seen[dir] {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/disk"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -39,18 +40,18 @@ func TestStateOfMetricsIsWhole(t *testing.T) {
 func TestMayScrape(t *testing.T) {
 	const token = "0123456789abcdef"
 	for name, tt := range map[string]struct {
-		cfg    Config
+		cfg    config.Node
 		bearer string
 		want   kms.Code
 	}{
-		"the token":                    {Config{MetricsToken: token}, token, ""},
-		"another token":                {Config{MetricsToken: token}, "0123456789abcdeF", kms.CodeUnauthenticated},
-		"no token":                     {Config{MetricsToken: token}, "", kms.CodeUnauthenticated},
-		"none configured":              {Config{}, token, kms.CodeNotFound},
-		"none configured nor given":    {Config{}, "", kms.CodeNotFound},
-		"development":                  {Config{Dev: true}, "", ""},
-		"development, token":           {Config{Dev: true, MetricsToken: token}, token, ""},
-		"development, token not given": {Config{Dev: true, MetricsToken: token}, "", kms.CodeUnauthenticated},
+		"the token":                    {config.Node{MetricsToken: token}, token, ""},
+		"another token":                {config.Node{MetricsToken: token}, "0123456789abcdeF", kms.CodeUnauthenticated},
+		"no token":                     {config.Node{MetricsToken: token}, "", kms.CodeUnauthenticated},
+		"none configured":              {config.Node{}, token, kms.CodeNotFound},
+		"none configured nor given":    {config.Node{}, "", kms.CodeNotFound},
+		"development":                  {config.Node{Dev: true}, "", ""},
+		"development, token":           {config.Node{Dev: true, MetricsToken: token}, token, ""},
+		"development, token not given": {config.Node{Dev: true, MetricsToken: token}, "", kms.CodeUnauthenticated},
 	} {
 		if got := kms.CodeOf((&node{cfg: tt.cfg}).checkMetricsToken(tt.bearer)); got != tt.want {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
@@ -86,7 +87,8 @@ func TestEndsOfCertificates(t *testing.T) {
 	}
 	late := filepath.Join(dir, "late", transport.CACertFile)
 	f, sinks := &configFiles{}, []*credentials{}
-	for _, from := range []TLSFiles{{CAFile: late}, {CAFile: file, CertFile: late, KeyFile: filepath.Join(dir, "late", transport.CAKeyFile)}, {}} {
+	for _, from := range []config.TLSFiles{{CAFile: late},
+		{CAFile: file, CertFile: late, KeyFile: filepath.Join(dir, "late", transport.CAKeyFile)}, {}} {
 		c, err := readCredentials(from)
 		if err != nil {
 			t.Fatal(err)
@@ -117,8 +119,9 @@ func TestEndsOfCertificates(t *testing.T) {
 func TestWrittenTo(t *testing.T) {
 	dir := t.TempDir()
 	other := t.TempDir()
-	cfg := Config{DataDir: dir, Audit: AuditConfig{File: filepath.Join(dir, "audit.jsonl"), Compress: true, RetainSize: 5, Sinks: []string{
-		"stdout:", "file:" + dir + "/second.jsonl", "file:" + other + "/third.jsonl", "file:" + other + "/fourth.jsonl"}}}
+	cfg := config.Node{DataDir: dir,
+		Audit: config.Audit{File: filepath.Join(dir, "audit.jsonl"), Compress: true, RetainSize: 5, Sinks: []string{
+			"stdout:", "file:" + dir + "/second.jsonl", "file:" + other + "/third.jsonl", "file:" + other + "/fourth.jsonl"}}}
 	directories, trails := writtenPaths(cfg)
 	if want := []disk.Directory{{Name: "data", Path: dir}, {Name: "audit", Path: dir}, {Name: "audit:" + other, Path: other}}; !slices.Equal(directories, want) {
 		t.Errorf("%q, want %q", directories, want)

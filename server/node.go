@@ -30,6 +30,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/collect"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/disk"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/metrics"
@@ -43,7 +44,7 @@ import (
 type node struct {
 	*backup.Keeper
 
-	cfg          Config
+	cfg          config.Node
 	version      string
 	log          *slog.Logger
 	files        *configFiles // nil in unit tests

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -57,7 +58,7 @@ func TestMalformedFailoverIsRefusedAndAudited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{fsm: fsm.New(fsm.Options{}), audit: log, log: slog.New(slog.DiscardHandler), cfg: defaultConfig()}
+	n := &node{fsm: fsm.New(fsm.Options{}), audit: log, log: slog.New(slog.DiscardHandler), cfg: config.Default()}
 	requests := map[string]*ceremony.FailoverRequest{
 		"no site":            {},
 		"too many shares":    {Site: "b", KeyShares: make([]kms.SensitiveString, seal.MaxShares+1)},

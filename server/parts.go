@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/rejoin"
 	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -28,7 +29,7 @@ import (
 )
 
 // openDir locks the data directory.
-func (s *Server) openDir(cfg Config) error {
+func (s *Server) openDir(cfg config.Node) error {
 	dir, err := storage.Open(cfg.DataDir)
 	if err != nil {
 		return err
@@ -40,7 +41,7 @@ func (s *Server) openDir(cfg Config) error {
 
 // openState opens the components that store and replicate records: the state machine, catalog, transport, cluster node
 // and gossip.
-func (s *Server) openState(cfg Config, hooks TestHooks) error {
+func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	n, dir := s.node, s.node.dir
 	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm")})
 	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
@@ -174,7 +175,7 @@ func (s *Server) newBackupKeeper() *backup.Keeper {
 }
 
 // openAuditIndex starts indexing the audit file, if one is configured, so that its records can be searched.
-func (s *Server) openAuditIndex(cfg Config) gate.Trail {
+func (s *Server) openAuditIndex(cfg config.Node) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}
@@ -183,7 +184,7 @@ func (s *Server) openAuditIndex(cfg Config) gate.Trail {
 	return trail
 }
 
-func expectedPeers(cfg Config) []cluster.Peer {
+func expectedPeers(cfg config.Node) []cluster.Peer {
 	peers := make([]cluster.Peer, 0, len(cfg.Peers))
 	for _, p := range cfg.Peers {
 		peers = append(peers, cluster.Peer{Name: p.Name, Addr: p.Addr})
@@ -191,7 +192,7 @@ func expectedPeers(cfg Config) []cluster.Peer {
 	return peers
 }
 
-func gossipSeeds(cfg Config) []string {
+func gossipSeeds(cfg config.Node) []string {
 	var seeds []string
 	for _, p := range cfg.Peers {
 		if p.Name != cfg.Name {

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/rejoin"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -99,7 +100,7 @@ func (n *node) prepareRejoinSubmission(ctx context.Context, q *ceremony.CollectR
 		return nil, refusal
 	}
 	if slices.ContainsFunc(append([]string{q.Site}, q.GiveUp...), func(name string) bool {
-		return !nodeNamePattern.MatchString(name)
+		return !config.IsName(name)
 	}) {
 		return nil, kms.Errorf(kms.CodeValidation, "Name the site and its nodes as in their settings.")
 	}

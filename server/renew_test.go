@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -22,18 +23,25 @@ import (
 // in use.
 func TestRefusedRenewals(t *testing.T) {
 	for what, test := range map[string]struct {
-		change func(ca *transport.CA, cfg Config)
+		change func(ca *transport.CA, cfg config.Node)
 		says   string
 	}{
-		"another key": {func(_ *transport.CA, cfg Config) { copyFile(t, cfg.PeerTLS.KeyFile, cfg.APITLS.KeyFile) }, "api_tls: the files have changed and are not used: certificate"},
-		"expired":     {func(ca *transport.CA, cfg Config) { issueServer(t, ca, cfg.APITLS, "127.0.0.1", past) }, "expired"},
-		"of tomorrow": {func(ca *transport.CA, cfg Config) { issueServer(t, ca, cfg.APITLS, "127.0.0.1", tomorrow) }, "valid from"},
-		"another host": {func(ca *transport.CA, cfg Config) {
+		"another key": {func(_ *transport.CA, cfg config.Node) {
+			copyFile(t, cfg.PeerTLS.KeyFile,
+				cfg.APITLS.KeyFile)
+		}, "api_tls: the files have changed and are not used: certificate"},
+		"expired": {func(ca *transport.CA, cfg config.Node) { issueServer(t, ca, cfg.APITLS, "127.0.0.1", past) },
+			"expired"},
+		"of tomorrow": {func(ca *transport.CA,
+			cfg config.Node) {
+			issueServer(t, ca, cfg.APITLS, "127.0.0.1", tomorrow)
+		}, "valid from"},
+		"another host": {func(ca *transport.CA, cfg config.Node) {
 			issueServer(t, ca, cfg.APITLS, "elsewhere.example", transport.Validity{})
 		}, "not for 127.0.0.1"},
-		"half a file":  {func(_ *transport.CA, cfg Config) { cutFile(t, cfg.APITLS.CertFile) }, "api_tls: "},
-		"half a chain": {func(ca *transport.CA, cfg Config) { halfChain(t, ca, cfg.APITLS) }, "not whole"},
-		"no file":      {func(_ *transport.CA, cfg Config) { os.Remove(cfg.APITLS.KeyFile) }, "no such file"},
+		"half a file":  {func(_ *transport.CA, cfg config.Node) { cutFile(t, cfg.APITLS.CertFile) }, "api_tls: "},
+		"half a chain": {func(ca *transport.CA, cfg config.Node) { halfChain(t, ca, cfg.APITLS) }, "not whole"},
+		"no file":      {func(_ *transport.CA, cfg config.Node) { os.Remove(cfg.APITLS.KeyFile) }, "no such file"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			ca, cfg := nodeFiles(t)
@@ -62,18 +70,34 @@ func TestRefusedPeerRenewals(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, test := range map[string]struct {
-		change func(ca *transport.CA, f TLSFiles)
+		change func(ca *transport.CA, f config.TLSFiles)
 		says   string
 	}{
-		"nothing":                  {func(*transport.CA, TLSFiles) {}, ""},
-		"another key":              {func(ca *transport.CA, f TLSFiles) { writeFile(t, f.KeyFile, issued(t, ca).KeyPEM) }, "private key does not match"},
-		"expired":                  {func(ca *transport.CA, f TLSFiles) { issueNode(t, ca, f, "node-0", past) }, "expired"},
-		"of tomorrow":              {func(ca *transport.CA, f TLSFiles) { issueNode(t, ca, f, "node-0", tomorrow) }, "not yet valid"},
-		"another node's":           {func(ca *transport.CA, f TLSFiles) { issueNode(t, ca, f, "node-1", transport.Validity{}) }, `names node "node-1"`},
-		"another CA's":             {func(_ *transport.CA, f TLSFiles) { issueNode(t, foreign, f, "node-0", transport.Validity{}) }, "unknown authority"},
-		"a CA that is not its own": {func(_ *transport.CA, f TLSFiles) { writeFile(t, f.CAFile, foreign.CertPEM()) }, "unknown authority"},
-		"half a file":              {func(_ *transport.CA, f TLSFiles) { cutFile(t, f.CertFile) }, "peer_tls: "},
-		"half a CA": {func(ca *transport.CA, f TLSFiles) {
+		"nothing": {func(*transport.CA, config.TLSFiles) {}, ""},
+		"another key": {func(ca *transport.CA,
+			f config.TLSFiles) {
+			writeFile(t, f.KeyFile, issued(t, ca).KeyPEM)
+		}, "private key does not match"},
+		"expired": {func(ca *transport.CA, f config.TLSFiles) { issueNode(t, ca, f, "node-0", past) },
+			"expired"},
+		"of tomorrow": {func(ca *transport.CA,
+			f config.TLSFiles) {
+			issueNode(t, ca, f, "node-0", tomorrow)
+		}, "not yet valid"},
+		"another node's": {func(ca *transport.CA,
+			f config.TLSFiles) {
+			issueNode(t, ca, f, "node-1", transport.Validity{})
+		}, `names node "node-1"`},
+		"another CA's": {func(_ *transport.CA,
+			f config.TLSFiles) {
+			issueNode(t, foreign, f, "node-0", transport.Validity{})
+		}, "unknown authority"},
+		"a CA that is not its own": {func(_ *transport.CA,
+			f config.TLSFiles) {
+			writeFile(t, f.CAFile, foreign.CertPEM())
+		}, "unknown authority"},
+		"half a file": {func(_ *transport.CA, f config.TLSFiles) { cutFile(t, f.CertFile) }, "peer_tls: "},
+		"half a CA": {func(ca *transport.CA, f config.TLSFiles) {
 			writeFile(t, f.CAFile, append(ca.CertPEM(), foreign.CertPEM()[:300]...))
 		}, "not whole"},
 	} {
@@ -126,7 +150,7 @@ func cutFile(t *testing.T, path string) {
 }
 
 // halfChain writes a renewed API certificate whose file is truncated in the middle of the CA's certificate.
-func halfChain(t *testing.T, ca *transport.CA, to TLSFiles) {
+func halfChain(t *testing.T, ca *transport.CA, to config.TLSFiles) {
 	t.Helper()
 	pair, err := ca.IssueServer([]string{"127.0.0.1"}, transport.Validity{})
 	if err != nil {
@@ -171,7 +195,7 @@ func TestRenewedForCollector(t *testing.T) {
 	}()
 	f := cfg.PeerTLS
 	cfg.Audit.Sinks = []string{"syslog+tls://" + listener.Addr().String() + "?ca_file=" + f.CAFile + "&cert_file=" + f.CertFile + "&key_file=" + f.KeyFile}
-	s := &Server{node: &node{cfg: cfg}, logs: logs.New(LogConfig{Level: "error"}, "n", nil, io.Discard)}
+	s := &Server{node: &node{cfg: cfg}, logs: logs.New(config.Log{Level: "error"}, "n", nil, io.Discard)}
 	s.node.metrics = s.node.newMetrics(func() uint64 { return 0 })
 	log, err := s.openAudit(cfg)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package server runs one node. It reads the configuration, wires the components together, and starts and stops them in
+// Package server runs one node. It wires the components together, and starts and stops them in
 // order. All wiring happens here; tests and 'lockstep dev' also start nodes through New.
 //
 // A node does not start if it cannot protect key memory, read its certificates or lock its data directory. Stopping a
@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -73,7 +74,7 @@ type closer struct {
 }
 
 // New builds a node and joins it to its cluster. The API starts serving when Run is called.
-func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
+func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, hooks.Logger), fatal: make(chan error, 1),
 		stopNow: make(chan struct{})}
 	s.log = s.logs.Of("node")

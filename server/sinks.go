@@ -10,9 +10,10 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
-func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
+func (s *Server) openAudit(cfg config.Node) (*audit.Log, error) {
 	sinks, err := s.openSinks(cfg.Audit)
 	if err == nil {
 		s.audit, err = audit.New(audit.Options{Sinks: sinks, Require: cfg.Audit.Require, Timeout: cfg.Audit.Timeout, Node: cfg.Name, Logger: s.logs.Of("audit"),
@@ -32,7 +33,7 @@ func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
 // openSinks opens all configured sinks concurrently. A sink that hangs blocks neither the other sinks nor the node's
 // start; it is returned as an audit.Opening, a placeholder for a sink that is still being opened. On error, the sinks
 // that did open are returned too, and the caller must close them.
-func (s *Server) openSinks(c AuditConfig) (sinks []audit.Sink, err error) {
+func (s *Server) openSinks(c config.Audit) (sinks []audit.Sink, err error) {
 	opened, errs := make([]audit.Sink, 1+len(c.Sinks)), make([]error, 1+len(c.Sinks))
 	var opening sync.WaitGroup
 	if c.File != "" {
@@ -58,7 +59,7 @@ func (s *Server) openSinks(c AuditConfig) (sinks []audit.Sink, err error) {
 	return sinks, errors.Join(errs...)
 }
 
-func (s *Server) openSink(c AuditConfig, text string) (audit.Sink, error) {
+func (s *Server) openSink(c config.Audit, text string) (audit.Sink, error) {
 	u, err := sink.Parse(text)
 	if err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func (s *Server) openSink(c AuditConfig, text string) (audit.Sink, error) {
 	})
 }
 
-func (s *Server) openAuditFile(c AuditConfig, path string) (audit.Sink, error) {
+func (s *Server) openAuditFile(c config.Audit, path string) (audit.Sink, error) {
 	return audit.Open("file:"+path, c.Timeout, func() (audit.Sink, error) {
 		if err := platform.MakeDirs(filepath.Dir(path)); err != nil {
 			return nil, err

@@ -36,28 +36,6 @@ func (n *node) Switchover(ctx context.Context, site string) (uint64, error) {
 	return index, kmsError(err)
 }
 
-// The defaults of raft.election_timeout. A first vote takes about six round trips: three for the connection, two to
-// check that neither node has lost data, and one for the vote. Sites may be 100 ms apart.
-const (
-	defaultElectionTimeout = 350 * time.Millisecond
-	siteElectionTimeout    = time.Second
-)
-
-// applySiteDefaults fills in the settings whose default depends on whether the node has a site.
-func (c *Config) applySiteDefaults() {
-	if c.Raft.ElectionTimeout == unsetDuration {
-		if c.Raft.ElectionTimeout = defaultElectionTimeout; c.Site != "" {
-			c.Raft.ElectionTimeout = siteElectionTimeout
-		}
-	}
-}
-
-func (c *Config) validateSite(bad func(string, ...any)) {
-	if c.Site != "" && !nodeNamePattern.MatchString(c.Site) {
-		bad("site: up to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at each end")
-	}
-}
-
 // cutOffWarning returns a warning while this node serves without contact to the leader, and otherwise "".
 func (n *node) cutOffWarning() string {
 	left, cutOff := n.cluster.CutOff()

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/peerunseal"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -20,7 +21,7 @@ const eventUnsealPeer = "UnsealPeer"
 
 // startPeerUnsealer starts the task that unseals other members after they restart. It unseals a member only if the
 // share holders have allowed that.
-func (s *Server) startPeerUnsealer(cfg Config) {
+func (s *Server) startPeerUnsealer(cfg config.Node) {
 	configured := map[string]string{}
 	for _, p := range cfg.Peers {
 		configured[p.Name] = p.Addr

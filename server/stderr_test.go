@@ -7,27 +7,13 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/logs"
 )
-
-// A path on an unresponsive mount is used as written, without being resolved.
-func TestWithin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hang := make(chan struct{})
-		if got := callWithTimeout(time.Second, func() string { <-hang; return "real" }, "written"); got != "written" {
-			t.Error(got)
-		}
-		close(hang)
-		if got := callWithTimeout(time.Second, func() string { return "real" }, "written"); got != "real" {
-			t.Error(got)
-		}
-	})
-}
 
 // An audit sink that hangs while opening counts as a failed sink, and does not block the start.
 func TestAuditSinkHangsAtTheStart(t *testing.T) {
@@ -41,11 +27,11 @@ func TestAuditSinkHangsAtTheStart(t *testing.T) {
 			if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			cfg := defaultConfig()
+			cfg := config.Default()
 			cfg.Name, cfg.Audit.Require, cfg.Audit.Timeout = "n", c.require, 100*time.Millisecond
 			cfg.Audit.File = filepath.Join(dir, "audit.jsonl")
 			cfg.Audit.Sinks = []string{"syslog+tls://127.0.0.1:9?ca_file=" + pipe}
-			s := &Server{node: &node{cfg: cfg}, logs: logs.New(LogConfig{Level: "error"}, "n", nil, io.Discard)}
+			s := &Server{node: &node{cfg: cfg}, logs: logs.New(config.Log{Level: "error"}, "n", nil, io.Discard)}
 			s.node.metrics = s.node.newMetrics(s.logs.Lost)
 			log, err := s.openAudit(cfg)
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -19,21 +20,8 @@ const maxAutoUnsealLag = 10 * time.Second
 // methodOperatorSeal asks a member whether an operator has sealed the cluster; see autounseal.EncodeOperatorSeal.
 const methodOperatorSeal = "seal.held"
 
-func (c *Config) validateAutoUnseal(bad func(string, ...any)) {
-	if c.AutoUnseal == "" {
-		return
-	}
-	scheme, path, err := provider.Parse(c.AutoUnseal)
-	if err != nil {
-		bad("auto_unseal: %w", err)
-	}
-	if scheme == provider.SchemeFile && c.DataDir != "" && isInsideDir(c.DataDir, path) {
-		bad("auto_unseal: a key file in data_dir opens every copy of it; keep it elsewhere, best on another disk")
-	}
-}
-
 // openAutoUnseal starts auto-unsealing in the background, if a provider is configured.
-func (s *Server) openAutoUnseal(cfg Config, p provider.Provider) {
+func (s *Server) openAutoUnseal(cfg config.Node, p provider.Provider) {
 	if p == nil {
 		return
 	}

@@ -6,11 +6,12 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/vault"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // openVault starts the listener for Vault clients, if it is configured. The listener shares the API's certificate and
 // request limits.
-func (s *Server) openVault(cfg Config, d *door.Door, svc vault.Service) error {
+func (s *Server) openVault(cfg config.Node, d *door.Door, svc vault.Service) error {
 	if cfg.VaultListen == "" {
 		return nil
 	}

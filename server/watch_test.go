@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 // watched returns the certificate watcher of a node that has files but no state.
-func watched(t *testing.T, cfg Config, log io.Writer) *problemWatcher {
+func watched(t *testing.T, cfg config.Node, log io.Writer) *problemWatcher {
 	t.Helper()
 	files, err := readFiles(cfg)
 	if err != nil {

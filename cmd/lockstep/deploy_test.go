@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // sample runs the lockstep commands in the comments of a file in deploy/, in the test's own directory, and returns the
@@ -44,7 +44,7 @@ var localPaths = strings.NewReplacer("/etc/lockstep/ca.pem", "ca/ca.pem", "/etc/
 // the defaults.
 func TestSampleConfiguration(t *testing.T) {
 	text := localPaths.Replace(sample(t, "config.yaml"))
-	load := func(text string) server.Config {
+	load := func(text string) config.Node {
 		t.Helper()
 		if err := os.WriteFile("config.yaml", []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -52,7 +52,7 @@ func TestSampleConfiguration(t *testing.T) {
 		if code, _, stderr := lockstep(t, nil, "", "server", "--config", "config.yaml", "--check"); code != 0 {
 			t.Fatal(stderr)
 		}
-		c, err := server.LoadConfig("config.yaml", func(string) (string, bool) { return "", false }, nil)
+		c, err := config.Load("config.yaml", func(string) (string, bool) { return "", false }, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestSampleConfiguration(t *testing.T) {
 			}
 		}
 	}
-	for _, s := range server.Settings() {
+	for _, s := range config.Settings() {
 		if !named[strings.ReplaceAll(s.Flag, "-", "_")] {
 			t.Errorf("deploy/config.yaml lacks the setting of --%s", s.Flag)
 		}
@@ -99,7 +99,7 @@ func TestSystemdUnit(t *testing.T) {
 	if err != nil || cmd.Name() != "server" || cmd.ParseFlags(args) != nil || cmd.Flag("config").Value.String() != "/etc/lockstep/config.yaml" {
 		t.Errorf("ExecStart=%s: %v", unit["ExecStart"], err)
 	}
-	c, _ := server.LoadConfig("../../deploy/config.yaml", func(string) (string, bool) { return "", false }, nil)
+	c, _ := config.Load("../../deploy/config.yaml", func(string) (string, bool) { return "", false }, nil)
 	for path, dir := range map[string]string{c.DataDir: "/var/lib/" + unit["StateDirectory"], c.Audit.File: "/var/log/" + unit["LogsDirectory"]} {
 		if !strings.HasPrefix(path, dir+"/") {
 			t.Errorf("the configuration has %s, and the unit may write to %s", path, dir)

@@ -16,11 +16,12 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
 func (a commands) doctor() *cobra.Command {
-	var dir, config, token string
+	var dir, configFile, token string
 	var production bool
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
@@ -42,10 +43,10 @@ Exit status 1 if it finds a problem.`,
   lockstep doctor --data-dir /var/lib/lockstep/data
   lockstep doctor --config /etc/lockstep/config.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if production && dir+config != "" {
+			if production && dir+configFile != "" {
 				return cli.UsageErrorf("--production checks a running cluster: leave out --data-dir and --config")
 			}
-			d, err := a.diagnose(cmd.Context(), dir, config, token)
+			d, err := a.diagnose(cmd.Context(), dir, configFile, token)
 			if err != nil {
 				return err
 			}
@@ -66,19 +67,19 @@ Exit status 1 if it finds a problem.`,
 	}
 	cmd.Flags().BoolVar(&production, "production", false, "also fail for open checklist items and checks not run")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
-	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to check")
+	cmd.Flags().StringVar(&configFile, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
 		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites"))
 }
 
-func (a commands) diagnose(ctx context.Context, dir, config, token string) (*statuscmd.Diagnosis, error) {
+func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (*statuscmd.Diagnosis, error) {
 	d := &statuscmd.Diagnosis{Findings: []kms.Finding{}, Hidden: []string{}, Checklist: []kms.Finding{}}
 	switch {
-	case dir != "" && config != "":
+	case dir != "" && configFile != "":
 		return nil, cli.UsageErrorf("--config names the data directory: leave out --data-dir")
-	case config != "":
-		cfg, err := server.LoadConfig(config, os.LookupEnv, nil)
+	case configFile != "":
+		cfg, err := config.Load(configFile, os.LookupEnv, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +111,7 @@ func checkDataDir(d *statuscmd.Diagnosis, dir string) error {
 }
 
 // checkConfiguredFiles checks the certificates and the audit trail that a stopped node's configuration refers to.
-func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
+func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg config.Node) error {
 	warnings, err := server.Check(cfg)
 	if err != nil {
 		warnings = append(warnings, err.Error())

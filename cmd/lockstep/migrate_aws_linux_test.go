@@ -4,14 +4,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // awsAndHere returns shells for two clusters, in the same directory. The first cluster stands in for AWS, since it
 // speaks the same protocol.
 func awsAndHere(t *testing.T) (aws, here *shell) {
 	start := func(account string) (*testcluster.Cluster, *shell) {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *config.Node) {
 			c.OperatorAccountID, c.Regions = account, []string{"us-east-1", "eu-west-1"}
 		}})
 		return c, newShell(t, c.Nodes[0].APIAddr, c.AccessKeyID, c.SecretAccessKey, "jq")

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
@@ -51,7 +52,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 	flags.BoolVar(&check, "check", false, "validate the configuration and exit")
 	flags.BoolVar(&exitWithStdin, "exit-with-stdin", false, "stop when standard input ends")
 	_ = flags.MarkHidden("exit-with-stdin")
-	all := server.Settings()
+	all := config.Settings()
 	for _, s := range all {
 		help := s.Help + " (" + s.Env + ")"
 		if s.Bool {
@@ -61,7 +62,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		}
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cfg, err := server.LoadConfig(path, os.LookupEnv, changedFlags(flags, all))
+		cfg, err := config.Load(path, os.LookupEnv, changedFlags(flags, all))
 		if err != nil {
 			return err
 		}
@@ -101,7 +102,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 }
 
 // runNode runs a node until it stops, and passes it the signals meanwhile. The function stop ends ctx.
-func runNode(ctx context.Context, cfg server.Config, hangups, stops chan os.Signal, stop func()) error {
+func runNode(ctx context.Context, cfg config.Node, hangups, stops chan os.Signal, stop func()) error {
 	s, err := server.New(cfg, server.TestHooks{Version: version})
 	if err != nil {
 		return err
@@ -151,7 +152,7 @@ func changedFlags(flags *pflag.FlagSet, all []settings.Setting) map[string]strin
 	return given
 }
 
-func checkConfig(out io.Writer, cfg server.Config) error {
+func checkConfig(out io.Writer, cfg config.Node) error {
 	warnings, err := server.Check(cfg)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
 	"github.com/lockstep-kms/lockstep/internal/platform"
-	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // setUp runs 'lockstep setup --out prod' with more arguments, expects an exit status, and returns the output.
@@ -45,11 +45,11 @@ func filesBelow(t *testing.T) map[string]string {
 }
 
 // checkedConfig returns the configuration in a node's folder, which has to pass 'server --check'.
-func checkedConfig(t *testing.T, dir string) server.Config {
+func checkedConfig(t *testing.T, dir string) config.Node {
 	t.Helper()
 	file := filepath.Join(dir, "config.yaml")
 	code, stdout, stderr := lockstep(t, nil, "", "server", "--config", file, "--check")
-	c, err := server.LoadConfig(file, func(string) (string, bool) { return "", false }, nil)
+	c, err := config.Load(file, func(string) (string, bool) { return "", false }, nil)
 	if code != 0 || err != nil || strings.Contains(stdout, "_tls") {
 		t.Fatalf("%s: %v: %s%s", dir, err, stdout, stderr)
 	}
@@ -103,7 +103,7 @@ func TestSetupCommentsOutValidSettings(t *testing.T) {
 	setUp(t, 0, "a=a.example.com")
 	all := regexp.MustCompile(`(?m)^( *)#(\w)`).ReplaceAllString(filesBelow(t)["prod/a/config.yaml"], "$1$2")
 	mustSucceed(t, os.WriteFile("all.yaml", []byte(all), 0o600))
-	c, err := server.LoadConfig("all.yaml", func(string) (string, bool) { return "", false }, nil)
+	c, err := config.Load("all.yaml", func(string) (string, bool) { return "", false }, nil)
 	if err != nil || c.Backup.Schedule == 0 || c.Audit.Retain == 0 {
 		t.Errorf("%v: %+v", err, c)
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -41,7 +42,7 @@ type Options struct {
 	Stopped       bool     // do not start the nodes
 	TLS           bool     // serve the API over TLS, with the nodes' certificates
 	Env           []string // NAME=value entries added to the environment of the processes
-	Config        func(i int, c *server.Config)
+	Config        func(i int, c *config.Node)
 	Hooks         func(i int, s *server.TestHooks) // only for nodes inside the test process
 }
 
@@ -66,7 +67,7 @@ type Node struct {
 	Name    string
 	Dir     string // holds data, audit.jsonl and server.log
 	APIAddr string
-	Config  server.Config
+	Config  config.Node
 	Binary  string // the binary that the next Start runs as a process; "" builds this source tree
 
 	c       *Cluster
@@ -171,7 +172,7 @@ func (n *Node) configure() {
 	if lean := os.Getenv(launch.LeanHTTP); lean != "" {
 		cfg["lean-http"] = lean
 	}
-	c, err := server.LoadConfig("", func(string) (string, bool) { return "", false }, cfg)
+	c, err := config.Load("", func(string) (string, bool) { return "", false }, cfg)
 	must(n.c.TB, err)
 	if n.c.o.Config != nil {
 		n.c.o.Config(n.i, &c)
@@ -180,7 +181,7 @@ func (n *Node) configure() {
 }
 
 // Configure sets the configuration that the node uses from its next start on.
-func (n *Node) Configure(c server.Config) {
+func (n *Node) Configure(c config.Node) {
 	n.c.TB.Helper()
 	n.Config = c
 	raw, err := marshalConfig(c)
@@ -190,13 +191,13 @@ func (n *Node) Configure(c server.Config) {
 
 // marshalConfig returns c as a YAML file with only the settings that differ from the defaults, as users write it. An
 // earlier release would reject a file that names newer settings.
-func marshalConfig(c server.Config) ([]byte, error) {
+func marshalConfig(c config.Node) ([]byte, error) {
 	// Ignore the validation error, because the required settings are missing here.
-	defaults, _ := server.LoadConfig("", func(string) (string, bool) { return "", false },
+	defaults, _ := config.Load("", func(string) (string, bool) { return "", false },
 		map[string]string{"dev": strconv.FormatBool(c.Dev)})
 	defaults.Dev = false
 	var all, usual map[string]any
-	for from, to := range map[*server.Config]*map[string]any{&c: &all, &defaults: &usual} {
+	for from, to := range map[*config.Node]*map[string]any{&c: &all, &defaults: &usual} {
 		raw, err := yaml.Marshal(*from)
 		if err == nil {
 			err = yaml.Unmarshal(raw, to)

@@ -14,12 +14,13 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // runBare runs a node without the server around it, until ctx ends. It wires the node as package server does.
-func (p *process) runBare(ctx context.Context, cfg server.Config, hooks server.TestHooks) (err error) {
+func (p *process) runBare(ctx context.Context, cfg config.Node, hooks server.TestHooks) (err error) {
 	cert, certErr := tls.LoadX509KeyPair(cfg.PeerTLS.CertFile, cfg.PeerTLS.KeyFile)
 	authority, caErr := os.ReadFile(cfg.PeerTLS.CAFile)
 	must(errors.Join(certErr, caErr))

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -61,7 +62,7 @@ func (m *machine) Dir() string { return m.dir }
 func (m *machine) Addrs() (api, peer string) { return "http://" + m.host + ":8200", m.host + ":8300" }
 
 func (m *machine) Start(flags map[string]string, release int) error {
-	cfg, err := server.LoadConfig("", func(string) (string, bool) { return "", false }, flags)
+	cfg, err := config.Load("", func(string) (string, bool) { return "", false }, flags)
 	if err != nil {
 		return err
 	}
@@ -101,7 +102,7 @@ func (p *process) restart(name string) (goesOn bool) {
 }
 
 // run runs the node until running ends. Once patient ends too, the node does not wait for its requests.
-func (p *process) run(running, patient context.Context, cfg server.Config, hooks server.TestHooks) error {
+func (p *process) run(running, patient context.Context, cfg config.Node, hooks server.TestHooks) error {
 	if p.world.bare {
 		return p.runBare(running, cfg, hooks)
 	}
@@ -113,7 +114,7 @@ func (p *process) run(running, patient context.Context, cfg server.Config, hooks
 	return s.Run(running)
 }
 
-func (p *process) testHooks(cfg server.Config, release int) server.TestHooks {
+func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 	network := p.world.net
 	s := server.TestHooks{
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,

@@ -1,4 +1,4 @@
-package server
+package config
 
 import (
 	"fmt"
@@ -15,9 +15,9 @@ import (
 
 // TestGeneratedPage checks the tables of settings in the manual.
 func TestGeneratedPage(t *testing.T) {
-	const page = "../docs/reference/configuration.md"
-	defaults := defaultConfig()
-	defaults.StopDelay = defaultStopDelay // LoadConfig sets it, because it depends on dev.
+	const page = "../../docs/reference/configuration.md"
+	defaults := Default()
+	defaults.StopDelay = defaultStopDelay // Load sets it, because it depends on dev.
 	var rows [][]string
 	for _, s := range Settings() {
 		value := formatDefault(reflect.ValueOf(defaults).FieldByIndex(s.Path))
@@ -32,11 +32,11 @@ func TestGeneratedPage(t *testing.T) {
 	manual.Check(t, page, "cluster settings", manual.Table([]string{"setting", "default"}, rows))
 }
 
-// yamlName returns the dotted name of the field of Config at an index path, such as api_tls.cert_file.
+// yamlName returns the dotted name of the field of Node at an index path, such as api_tls.cert_file.
 func yamlName(path []int) string {
 	var names []string
 	for i := range path {
-		names = append(names, reflect.TypeFor[Config]().FieldByIndex(path[:i+1]).Tag.Get("yaml"))
+		names = append(names, reflect.TypeFor[Node]().FieldByIndex(path[:i+1]).Tag.Get("yaml"))
 	}
 	return strings.Join(names, ".")
 }

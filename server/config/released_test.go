@@ -1,4 +1,4 @@
-package server
+package config
 
 import (
 	"reflect"
@@ -14,7 +14,7 @@ func TestReleased(t *testing.T) {
 	for _, s := range Settings() {
 		now = append(now, "variable "+s.Env)
 	}
-	released.CheckPromises(t, "settings", append(now, settingsIn("", reflect.TypeFor[Config]())...))
+	released.CheckPromises(t, "settings", append(now, settingsIn("", reflect.TypeFor[Node]())...))
 }
 
 // settingsIn lists the settings by their names in a configuration file.

@@ -1,4 +1,4 @@
-package server
+package config
 
 import (
 	"strings"
@@ -44,12 +44,12 @@ func TestEachBoundOfASettingHoldsByItself(t *testing.T) {
 		"audit-retain-size":                   {"0 1099511627776", "1048576"},
 	} {
 		for value := range strings.FieldsSeq(values.good) {
-			if _, err := LoadConfig(path, noEnv, map[string]string{flag: value}); err != nil {
+			if _, err := Load(path, noEnv, map[string]string{flag: value}); err != nil {
 				t.Errorf("--%s %s: %v", flag, value, err)
 			}
 		}
 		for value := range strings.FieldsSeq(values.bad) {
-			_, err := LoadConfig(path, noEnv, map[string]string{flag: value})
+			_, err := Load(path, noEnv, map[string]string{flag: value})
 			group, _, _ := strings.Cut(flag, "-")
 			wantOneProblem(t, "--"+flag+" "+value, err, group)
 		}
@@ -74,7 +74,7 @@ func TestAMissingSettingIsTheOnlyProblem(t *testing.T) {
 		"cert_file: a.pem, ":          "api_tls",
 		", key_file: ak.pem":          "api_tls",
 	} {
-		_, err := LoadConfig(writeConfig(t, strings.Replace(goodConfig, missing, "", 1)), noEnv, flags)
+		_, err := Load(writeConfig(t, strings.Replace(goodConfig, missing, "", 1)), noEnv, flags)
 		wantOneProblem(t, "without "+missing, err, setting)
 	}
 }

@@ -1,9 +1,11 @@
-package server
+package config
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestBaseDir(t *testing.T) {
@@ -24,10 +26,24 @@ func TestBaseDir(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		var c Config
+		var c Node
 		err := c.load(file, func(string) (string, bool) { return "", false }, tt.flags)
 		if err != nil || c.DataDir != tt.want || c.Audit.File != file || c.APITLS.CAFile != "" {
 			t.Errorf("%+v: %q, %q, %q, %v", tt, c.DataDir, c.Audit.File, c.APITLS.CAFile, err)
 		}
 	}
+}
+
+// A path on an unresponsive mount is used as written, without being resolved.
+func TestWithin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hang := make(chan struct{})
+		if got := callWithTimeout(time.Second, func() string { <-hang; return "real" }, "written"); got != "written" {
+			t.Error(got)
+		}
+		close(hang)
+		if got := callWithTimeout(time.Second, func() string { return "real" }, "written"); got != "real" {
+			t.Error(got)
+		}
+	})
 }

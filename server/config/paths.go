@@ -1,4 +1,4 @@
-package server
+package config
 
 import (
 	"os"
@@ -11,12 +11,12 @@ import (
 
 // load fills c from the file at path, the environment and the flags, and applies base_dir. A relative path in a
 // variable or a flag begins in the working directory, as it does for any program.
-func (c *Config) load(path string, lookupEnv func(string) (string, bool), flags map[string]string) error {
+func (c *Node) load(path string, lookupEnv func(string) (string, bool), flags map[string]string) error {
 	if err := settings.Load(c, path, func(string) (string, bool) { return "", false }, nil); err != nil {
 		return err
 	}
 	// A variable or a flag may set base_dir too, so it is looked up before the file's paths are resolved.
-	var given Config
+	var given Node
 	if err := settings.Load(&given, "", lookupEnv, flags); err != nil {
 		return err
 	}

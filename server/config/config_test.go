@@ -1,4 +1,4 @@
-package server
+package config
 
 import (
 	"fmt"
@@ -49,7 +49,7 @@ func TestConfigOrderOfSources(t *testing.T) {
 		}
 		return "", false
 	}
-	cfg, err := LoadConfig(path, env, map[string]string{"log-level": "debug", "regions": "eu-west-1,us-east-1"})
+	cfg, err := Load(path, env, map[string]string{"log-level": "debug", "regions": "eu-west-1,us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := LoadConfig(writeConfig(t, c.text), noEnv, nil)
+			_, err := Load(writeConfig(t, c.text), noEnv, nil)
 			if err == nil {
 				t.Fatal("accepted")
 			}
@@ -106,7 +106,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 
 // TestPeersAsPeopleWriteThem parses the list of peers in every form that YAML, environment variables and flags allow.
 func TestPeersAsPeopleWriteThem(t *testing.T) {
-	want, err := LoadConfig(writeConfig(t, goodConfig), noEnv, nil)
+	want, err := Load(writeConfig(t, goodConfig), noEnv, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestPeersAsPeopleWriteThem(t *testing.T) {
 		"peers:\n- node-0: 127.0.0.1:8300\n- node-1: 127.0.0.1:8301\n- node-2: 127.0.0.1:8302",
 		"peers:\n- &first {name: node-0, addr: 127.0.0.1:8300}\n- {addr: 127.0.0.1:8301, name: node-1}\n- node-2=127.0.0.1:8302",
 	} {
-		got, err := LoadConfig(writeConfig(t, rest+peers+"\n"), noEnv, nil)
+		got, err := Load(writeConfig(t, rest+peers+"\n"), noEnv, nil)
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s\nis read as %+v, %v", peers, got.Peers, err)
 		}
@@ -138,11 +138,11 @@ init_token:
 trusted_proxies: ~
 client_certificates: yes
 `
-	cfg := defaultConfig()
+	cfg := Default()
 	if err := settings.Load(&cfg, writeConfig(t, shared), noEnv, nil); err != nil {
 		t.Fatal(err)
 	}
-	want := defaultConfig()
+	want := Default()
 	want.APITLS, want.PeerTLS = TLSFiles{CertFile: "a.pem", KeyFile: "ak.pem"}, TLSFiles{CAFile: "ca.pem", CertFile: "c.pem", KeyFile: "ak.pem"}
 	want.Regions, want.Log.Levels = []string{"us-east-1", "eu-west-1"}, []string{"raft=debug"}
 	want.Audit.Sinks, want.Audit.Timeout, want.Audit.MaxSize = []string{"stdout:", "file:/mnt/a,b.jsonl"}, time.Second, 1e9
@@ -168,7 +168,7 @@ client_certificates: yes
 		"# nothing but this\n":            "",
 		"regions:\n- us-east-1\n- [a, b]": "",
 	} {
-		cfg := defaultConfig()
+		cfg := Default()
 		err := settings.Load(&cfg, writeConfig(t, text), noEnv, nil)
 		if says == "" && err == nil {
 			continue
@@ -179,34 +179,34 @@ client_certificates: yes
 	}
 }
 
-// TestEverySettingHasAFlagAVariableAndHelp walks the Config struct. A setting that lacks one of the three would be
+// TestEverySettingHasAFlagAVariableAndHelp walks the Node struct. A setting that lacks one of the three would be
 // available only in the file, and a setting that nothing reads would mislead users.
 func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
-	var cfg Config
+	var cfg Node
 	v := reflect.ValueOf(&cfg).Elem()
 	texts := map[reflect.Kind]string{reflect.String: "x", reflect.Bool: "true", reflect.Int: "7", reflect.Int64: "7", reflect.Uint64: "7", reflect.Slice: "a=b:1"}
-	files, err := filepath.Glob("*.go")
+	files, err := filepath.Glob("../*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var readers []byte
-	for _, file := range files {
+	for _, file := range append(files, "paths.go") {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if file != "config.go" && !strings.HasSuffix(file, "_test.go") {
+		if !strings.HasSuffix(file, "_test.go") {
 			readers = append(readers, source...)
 		}
 	}
 	for _, s := range Settings() {
-		name := reflect.TypeFor[Config]().FieldByIndex(s.Path).Name
+		name := reflect.TypeFor[Node]().FieldByIndex(s.Path).Name
 		if s.Flag == "" {
 			t.Errorf("%s has no name: give it a tag yaml", name)
 			continue
 		}
 		if !regexp.MustCompile(`\.` + name + `\b`).Match(readers) {
-			t.Errorf("no file beside config.go reads %s", name)
+			t.Errorf("package server never reads %s", name)
 		}
 		if s.Help == "" {
 			t.Errorf("--%s has no help", s.Flag)
@@ -225,16 +225,17 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 // TestDevDiffersOnlyInHTTP checks that dev mode relaxes only one requirement, TLS on the API.
 func TestDevDiffersOnlyInHTTP(t *testing.T) {
 	withoutTLS := strings.Replace(goodConfig, "api_tls: {cert_file: a.pem, key_file: ak.pem}", "", 1)
-	if _, err := LoadConfig(writeConfig(t, withoutTLS+"dev: true\n"), noEnv, nil); err != nil {
+	if _, err := Load(writeConfig(t, withoutTLS+"dev: true\n"), noEnv, nil); err != nil {
 		t.Errorf("a dev node on loopback without TLS: %v", err)
 	}
 	for _, drop := range []string{"peer_tls: {ca_file: ca.pem, cert_file: c.pem, key_file: k.pem}", "audit: {file: /var/log/lockstep/audit.jsonl}"} {
-		if _, err := LoadConfig(writeConfig(t, strings.Replace(withoutTLS, drop, "", 1)+"dev: true\n"), noEnv, nil); err == nil {
+		if _, err := Load(writeConfig(t, strings.Replace(withoutTLS, drop, "", 1)+"dev: true\n"), noEnv,
+			nil); err == nil {
 			t.Errorf("dev was accepted without %q", drop)
 		}
 	}
-	dev, _ := LoadConfig(writeConfig(t, withoutTLS+"dev: true\n"), noEnv, nil)
-	prod, _ := LoadConfig(writeConfig(t, goodConfig), noEnv, nil)
+	dev, _ := Load(writeConfig(t, withoutTLS+"dev: true\n"), noEnv, nil)
+	prod, _ := Load(writeConfig(t, goodConfig), noEnv, nil)
 	if dev.StopDelay != 0 || prod.StopDelay != defaultStopDelay {
 		t.Errorf("stop_delay is %s, in production %s", dev.StopDelay, prod.StopDelay)
 	}
@@ -247,7 +248,8 @@ func TestDevDiffersOnlyInHTTP(t *testing.T) {
 // TestAuditSinks checks that additional sinks are well formed, distinct, and numerous enough for audit.require.
 func TestAuditSinks(t *testing.T) {
 	load := func(sinks string) error {
-		_, err := LoadConfig(writeConfig(t, strings.Replace(goodConfig, "audit.jsonl}", "audit.jsonl, "+sinks+"}", 1)), noEnv, nil)
+		_, err := Load(writeConfig(t, strings.Replace(goodConfig, "audit.jsonl}", "audit.jsonl, "+sinks+"}", 1)),
+			noEnv, nil)
 		return err
 	}
 	if err := load(`sinks: ["file:/mnt/audit.jsonl", "syslog+tls://c:6514?ca_file=/ca.pem", "syslog+udp://c:514", "stdout:"], require: 5`); err != nil {
@@ -273,7 +275,7 @@ func TestAuditSinks(t *testing.T) {
 // The path of the audit file is used as a metric label, which must be UTF-8.
 func TestAuditFileIsUTF8(t *testing.T) {
 	for name, says := range map[string]string{"/mnt/\xff.jsonl": "audit.file", "/mnt/ä.jsonl": ""} {
-		_, err := LoadConfig(writeConfig(t, goodConfig), noEnv, map[string]string{"audit-file": name})
+		_, err := Load(writeConfig(t, goodConfig), noEnv, map[string]string{"audit-file": name})
 		if (err != nil) != (says != "") || err != nil && !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v", name, err)
 		}
@@ -297,8 +299,8 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 		}
 	}
 	link(filepath.Join(root, "data"), "linked")      // a directory
-	link("../data", "log/data")                      // relative, below another directory
-	link("../data/new.jsonl", "log/later.jsonl")     // to a file that does not exist yet
+	link("../../data", "log/data")                   // relative, below another directory
+	link("../../data/new.jsonl", "log/later.jsonl")  // to a file that does not exist yet
 	link("later.jsonl", "log/twice.jsonl")           // in two steps
 	link(filepath.Join(root, "log"), "data/outward") // leads out of the data directory again
 	link("loop", "log/loop")
@@ -336,7 +338,7 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 			t.Errorf("%s inside %s: %v", c.file, c.dir, got)
 		}
 		text := strings.NewReplacer("/var/lib/lockstep", c.dir, "/var/log/lockstep/audit.jsonl", c.file).Replace(goodConfig)
-		if _, err := LoadConfig(writeConfig(t, text), noEnv, nil); (err != nil) != c.inside {
+		if _, err := Load(writeConfig(t, text), noEnv, nil); (err != nil) != c.inside {
 			t.Errorf("%s with data in %s: %v", c.file, c.dir, err)
 		}
 	}
@@ -355,7 +357,7 @@ func TestLogConfig(t *testing.T) {
 		{[]string{"raft=info", "raft=warn"}, "raft has a level already"},
 	} {
 		var said []string
-		c := LogConfig{Level: "info", Format: "json", Levels: row.levels}
+		c := Log{Level: "info", Format: "json", Levels: row.levels}
 		validateLog(c, func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) })
 		if got := strings.Join(said, "\n"); row.says == "" && got != "" || !strings.Contains(got, row.says) {
 			t.Errorf("%v: %q", row.levels, got)

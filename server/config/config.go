@@ -1,0 +1,249 @@
+// Package config defines the settings of one node, with their defaults and the checks of their values. It opens none
+// of the files or addresses that they name.
+package config
+
+import (
+	"fmt"
+	"net"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/logs"
+	"github.com/lockstep-kms/lockstep/server/settings"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// Node is one node's configuration. It is read from a YAML file, in which an unknown name is an error. Every setting
+// can also be given as a LOCKSTEP_* variable or as a flag (see Settings). A variable overrides the file, and a flag
+// overrides both. The zero value of a setting means its default.
+type Node struct {
+	Name    string `yaml:"name" help:"this node's name, unique in the cluster and equal to the name in its certificate"`
+	DataDir string `yaml:"data_dir" help:"directory for the log, snapshots and node identity (created with mode 0700)"`
+	BaseDir string `yaml:"base_dir" help:"where the file's relative paths begin, itself relative to the file"`
+
+	APIListen string   `yaml:"api_listen" help:"address that serves the API"`
+	APIAddr   string   `yaml:"api_addr" help:"URL under which clients reach this node's API"`
+	APITLS    TLSFiles `yaml:"api_tls"`
+
+	VaultListen string `yaml:"vault_listen" help:"address that serves Vault's HTTP API, with the certificate of api_tls; none when empty"`
+
+	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
+	Console            bool     `yaml:"console" help:"serve the console for browsers at /ui/"`
+	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests by a faster parser than net/http"`
+	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
+	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
+
+	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"allowed HOST[:PORT]s and CIDRs of external key stores"`
+	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"PEM file of key stores' CAs, instead of the system's"`
+
+	PeerListen string   `yaml:"peer_listen" help:"address that serves the other nodes (one port: Raft, RPC, gossip)"`
+	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
+	PeerTLS    TLSFiles `yaml:"peer_tls"`
+	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
+	Replica    bool     `yaml:"replica" help:"run as a replica, which has no vote and need not be listed in peers"`
+
+	Site string `yaml:"site" help:"the data center or zone of this node; nodes of one site may fail together"`
+
+	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
+
+	LevelSoak time.Duration `yaml:"level_soak" help:"how long all nodes run a new release before its level is taken"`
+
+	InitToken string `yaml:"init_token" help:"token that 'operator init' must present when it does not come from loopback" secret:"true"`
+
+	MetricsListen string `yaml:"metrics_listen" help:"address that serves GET /metrics over plain HTTP, to everybody who reaches it; none when empty"`
+	MetricsToken  string `yaml:"metrics_token" help:"bearer token for GET /metrics on the API's address; without one only a development node serves it there" secret:"true"`
+	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own metric; all other keys share one"`
+
+	Partition         string   `yaml:"partition" help:"ARN partition"`
+	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit id of the account that init makes"`
+	Regions           []string `yaml:"regions" help:"regions served; the first is the default"`
+
+	AutoUnseal string `yaml:"auto_unseal" help:"provider that unseals the node: aws-kms:, exec:, file:, peer: or tpm:"`
+
+	Audit Audit `yaml:"audit"`
+
+	Backup Backup `yaml:"backup"`
+
+	AllowUnlockedMemory bool `yaml:"allow_unlocked_memory" help:"run although key memory cannot be locked and may be swapped to disk"`
+
+	Log    Log    `yaml:"log"`
+	Limits Limits `yaml:"limits"`
+	Raft   Raft   `yaml:"raft"`
+
+	// Dev marks a node of 'lockstep dev': it may serve plain HTTP, on loopback only.
+	Dev bool `yaml:"dev" help:"development node: plain HTTP on loopback"`
+}
+
+// TLSFiles holds the paths of the PEM files for one TLS endpoint.
+type TLSFiles struct {
+	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes (peer_tls) or of operators (api_tls)"`
+	CertFile string `yaml:"cert_file" help:"PEM file of the certificate chain"`
+	KeyFile  string `yaml:"key_file" help:"PEM file of the private key"`
+}
+
+// Peer is an expected node of the cluster.
+type Peer struct {
+	Name string `yaml:"name"`
+	Addr string `yaml:"addr"`
+}
+
+// UnmarshalText parses a peer in the form name=host:port.
+func (p *Peer) UnmarshalText(text []byte) error {
+	name, addr, ok := strings.Cut(string(text), "=")
+	if !ok {
+		return fmt.Errorf("%q is not name=host:port", text)
+	}
+	p.Name, p.Addr = name, addr
+	return nil
+}
+
+// Audit says where audit records go.
+type Audit struct {
+	File       string        `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
+	Sinks      []string      `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
+	Durability string        `yaml:"durability" help:"when a record counts as written: write (survives the process) or fsync (survives power loss)"`
+	Timeout    time.Duration `yaml:"timeout" help:"how long a sink may take for a record; after that it counts as failed"`
+	Require    int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
+
+	MaxSize    int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 is never"`
+	MaxAge     time.Duration `yaml:"max_age" help:"how often the file is rotated, counted from midnight UTC; 0 is never"`
+	Retain     time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 is for ever"`
+	Compress   bool          `yaml:"compress" help:"compress rotated files with gzip, except for the newest; false if other programs read them as they are"`
+	RetainSize int64         `yaml:"retain_size" help:"bytes that the files may take together; beyond that the oldest rotated ones are removed. 0 is no limit"`
+}
+
+// Backup sets the schedule and the destination of automatic backups.
+type Backup struct {
+	Schedule time.Duration `yaml:"schedule" help:"how often a backup is made, counted from midnight UTC; 0 is never"`
+	To       string        `yaml:"to" help:"directory or s3://BUCKET/PREFIX where backups are stored"`
+	Retain   time.Duration `yaml:"retain" help:"how long scheduled backups are kept; the newest one always stays. 0 is for ever"`
+}
+
+// Log configures the node's log on standard error.
+type Log = logs.Config
+
+// Limits limits the resources that requests may use.
+type Limits struct {
+	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"largest request body"`
+	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; further ones get status 429"`
+	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys an account may hold in all regions together"`
+	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST and Vault doors encrypt, 4096 (as AWS KMS) to 65536"`
+
+	MaxKeyBytes    int64 `yaml:"max_key_bytes_per_account" help:"bytes of keys an account may store; 0: automatic"`
+	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"bytes of secrets an account may store"`
+
+	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"largest value of a secret, 32768 to 1048576"`
+
+	RequestsPerSecond int `yaml:"requests_per_second" help:"rate limit per identity on this node; 0 is no limit"`
+	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`
+}
+
+// Raft tunes consensus. The defaults fit a local network.
+type Raft struct {
+	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
+	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
+	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
+	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
+	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept behind a snapshot; 0 is no limit"`
+	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"log bytes that trigger a snapshot; 0 is no limit"`
+	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
+	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
+}
+
+const (
+	unsetDuration = time.Duration(-1) // marks a setting whose default depends on other settings
+	// defaultStopDelay gives a load balancer time to notice that the node is stopping. It covers two failed health
+	// checks, 2 s apart, and their timeout.
+	defaultStopDelay = 5 * time.Second
+)
+
+// Default returns the defaults that depend on no other setting. Load fills in the rest.
+func Default() Node {
+	return Node{
+		APIListen: ":8200", PeerListen: ":8300", StopDelay: unsetDuration,
+		MetricsKeys: 50, LevelSoak: 24 * time.Hour,
+		Partition: "aws", OperatorAccountID: "000000000000", Regions: []string{"us-east-1"},
+		Audit: Audit{Durability: "write", Timeout: 2 * time.Second, Require: 1, MaxSize: 256 << 20,
+			MaxAge: 24 * time.Hour, Compress: true},
+		Console: true, LeanHTTP: true,
+		Backup: Backup{Retain: 30 * 24 * time.Hour},
+		Log:    Log{Level: "info", Format: "text"},
+		Limits: Limits{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000,
+			MaxPlaintextBytes: 4096, MaxSecretBytes: gate.DefaultMaxSecretBytes,
+			MaxSecretValueBytes: kms.DefaultMaxSecretValue},
+		Raft: Raft{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: defaultElectionTimeout,
+			CommitTimeout: 5 * time.Millisecond,
+			TrailingLogs:  200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
+			SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},
+	}
+}
+
+// Settings lists all settings, in the order of the Node struct.
+func Settings() []settings.Setting { return settings.Of(reflect.TypeFor[Node]()) }
+
+// Load reads the file at path (unless path is empty), then the environment through lookupEnv, then flags (keyed
+// by flag name). It fills in defaults and validates the result. The error reports every problem, each with advice on
+// how to fix it.
+func Load(path string, lookupEnv func(string) (string, bool), flags map[string]string) (Node, error) {
+	cfg := Default()
+	cfg.Raft.ElectionTimeout = unsetDuration // See applySiteDefaults.
+	if err := cfg.load(path, lookupEnv, flags); err != nil {
+		return Node{}, err
+	}
+	if cfg.APIAddr == "" {
+		cfg.APIAddr = cfg.defaultAPIAddr()
+	}
+	if cfg.PeerAddr == "" {
+		cfg.PeerAddr = cfg.peerAddrFromPeers()
+	}
+	if cfg.StopDelay == unsetDuration {
+		if cfg.StopDelay = defaultStopDelay; cfg.Dev {
+			cfg.StopDelay = 0
+		}
+	}
+	cfg.applySiteDefaults()
+	return cfg, cfg.Validate()
+}
+
+func (c *Node) defaultAPIAddr() string {
+	host, port, err := net.SplitHostPort(c.APIListen)
+	if err != nil {
+		return ""
+	}
+	if host == "" {
+		host = "127.0.0.1"
+	}
+	scheme := "https"
+	if c.APITLS.CertFile == "" {
+		scheme = "http"
+	}
+	return scheme + "://" + net.JoinHostPort(host, port)
+}
+
+func (c *Node) peerAddrFromPeers() string {
+	for _, p := range c.Peers {
+		if p.Name == c.Name {
+			return p.Addr
+		}
+	}
+	return ""
+}
+
+// The defaults of raft.election_timeout. A first vote takes about six round trips: three for the connection, two to
+// check that neither node has lost data, and one for the vote. Sites may be 100 ms apart.
+const (
+	defaultElectionTimeout = 350 * time.Millisecond
+	siteElectionTimeout    = time.Second
+)
+
+// applySiteDefaults fills in the settings whose default depends on whether the node has a site.
+func (c *Node) applySiteDefaults() {
+	if c.Raft.ElectionTimeout == unsetDuration {
+		if c.Raft.ElectionTimeout = defaultElectionTimeout; c.Site != "" {
+			c.Raft.ElectionTimeout = siteElectionTimeout
+		}
+	}
+}

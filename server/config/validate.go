@@ -1,0 +1,369 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/audit/sink"
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/seal/provider"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/logs"
+	"github.com/lockstep-kms/lockstep/service/keystore"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+var (
+	nodeNamePattern  = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+	accountIDPattern = regexp.MustCompile(`^[0-9]{12}$`)
+	regionPattern    = regexp.MustCompile(`^[a-z]{2}(-[a-z]+)+-[0-9]+$`)
+	partitionPattern = regexp.MustCompile(`^[a-z][a-z-]{0,31}$`)
+)
+
+// Validate checks c and returns all problems as one joined error.
+func (c *Node) Validate() error {
+	var errs []error
+	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if !nodeNamePattern.MatchString(c.Name) {
+		bad("name: give this node a name of 1 to 63 characters a-z, 0-9, '-' and '.'")
+	}
+	if c.DataDir == "" {
+		bad("data_dir: name the directory that holds this node's state")
+	}
+	c.validateAPI(bad)
+	c.validateVault(bad)
+	c.validatePeers(bad)
+	if !partitionPattern.MatchString(c.Partition) {
+		bad("partition: %q is not an ARN partition such as aws", c.Partition)
+	}
+	if !accountIDPattern.MatchString(c.OperatorAccountID) {
+		bad("operator_account_id: an account id has 12 digits")
+	}
+	if len(c.Regions) == 0 {
+		bad("regions: name at least one region")
+	}
+	for i, r := range c.Regions {
+		if !regionPattern.MatchString(r) {
+			bad("regions: %q is not a region such as us-east-1", r)
+		}
+		if slices.Contains(c.Regions[:i], r) {
+			bad("regions: %q stands twice", r)
+		}
+	}
+	if c.InitToken != "" && len(c.InitToken) < 16 {
+		bad("init_token: a token has at least 16 characters")
+	}
+	c.validateSite(bad)
+	if c.StopDelay < 0 || c.StopDelay > 5*time.Minute {
+		bad("stop_delay: from 0s to 5m")
+	}
+	c.validateMetrics(bad)
+	c.validateAudit(bad)
+	c.validateBackup(bad)
+	c.validateAutoUnseal(bad)
+	validateLog(c.Log, bad)
+	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 1 {
+		bad("limits: max_body_bytes is at least 16384, the others at least 1")
+	}
+	if c.Limits.MaxKeyBytes < 0 || c.Limits.MaxKeyBytes > 1<<50 {
+		bad("limits: max_key_bytes_per_account is from 0 to %d", int64(1<<50))
+	}
+	if c.Limits.MaxSecretBytes < 1 || c.Limits.MaxSecretBytes > 1<<50 {
+		bad("limits: max_secret_bytes_per_account is from 1 to %d", int64(1<<50))
+	}
+	switch size := c.Limits.MaxSecretValueBytes; {
+	case size < kms.DefaultMaxSecretValue || size > kms.MaxSecretValue:
+		bad("limits: max_secret_value_bytes is from %d to %d", kms.DefaultMaxSecretValue, kms.MaxSecretValue)
+	case size > kms.DefaultMaxSecretValue && c.Limits.MaxBodyBytes < 2*int64(size): // The REST API takes base64.
+		bad("limits: a request must have room for max_secret_value_bytes, so set max_body_bytes to %d or more", 2*size)
+	}
+	if c.Limits.MaxPlaintextBytes < 4096 || c.Limits.MaxPlaintextBytes > 64<<10 {
+		bad("limits: max_plaintext_bytes is from 4096 to 65536")
+	}
+	if c.Limits.RequestsPerSecond < 0 || c.Limits.RequestsBurst < 0 {
+		bad("limits: requests_per_second and requests_burst are not negative")
+	}
+	for _, p := range c.TrustedProxies {
+		if _, err := ParseProxy(p); err != nil {
+			bad("trusted_proxies: %q is neither an address nor a CIDR such as 10.0.0.0/8", p)
+		}
+	}
+	if _, err := oidc.ParseReach(c.IssuerHosts); err != nil {
+		bad("issuer_hosts: %w", err)
+	}
+	if _, err := keystore.ParseReach(c.KeyStoreHosts); err != nil {
+		bad("key_store_hosts: %w", err)
+	}
+	if c.ClientCertificates && c.APITLS.CertFile == "" {
+		bad("client_certificates: certificates come with TLS only; set api_tls")
+	}
+	if c.Raft.HeartbeatTimeout < 50*time.Millisecond || c.Raft.ElectionTimeout < c.Raft.HeartbeatTimeout || c.Raft.CommitTimeout < time.Millisecond {
+		bad("raft: heartbeat_timeout is at least 50ms, election_timeout not below it, commit_timeout at least 1ms")
+	}
+	if c.Raft.SnapshotInterval != 0 && c.Raft.SnapshotInterval < 5*time.Millisecond || c.Raft.CheckpointInterval < 0 {
+		bad("raft: snapshot_interval is at least 5ms, checkpoint_interval not negative")
+	}
+	// The minimum for trailing_bytes is more than the log data that can be in flight to a follower.
+	if c.Raft.SnapshotBytes < 0 || c.Raft.TrailingBytes != 0 && c.Raft.TrailingBytes < 4<<20 {
+		bad("raft: trailing_bytes is 0 or at least 4194304, snapshot_bytes not negative")
+	}
+	if c.LevelSoak < time.Second {
+		bad("level_soak: at least 1s; 'lockstep operator level take' takes a level at once")
+	}
+	return errors.Join(errs...)
+}
+
+func (c *Node) validateAudit(bad func(string, ...any)) {
+	a := &c.Audit
+	if a.File == "" {
+		bad("audit.file: name the file that takes the audit records; nothing is answered unaudited")
+	} else if c.DataDir != "" && isInsideDir(c.DataDir, a.File) {
+		bad("audit.file: audit records are readable and may not be kept in data_dir, which holds ciphertext only")
+	}
+	if !utf8.ValidString(a.File) {
+		bad("audit.file: %q is not UTF-8", a.File)
+	}
+	validateOneOf(bad, "audit.durability", a.Durability, "write", "fsync")
+	if a.Timeout < 10*time.Millisecond || a.Timeout > time.Minute {
+		bad("audit.timeout: between 10ms and 1m")
+	}
+	if sinks := 1 + len(a.Sinks); a.Require < 1 || a.Require > sinks {
+		bad("audit.require: from 1 to the number of sinks, %d", sinks)
+	}
+	c.validateSinks(bad)
+	if a.MaxSize != 0 && a.MaxSize < 1<<20 {
+		bad("audit.max_size: at least 1048576, or 0")
+	}
+	if a.MaxAge != 0 && a.MaxAge < time.Minute {
+		bad("audit.max_age: at least 1m, or 0")
+	}
+	if a.Retain != 0 && a.Retain < time.Hour {
+		bad("audit.retain: at least 1h, or 0")
+	}
+	if a.RetainSize != 0 && a.RetainSize < max(a.MaxSize, 1<<20) {
+		bad("audit.retain_size: at least max_size, or 0")
+	}
+}
+
+// validateSinks checks that the additional audit sinks are well-formed and distinct.
+func (c *Node) validateSinks(bad func(string, ...any)) {
+	files := []string{resolvePath(c.Audit.File)}
+	names := map[string]bool{"file:" + files[0]: true}
+	for _, text := range c.Audit.Sinks {
+		u, err := sink.Parse(text)
+		if err != nil {
+			bad("audit.sinks: %q: %w", text, err)
+			continue
+		}
+		name := u.String()
+		if u.Kind == sink.File {
+			path := resolvePath(u.Path)
+			name = "file:" + path
+			if other := slices.IndexFunc(files, func(f string) bool {
+				return isRotatedName(f, path) ||
+					isRotatedName(path, f)
+			}); other >= 0 {
+				bad("audit.sinks: %q: this file and %s collide: one has the name that the other gets when it is "+
+					"rotated", text, files[other])
+			}
+			files = append(files, path)
+			if c.DataDir != "" && isInsideDir(c.DataDir, u.Path) {
+				bad("audit.sinks: %q: audit records are readable and may not be kept in data_dir, which holds ciphertext only", text)
+			}
+		}
+		if names[name] {
+			bad("audit.sinks: %q stands twice", text)
+		}
+		names[name] = true
+	}
+}
+
+// isRotatedName reports whether rotating the original file could give it the name in path.
+func isRotatedName(original, path string) bool {
+	_, _, ok := chain.Rotated(original, filepath.Base(path))
+	return ok && filepath.Dir(original) == filepath.Dir(path)
+}
+
+// ParseProxy parses an IP address or a CIDR.
+func ParseProxy(text string) (netip.Prefix, error) {
+	if addr, err := netip.ParseAddr(text); err == nil {
+		addr = addr.Unmap().WithZone("")
+		return netip.PrefixFrom(addr, addr.BitLen()), nil
+	}
+	p, err := netip.ParsePrefix(text)
+	if err == nil && p.Addr().Is4In6() {
+		err = errors.New("an IPv4 network is written as one")
+	}
+	return p.Masked(), err
+}
+
+func validateOneOf(bad func(string, ...any), name, value string, allowed ...string) {
+	if !slices.Contains(allowed, value) {
+		bad("%s: %q is not one of %s", name, value, strings.Join(allowed, ", "))
+	}
+}
+
+func (c *Node) validateAPI(bad func(string, ...any)) {
+	host, _, err := net.SplitHostPort(c.APIListen)
+	if err != nil {
+		bad("api_listen: %q is not host:port", c.APIListen)
+	}
+	u, err := url.Parse(c.APIAddr)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.Path != "" {
+		bad("api_addr: %q is not a URL such as https://kms1.example.com:8200", c.APIAddr)
+	}
+	switch {
+	case !transport.ValidText(c.APIAddr):
+		bad("api_addr: at most 255 characters of ASCII; the other nodes are told it")
+	case c.Dev && !IsLoopback(host):
+		bad("dev: a development node serves plain HTTP and so listens on loopback only; %q is not", c.APIListen)
+	case !c.Dev && (c.APITLS.CertFile == "" || c.APITLS.KeyFile == ""):
+		bad("api_tls: cert_file and key_file are needed; the API is served over TLS only ('lockstep cert server' makes a certificate)")
+	}
+}
+
+func (c *Node) validateVault(bad func(string, ...any)) {
+	if c.VaultListen == "" {
+		return
+	}
+	switch host, _, err := net.SplitHostPort(c.VaultListen); {
+	case err != nil:
+		bad("vault_listen: %q is not host:port", c.VaultListen)
+	case c.VaultListen == c.APIListen:
+		bad("vault_listen: choose another port than that of api_listen; the paths of the two APIs collide")
+	case c.Dev && !IsLoopback(host):
+		bad("vault_listen: a development node serves plain HTTP and so listens on loopback only; %q is not", c.VaultListen)
+	}
+}
+
+func (c *Node) validateMetrics(bad func(string, ...any)) {
+	if c.MetricsListen != "" {
+		if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil {
+			bad("metrics_listen: %q is not host:port", c.MetricsListen)
+		}
+	}
+	if c.MetricsToken != "" && len(c.MetricsToken) < 16 {
+		bad("metrics_token: a token has at least 16 characters")
+	}
+	if c.MetricsKeys < 0 || c.MetricsKeys > 1000 {
+		bad("metrics_keys: from 0 to 1000")
+	}
+}
+
+// IsLoopback reports whether host is a name or an address of the loopback interface.
+func IsLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
+}
+
+func (c *Node) validatePeers(bad func(string, ...any)) {
+	if _, _, err := net.SplitHostPort(c.PeerListen); err != nil {
+		bad("peer_listen: %q is not host:port", c.PeerListen)
+	}
+	if _, _, err := net.SplitHostPort(c.PeerAddr); err != nil || !transport.ValidText(c.PeerAddr) {
+		bad("peer_addr: %q is not host:port", c.PeerAddr)
+	}
+	if c.PeerTLS.CAFile == "" || c.PeerTLS.CertFile == "" || c.PeerTLS.KeyFile == "" {
+		bad("peer_tls: ca_file, cert_file and key_file are needed ('lockstep cert ca' and 'lockstep cert node' make them)")
+	}
+	if len(c.Peers) > cluster.MaxMembers {
+		bad("peers: a cluster has at most %d nodes, not %d", cluster.MaxMembers, len(c.Peers))
+		return
+	}
+	self := false
+	for i, p := range c.Peers {
+		if !nodeNamePattern.MatchString(p.Name) {
+			bad("peers: %q is not a node name", p.Name)
+		}
+		if _, _, err := net.SplitHostPort(p.Addr); err != nil {
+			bad("peers: the address %q of %s is not host:port", p.Addr, p.Name)
+		}
+		for _, q := range c.Peers[:i] {
+			if q.Name == p.Name || q.Addr == p.Addr {
+				bad("peers: %s stands twice or shares its address", p.Name)
+			}
+		}
+		self = self || p.Name == c.Name
+	}
+	if !self && (!c.Replica || len(c.Peers) == 0) {
+		bad("peers: list the nodes of the cluster, %q itself included", c.Name)
+	}
+}
+
+var logLevels = []string{"debug", "info", "warn", "error"}
+
+// validateLog rejects unknown log levels, components and formats.
+func validateLog(c Log, bad func(string, ...any)) {
+	validateOneOf(bad, "log.level", c.Level, logLevels...)
+	validateOneOf(bad, "log.format", c.Format, "text", "json")
+	seen := map[string]bool{}
+	for i, one := range c.Levels {
+		at := fmt.Sprintf("log.levels[%d]", i)
+		component, level, _ := strings.Cut(one, "=")
+		switch {
+		case !slices.Contains(logs.Components, component):
+			bad("%s: %q is none of the components %s", at, component, strings.Join(logs.Components, ", "))
+		case seen[component]:
+			bad("%s: %s has a level already", at, component)
+		default:
+			validateOneOf(bad, at, level, logLevels...)
+		}
+		seen[component] = true
+	}
+}
+
+func (c *Node) validateBackup(bad func(string, ...any)) {
+	b := &c.Backup
+	if (b.Schedule == 0) != (b.To == "") {
+		bad("backup: schedule and to go together: how often, and where to")
+	}
+	if b.Schedule != 0 && b.Schedule < time.Minute {
+		bad("backup.schedule: at least 1m, or 0 for none")
+	}
+	if b.Retain != 0 && b.Retain < time.Hour {
+		bad("backup.retain: at least 1h, or 0 for ever")
+	}
+	to, err := store.At(b.To, func(string) string { return "" })
+	switch _, directory := to.(store.Directory); {
+	case err != nil:
+		bad("backup.to: %w", err)
+	case b.To == "-":
+		bad("backup.to: scheduled backups go to a directory or s3://BUCKET/PREFIX, not to standard output")
+	case directory && b.To != "" && c.DataDir != "" && isInsideDir(c.DataDir, b.To):
+		bad("backup.to: a backup in data_dir is lost with it; name a directory elsewhere, best on another machine")
+	}
+}
+
+func (c *Node) validateSite(bad func(string, ...any)) {
+	if c.Site != "" && !nodeNamePattern.MatchString(c.Site) {
+		bad("site: up to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at each end")
+	}
+}
+
+func (c *Node) validateAutoUnseal(bad func(string, ...any)) {
+	if c.AutoUnseal == "" {
+		return
+	}
+	scheme, path, err := provider.Parse(c.AutoUnseal)
+	if err != nil {
+		bad("auto_unseal: %w", err)
+	}
+	if scheme == provider.SchemeFile && c.DataDir != "" && isInsideDir(c.DataDir, path) {
+		bad("auto_unseal: a key file in data_dir opens every copy of it; keep it elsewhere, best on another disk")
+	}
+}
+
+// IsName reports whether s can name a node or a site.
+func IsName(s string) bool { return nodeNamePattern.MatchString(s) }
