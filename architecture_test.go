@@ -85,7 +85,8 @@ var privileges = []privilege{
 		[]string{"seal.Barrier"},
 		[]string{"seal", "seal/provider/wrapper.go", "service/catalog", "service/catalog/recordid",
 			"service/gate/shares.go", "service/iam/first.go", "service/iam/recovery.go",
-			"service/operator/autounseal.go", "service/operator/rekey.go", "server/failover.go", "server/init.go",
+			"service/operator/autounseal.go", "service/operator/rekey.go", "server/ceremonies/failover.go",
+			"server/ceremonies/init.go",
 			"server/node.go", "server/sponsor.go", "server/unattended.go", "server/autounseal/autounseal.go",
 			"server/peerunseal", "server/backup/staged.go", "server/backup/archive/archive.go"},
 	},
@@ -125,7 +126,7 @@ var privileges = []privilege{
 		[]string{"service/gate/arrival.go", "service/gate/background.go", "service/iam/recovery.go",
 			"service/iam/revocations.go", "service/iam/usage.go", "service/keys/arrival.go",
 			"service/keys/release.go", "service/keys/scheduler.go", "service/keys/usage.go", "service/merge/merge.go",
-			"service/operator/anchors.go", "service/operator/reseal.go", "server/terms.go"},
+			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go"},
 	},
 	{
 		"read the catalog without a request",
@@ -139,7 +140,7 @@ var privileges = []privilege{
 		"delete a record of any kind",
 		[]string{"fsm.Write.Delete", "service/catalog.View.Delete"},
 		[]string{"fsm/command.go", "service/catalog/view.go:Delete", "service/gate/change.go:Delete",
-			"service/gate/change.go:Destroy", "server/init.go:firstTransaction",
+			"service/gate/change.go:Destroy", "server/ceremonies/init.go:firstTransaction",
 			"server/backup/backup.go:dropStagedParts", "server/backup/previous.go:liftFence"},
 	},
 	{

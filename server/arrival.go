@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -28,7 +29,7 @@ func (s gateSites) Arrivals(ctx context.Context, index uint64, enough int, wait 
 	for _, a := range sites {
 		all = append(all, gate.Arrival(a))
 	}
-	return all, kmsError(err)
+	return all, kmserr.From(err)
 }
 
 // startActivator starts the task with which the leader activates waiting key versions. It is no scheduled job, because

@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
 )
 
 // Level implements gate.Cluster.
@@ -15,13 +16,13 @@ func (n *node) Level(ctx context.Context) *kms.LevelAnswer { return levelAnswer(
 // TakeLevel implements gate.Cluster.
 func (n *node) TakeLevel(ctx context.Context) (uint64, error) {
 	index, err := n.cluster.TakeLevel(ctx)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 // HoldLevel implements gate.Cluster.
 func (n *node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 	index, err := n.cluster.HoldLevel(ctx, hold)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 func levelAnswer(s cluster.Levels) *kms.LevelAnswer {

@@ -28,10 +28,12 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/ceremonies"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/collect"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/disk"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/server/memory"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -56,6 +58,7 @@ type node struct {
 	unsealer     *seal.Unsealer
 	relay        *seal.Relay
 	collector    *collect.Collector
+	ceremonies   *ceremonies.Node
 	rejoins      *rejoin.Node
 	audit        *audit.Log
 	events       *eventRecorder
@@ -399,7 +402,7 @@ func (n *node) activateSealConfig(ctx context.Context, was seal.Config, b *seal.
 		}
 		out, err := n.cluster.Propose(ctx, txn)
 		if err != nil {
-			return kmsError(err)
+			return kmserr.From(err)
 		}
 		if out.Status == fsm.Applied || out.Status == fsm.Repeated {
 			return nil
@@ -463,7 +466,7 @@ func (n *node) listMembersWhileSealed(ctx context.Context, chain []*x509.Certifi
 func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
 	members, err := n.cluster.Members(ctx)
 	if err != nil {
-		return nil, kmsError(err)
+		return nil, kmserr.From(err)
 	}
 	out := make([]kms.Member, 0, len(members))
 	for _, m := range members {
@@ -477,25 +480,25 @@ func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
 // AllowMember implements gate.Cluster.
 func (n *node) AllowMember(ctx context.Context, name string) (uint64, error) {
 	index, err := n.cluster.Allow(ctx, name)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 // RemoveMember implements gate.Cluster.
 func (n *node) RemoveMember(ctx context.Context, name string) (uint64, error) {
 	index, err := n.cluster.Remove(ctx, name)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 // SetVote implements gate.Cluster.
 func (n *node) SetVote(ctx context.Context, name string, vote bool) (uint64, error) {
 	index, err := n.cluster.SetVote(ctx, name, vote)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 // TransferLeadership implements gate.Cluster.
 func (n *node) TransferLeadership(ctx context.Context, name string) (string, error) {
 	leader, err := n.cluster.TransferLeadership(ctx, name)
-	return leader, kmsError(err)
+	return leader, kmserr.From(err)
 }
 
 // Seal implements gate.Cluster. This node is sealed last.
@@ -554,4 +557,10 @@ func (n *node) sealLocal(ctx context.Context, by string) {
 	n.anchors.Forget()
 	n.log.InfoContext(ctx, "the node is sealed", "by", by)
 	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "asked by " + by})
+}
+
+// clusterHasNoKeys reports whether the cluster has no keys yet, because it has been neither initialized nor restored.
+func (n *node) clusterHasNoKeys() bool {
+	_, revision, _ := n.sealConfig()
+	return !n.initialized(revision)
 }

@@ -17,6 +17,8 @@ const (
 	eventUnseal        = "SubmitUnsealShare"
 	eventCancelUnseal  = "CancelUnseal"
 	eventRootAccessKey = "CreateRootAccessKey"
+	eventFailover      = "FailoverSite"
+	eventRestore       = "RestoreCluster"
 
 	eventCollect       = "CollectKeyShares"
 	eventCancelCollect = "CancelCollect"

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -187,7 +188,7 @@ func askAll(ctx context.Context, members func(context.Context) []string, call fu
 // AdmitCertificateKey implements gate.Cluster.
 func (n *node) AdmitCertificateKey(ctx context.Context, name, key string) (uint64, error) {
 	index, err := n.cluster.AdmitCertificateKey(ctx, name, key)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 func (n *node) otherConfiguredPeers() []string {

@@ -6,15 +6,9 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/internal/tick"
-	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/service/operator"
 )
-
-const eventRestore = "RestoreCluster"
 
 // sealAfterRestore seals the node after a restore has replaced the state. The node's memory still holds the old state,
 // and the restored state may use different keys.
@@ -64,43 +58,4 @@ func (s *Server) managePreRestoreBackups() {
 			}
 		}
 	})
-}
-
-// StageFirst implements sys.Node.
-func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.StageSnapshotRequest) error {
-	if err := n.checkInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
-		return n.finishRecord(ctx, n.newCallRecord(ctx, who, eventRestore), err)
-	}
-	// A new cluster rejects the upload of a backup until its nodes have agreed on a format level, so wait for that.
-	_ = n.cluster.SettleLevel(ctx)
-	if s := n.cluster.Status(); !s.Member {
-		return kms.Errorf(kms.CodeUnavailable, "A backup needs a cluster, and %s. Leave machines that are gone for good out of 'peers', on every node.", s.Reason)
-	}
-	_, err := n.StageSnapshot(ctx, q)
-	return err
-}
-
-// RestoreFirst implements sys.Node.
-func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
-	rec := n.newCallRecord(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
-	answer, err := n.restoreFirst(ctx, who, q)
-	if err == nil {
-		rec.Response = operator.RestoreAuditFields(answer)
-	}
-	if err := n.finishRecord(ctx, rec, err); err != nil {
-		return nil, err
-	}
-	return answer, nil
-}
-
-func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
-	if err := n.audit.Healthy(); err != nil {
-		return nil, err
-	}
-	if err := n.checkInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
-		return nil, err
-	}
-	n.cluster.SettleSites(ctx)
-	answer, _, err := n.RestoreSnapshot(ctx, q)
-	return answer, err
 }

@@ -128,13 +128,17 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 		return nil, err
 	}
 	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
-	s.openCollector()
+	s.openCeremonies()
 	svc, err := s.newService(hooks, auditLog, unsealing, watch)
 	if err != nil {
 		return nil, err
 	}
-	n.service, n.Keeper = svc, s.newBackupKeeper()
+	n.service = svc
+	n.Keeper = s.newBackupKeeper()
 	s.openRejoins()
+	n.ceremonies.Service = svc
+	n.ceremonies.Backups = n.Keeper
+	n.ceremonies.Rejoins = n.rejoins
 	s.managePreRestoreBackups()
 	s.startPeerUnsealer(cfg)
 	n.registerPeerHandlers() // Peer calls need the audit log and the service, so they are registered only now.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
 )
 
 // Sites implements gate.Cluster.
@@ -27,13 +28,13 @@ func sitesAnswer(seen *cluster.Sites) *kms.SitesAnswer {
 // SetSiteBound implements gate.Cluster.
 func (n *node) SetSiteBound(ctx context.Context, site string, bound time.Duration) (uint64, error) {
 	index, err := n.cluster.SetSiteBound(ctx, site, bound)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 // Switchover implements gate.Cluster.
 func (n *node) Switchover(ctx context.Context, site string) (uint64, error) {
 	index, err := n.cluster.Switchover(ctx, site)
-	return index, kmsError(err)
+	return index, kmserr.From(err)
 }
 
 // cutOffWarning returns a warning while this node serves without contact to the leader, and otherwise "".
@@ -62,7 +63,7 @@ func (n *node) peersWarning() string {
 // awayMembers returns the nodes of other sites that the leader does not reach. A query counts them as silent without
 // waiting for them, because a site may be away for days.
 func (n *node) awayMembers(ctx context.Context) map[string]bool {
-	if n.cfg.Site == "" || n.mayNeedFailover() {
+	if n.cfg.Site == "" || n.ceremonies.MayNeedFailover() {
 		return nil
 	}
 	away := map[string]bool{}

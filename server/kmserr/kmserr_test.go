@@ -1,4 +1,4 @@
-package server
+package kmserr
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 // TestEveryReplicaErrorHasACode reads the error kinds of package rpc from its source. Each kind must map to an API
 // error code, and only the unknown-outcome kind may map to an unknown outcome.
 func TestEveryReplicaErrorHasACode(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "cluster/rpc/errors.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../cluster/rpc/errors.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestEveryReplicaErrorHasACode(t *testing.T) {
 		text, _ := strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)
 		kind := rpc.Kind(text)
 		found++
-		got := kms.AsError(kmsError(&rpc.Error{Kind: kind, Msg: "what happened"}))
+		got := kms.AsError(From(&rpc.Error{Kind: kind, Msg: "what happened"}))
 		if _, ok := rpcErrorCodes[kind]; !ok || got.Code == kms.CodeInternal {
 			t.Errorf("%s has no code outside", kind)
 		}
@@ -46,10 +46,10 @@ func TestEveryReplicaErrorHasACode(t *testing.T) {
 	if found != len(rpcErrorCodes) {
 		t.Errorf("%d kinds in the source, %d in the table", found, len(rpcErrorCodes))
 	}
-	if got := kmsError(errors.New("inside")); kms.CodeOf(got) != kms.CodeInternal {
+	if got := From(errors.New("inside")); kms.CodeOf(got) != kms.CodeInternal {
 		t.Errorf("a foreign error becomes %v", got)
 	}
-	if kmsError(nil) != nil {
+	if From(nil) != nil {
 		t.Error("nil becomes an error")
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package ceremonies
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 
 // Share holders are not asked to agree to a restore that the nodes cannot make.
 func TestNoTermsForABackupOfALaterLevel(t *testing.T) {
-	raw, err := os.ReadFile("backup/archive/testdata/level-1000.backup")
+	raw, err := os.ReadFile("../backup/archive/testdata/level-1000.backup")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestNoTermsForABackupOfALaterLevel(t *testing.T) {
 }
 
 func TestRepeatingRevocationsHasOtherTerms(t *testing.T) {
-	raw, err := os.ReadFile("backup/archive/testdata/format-1.backup")
+	raw, err := os.ReadFile("../backup/archive/testdata/format-1.backup")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,99 @@
+package ceremonies
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/server/collect"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// methodCollect is the RPC method with which nodes exchange messages about the key shares collected for ceremonies.
+const methodCollect = "seal.collect"
+
+// OpenCollector starts the collector, which accepts shares while the node is unsealed, the cluster has no keys, or a
+// failover may be needed. It calls ended when it has wiped the shares of a collection.
+func (n *Node) OpenCollector(ended func(c ceremony.Collection, why string)) *collect.Collector {
+	n.collector = collect.New(collect.Config{
+		Node:          n.Config.Name,
+		AllowUnlocked: n.Config.AllowUnlockedMemory,
+		Open:          func() bool { return !n.Sealed() || n.HasNoKeys() || n.MayNeedFailover() },
+		Others:        n.otherCollectors,
+		Leader:        func() string { return n.Cluster.Status().LeaderName },
+		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
+			return n.Transport.CallPeer(ctx, node, methodCollect, payload, n.Cluster.Trusted)
+		},
+		Ended: ended,
+	})
+	rpc.Handle(n.Transport, methodCollecting, n.serveCollecting)
+	n.Transport.Handle(methodCollect, func(_ context.Context, p transport.Peer, payload []byte) ([]byte, error) {
+		if err := n.Cluster.Trusted(p); err != nil {
+			return nil, err
+		}
+		return n.collector.Serve(payload)
+	})
+	return n.collector
+}
+
+// collectsAlone reports whether this node must collect key shares without calling other nodes. Nodes of release 2 do
+// not understand such calls, so the node collects alone until the cluster takes the level that adds share collection. A
+// cluster without keys has no level yet, so the restriction does not apply to it.
+func (n *Node) collectsAlone() bool {
+	return !n.HasNoKeys() && !level.Taken(n.FSM.View(), level.CollectedShares)
+}
+
+func (n *Node) otherCollectors(ctx context.Context) []string {
+	if n.collectsAlone() || n.MayNeedFailover() {
+		return nil
+	}
+	return n.OtherMembers(ctx)
+}
+
+// Collect counts a holder's key shares toward a ceremony.
+func (n *Node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (
+	*ceremony.CollectAnswer, error) {
+	if len(q.KeyShares) == 0 || len(q.KeyShares) > seal.MaxShares {
+		return nil, kms.Errorf(kms.CodeValidation, "Submit 1 to %d key shares.", seal.MaxShares)
+	}
+	s := &submission{node: n, who: who, q: q}
+	if err := s.prepare(ctx); err != nil {
+		return nil, kmserr.From(err)
+	}
+	s.Preview = q.Preview
+	answer, err := n.collector.Submit(ctx, &s.Submission)
+	if err != nil {
+		return nil, err
+	}
+	answer.Warning = s.warning(answer.Submitted)
+	if n.MayNeedFailover() && answer.Ticket == "" {
+		answer.Warning = fmt.Sprintf("Without a leader all holders must use only the address of %s: --addr %s",
+			n.Config.Name, n.Config.APIAddr)
+	} else if n.collectsAlone() && answer.Ticket == "" {
+		answer.Warning = strings.TrimSpace(fmt.Sprintf("Until level %d all holders must use only the address of %s. %s",
+			level.CollectedShares.Level, n.Config.Name, answer.Warning))
+	}
+	return answer, nil
+}
+
+// redeemTicket returns the key shares for a ceremony with the parameters t. The input is either key shares, which are
+// returned unchanged, or a ticket. A ticket is a token that stands in for shares collected earlier, and redeemTicket
+// returns those shares. Once the ceremony has succeeded, the caller must call spend, which invalidates the ticket.
+// Ceremonies that run as a gate transaction use gate.Request.KeyShares instead.
+func (n *Node) redeemTicket(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
+	shares []kms.SensitiveString, spend func(), err error) {
+	ticket := gate.Ticket(given)
+	if ticket == "" {
+		return given, func() {}, nil
+	}
+	shares, _, err = n.collector.Redeem(ctx, ticket, t)
+	return shares, func() { n.collector.Spend(ctx, ticket) }, err
+}

@@ -1,0 +1,74 @@
+package ceremonies
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/operator"
+)
+
+// A kind says how the key shares of one ceremony are collected.
+type kind struct {
+	checkShares func(context.Context, *submission) error  // decides which set of shares counts
+	terms       func(*submission) (ceremony.Terms, error) // what the holders agree to
+	concurrent  bool                                      // collections with different terms may be open at the same time
+	admit       func(context.Context, *submission) error  // a last check; may be nil
+}
+
+var kinds = map[ceremony.Kind]kind{
+	ceremony.KindRekey:          {checkShares: checkClusterShares, terms: rekeyTerms},
+	ceremony.KindRekeyFinish:    {checkShares: checkNewShares, terms: finishTerms},
+	ceremony.KindRootAccessKey:  {checkShares: checkClusterShares, terms: rootAccessKeyTerms},
+	ceremony.KindAutoUnsealAdd:  {checkShares: checkClusterShares, terms: autoUnsealTerms},
+	ceremony.KindResetKeyPolicy: {checkShares: checkClusterShares, terms: resetTerms, concurrent: true},
+	ceremony.KindRestore:        {checkShares: checkBackupShares, terms: restoreOrMergeTerms},
+	ceremony.KindMerge:          {checkShares: checkBackupShares, terms: restoreOrMergeTerms},
+	// A forgotten drill, or a mistyped site, must not stand in the way in an emergency.
+	ceremony.KindFailover: {checkShares: checkLoggedShares, terms: failoverTerms, concurrent: true,
+		admit: checkNotCollectedElsewhere},
+	// Shares that wait for a node must not stand in the way of giving it up.
+	ceremony.KindRejoin: {checkShares: checkRejoinShares, terms: rejoinTerms, concurrent: true},
+}
+
+var unknownKind = kind{checkShares: checkClusterShares, terms: func(s *submission) (ceremony.Terms, error) {
+	name := kms.Printable(string(s.q.Ceremony))
+	return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "There is no ceremony %s.", name)
+}}
+
+func rekeyTerms(s *submission) (ceremony.Terms, error) {
+	return operator.RekeyTerms(s.request, &ceremony.RekeyRequest{
+		Shares: s.q.Shares, Threshold: s.q.Threshold, SharesOnly: s.q.SharesOnly, Recipients: s.q.Recipients})
+}
+
+func finishTerms(s *submission) (ceremony.Terms, error) {
+	return ceremony.FinishTerms(s.pending), nil
+}
+
+func rootAccessKeyTerms(s *submission) (ceremony.Terms, error) {
+	return ceremony.RootAccessKeyTerms(s.node.Config.OperatorAccountID), nil
+}
+
+func autoUnsealTerms(s *submission) (ceremony.Terms, error) {
+	return operator.AutoUnsealTerms(s.request)
+}
+
+func resetTerms(s *submission) (ceremony.Terms, error) {
+	cfg := &s.node.Config
+	s.request.Scope = kms.Scope{Account: cfg.OperatorAccountID, Region: cmp.Or(s.q.Region, cfg.Regions[0])}
+	return keys.ResetTerms(s.request, s.q.KeyID)
+}
+
+func restoreOrMergeTerms(s *submission) (ceremony.Terms, error) {
+	return backupTerms(s.q)
+}
+
+func failoverTerms(s *submission) (ceremony.Terms, error) {
+	return ceremony.FailoverTerms(s.q.Site, s.q.Drill), checkSiteName(s.q.Site)
+}
+
+func rejoinTerms(s *submission) (ceremony.Terms, error) {
+	return ceremony.RejoinTerms(s.q.Site, s.q.GiveUp, s.q.Drill), nil
+}
