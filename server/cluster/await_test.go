@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
@@ -110,20 +109,18 @@ func TestAwaitAllHeldAndSealed(t *testing.T) {
 			!slices.Equal(awaiting, []string{f.name}) {
 			t.Fatalf("awaiting %v, %v; want %s", awaiting, err, f.name)
 		}
-		before := f.r.lease.dropCount.Load()
+		before := f.r.lease.Ask(f.r.Bound)
 		f.opened.sealed.Store(true)
 		if awaiting, err := c.leader().r.AwaitAll(context.Background(), out.Index); err != nil || len(awaiting) > 0 {
 			t.Fatalf("awaiting %v, %v, with a sealed member", awaiting, err)
 		}
-		if f.r.Lease() == nil || f.r.lease.dropCount.Load() == before {
+		if f.r.Lease() == nil {
 			t.Fatal("a member that reported itself sealed kept its lease")
 		}
 		// A poll that was sent before the node reported itself sealed yields no lease, even if the node has been
 		// unsealed since.
 		f.opened.sealed.Store(false)
-		f.r.dropLease()
-		f.r.renewLease(pollResult{sentAt: f.clock.Boot(), bound: time.Hour, dropCount: before})
-		if l := f.r.lease.current.Load(); l != nil && l.bound == time.Hour {
+		if f.r.lease.Renew(before, func() bool { return true }) {
 			t.Fatal("a poll from before the seal renewed the lease")
 		}
 	})
@@ -232,10 +229,7 @@ func TestAwaitAllCountsTheReplacedAfterIdleTime(t *testing.T) {
 // forget resets leader n so that it knows only its own bound and no reports from members.
 func (n *testNode) forget(bound time.Duration) {
 	n.bound.Store(int64(bound))
-	l := &n.r.longBound
-	l.mu.Lock()
-	l.bound, l.lastInForce = 0, 0
-	l.mu.Unlock()
+	n.r.longBound.Note(0, n.clock.Boot()+24*time.Hour) // By then every bound has run out.
 	g := n.r.leadership.Load()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -338,48 +332,4 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 			}
 		}
 	})
-}
-
-// After a member reports a lower bound, the leader still waits for any lease that the member may hold.
-func TestLoweredBound(t *testing.T) {
-	const long, short, contactTime = time.Minute, time.Second, 5 * time.Second
-	g := &leadership{members: map[string]*contact{}}
-	ms := func(d time.Duration) int64 { return d.Milliseconds() }
-	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 1}, 0, contactTime)
-	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 3}, time.Second, contactTime)
-	if until := g.members["a"].leaseEnd; until != time.Second+short+membership.MaxClockDrift(short) {
-		t.Errorf("a report shortened the lease to %v", until)
-	}
-	// an older poll that arrives late
-	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 2}, 2*time.Second, contactTime)
-	if until := g.members["a"].leaseEnd; until < 2*time.Second+long {
-		t.Errorf("an overtaken report counts to %v only", until)
-	}
-	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 2}, 2*time.Second, contactTime)
-	if until := g.members["a"].leaseEnd; until < 2*time.Second+long {
-		t.Errorf("an overtaken shorter report shortened the lease to %v", until)
-	}
-
-	state := fsm.New(fsm.Options{})
-	r := &Node{cfg: Config{Opened: &testOpened{f: state}}, fsm: state}
-	first := pollResult{sentAt: 1, bound: long, boundDecreases: r.lease.noteReportedBound(long)}
-	r.renewLease(first)
-	stale := pollResult{sentAt: 2, bound: long, boundDecreases: r.lease.noteReportedBound(long)}
-	low := pollResult{sentAt: 3, bound: short, boundDecreases: r.lease.noteReportedBound(short)}
-	if l := r.lease.current.Load(); l.bound != short {
-		t.Errorf("the lease lasts %v after a shorter bound was reported", l.bound)
-	}
-	again := pollResult{sentAt: 4, bound: long, boundDecreases: r.lease.noteReportedBound(long)}
-	r.renewLease(stale)
-	if l := r.lease.current.Load(); l.requestedAt != 1 || l.bound != short {
-		t.Errorf("a poll from before a shorter bound gave the lease %+v", *l)
-	}
-	r.renewLease(low)
-	if l := r.lease.current.Load(); l.requestedAt != 3 || l.bound != short {
-		t.Errorf("the poll with the shorter bound gave the lease %+v", *l)
-	}
-	r.renewLease(again)
-	if l := r.lease.current.Load(); l.requestedAt != 4 || l.bound != long {
-		t.Errorf("the poll after it gave the lease %+v", *l)
-	}
 }

@@ -209,14 +209,14 @@ func TestLeaseNeedsTheCatalog(t *testing.T) {
 		wantKind(t, f.r.Confirm(context.Background()), rpc.KindCannotConfirm)
 		c.pass(testBound)
 		for range 3 { // Polls after the write succeed, but do not renew the lease.
-			before := f.r.lease.confirmedAt.Load()
-			c.until("another poll", func() bool { return f.r.lease.confirmedAt.Load() > before })
+			before := f.r.confirmedAt.Load()
+			c.until("another poll", func() bool { return f.r.confirmedAt.Load() > before })
 			wantKind(t, f.r.Lease(), rpc.KindNoLease)
 		}
-		sent := f.r.lease.current.Load().requestedAt
+		sent := f.r.lease.Period().Start
 		f.opened.held.Store(0)
 		c.until("the lease returns", func() bool {
-			return f.r.Lease() == nil && f.r.lease.current.Load().requestedAt > sent
+			return f.r.Lease() == nil && f.r.lease.Period().Start > sent
 		})
 	})
 }

@@ -191,7 +191,7 @@ func (n *Node) quarantineWith(why, advice string) {
 		n.log.Error("this node is quarantined", "reason", why)
 		n.emit(Event{Name: EventQuarantined, Reason: why})
 	}
-	n.dropLease()
+	n.lease.Drop()
 }
 
 // whyQuarantined returns the reason why this node is quarantined, or "". A node whose state machine has stopped also

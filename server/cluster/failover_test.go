@@ -187,7 +187,7 @@ func TestPledgeEndsWhenALeaderReturns(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
 		epoch, n := c.pledge(), c.nodes["node4"]
 		now := n.clock.Boot()
-		c.until("a poll", func() bool { return n.r.lease.confirmedAt.Load() > int64(now) })
+		c.until("a poll", func() bool { return n.r.confirmedAt.Load() > int64(now) })
 		if entered, _ := n.r.enterPledged(epoch); entered {
 			c.t.Error("a node that has gone on with its leader follows an old failover")
 		}

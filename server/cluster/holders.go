@@ -42,7 +42,7 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 		} else if c := g.members[h.id]; c != nil {
 			// The member has polled this leader, so use the lease recorded then. Polling also cuts any lease from an
 			// earlier leader to the same duration.
-			h.leaseEnd = c.leaseEnd
+			h.leaseEnd = c.lease.End()
 		}
 		if !seen[h.id] && (!h.removed || h.leaseEnd > boot) {
 			all = append(all, h)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/lockstep-kms/lockstep/internal/tick"
+	"github.com/lockstep-kms/lockstep/server/cluster/lease"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
-	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -60,7 +60,7 @@ type leadership struct {
 type contact struct {
 	firstPollAt time.Duration // time of the first poll since the member was last out of contact
 	lastPollAt  time.Duration // time of the last poll
-	leaseEnd    time.Duration // time by which every lease granted to the member has expired
+	lease       lease.Promise
 	currentAt   time.Duration // last time at which the member is known to have had every change
 	report      pollRequest
 }
@@ -201,13 +201,10 @@ func (g *leadership) recordPoll(id string, q pollRequest, now, contactTime time.
 	if now-c.lastPollAt > contactTime {
 		c.firstPollAt = now
 	}
-	until := now + leaseOf(q) + membership.MaxClockDrift(leaseOf(q))
-	if q.Sent <= c.report.Sent { // A newer report arrived first, and its lease may last longer.
-		until = max(until, c.leaseEnd)
-	}
+	c.lease.Note(lease.Period{Start: time.Duration(q.Sent), Bound: leaseOf(q)}, now)
 	if q.Lag > 0 {
 		c.currentAt = max(c.currentAt, now-q.Lag)
 	}
-	q.Sent = max(q.Sent, c.report.Sent)
-	c.lastPollAt, c.report, c.leaseEnd = now, q, until
+	c.lastPollAt = now
+	c.report = q
 }

@@ -3,38 +3,11 @@ package cluster
 import (
 	"context"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
-
-// leaseKeeper holds the freshness lease. The hot path, Lease, reads only one atomic pointer. All other accesses are
-// rare.
-type leaseKeeper struct {
-	current atomic.Pointer[lease] // the current lease; nil if there is none
-	// confirmedAt is the last time (by Clock.Boot) at which this node's state machine was up to date, as confirmed by
-	// the leader. It is 0 before the first confirmation.
-	confirmedAt atomic.Int64
-	dropCount   atomic.Uint64 // number of times this node reported itself sealed or was quarantined
-
-	siteBound atomic.Pointer[cachedSiteBound]
-
-	pollNow chan struct{} // requests an immediate poll; capacity 1
-
-	mu             sync.Mutex    // held to change current and dropCount together
-	reportedBound  time.Duration // lease duration last reported to the leader; caps every lease; guarded by mu
-	boundDecreases uint64        // number of times that the reported duration has decreased; guarded by mu
-}
-
-// lease certifies that this node's catalog contains every change that was acknowledged before the node asked the leader
-// for the lease.
-type lease struct {
-	requestedAt time.Duration // Clock.Boot when the node asked for the lease
-	bound       time.Duration // duration of the lease; a revocation waits at most this long for this node
-}
 
 // minPoll and maxPoll limit the interval at which a node renews its lease.
 const (
@@ -45,19 +18,10 @@ const (
 // Lease returns nil while the freshness lease is valid, and otherwise a KindNoLease or KindQuarantined error. A lease
 // lasts for the shorter of two revocation bounds: the current one, and the one in force when the lease was taken.
 func (n *Node) Lease() error {
-	if n.leaseLeft() > 0 {
+	if n.lease.Left() > 0 {
 		return nil
 	}
 	return n.noLeaseError()
-}
-
-// leaseLeft returns the remaining duration of the lease, or 0 if there is none.
-func (n *Node) leaseLeft() time.Duration {
-	l := n.lease.current.Load()
-	if l == nil {
-		return 0
-	}
-	return max(0, l.requestedAt+min(l.bound, n.Bound())-n.clock.Boot())
 }
 
 func (n *Node) noLeaseError() error {
@@ -68,7 +32,7 @@ func (n *Node) noLeaseError() error {
 		return rpc.Errorf(rpc.KindNoLease, "this node cannot keep up with the leader: %s", n.diskTrouble())
 	case n.rejectedReason.Load() != nil:
 		return rpc.Errorf(rpc.KindNoLease, "this node has no place in the cluster: %s", *n.rejectedReason.Load())
-	case n.lease.current.Load() == nil:
+	case n.lease.Period().Bound == 0:
 		return rpc.Errorf(rpc.KindNoLease, "this node has not yet learned from the leader that it is up to date")
 	case n.raft.LeaderName() == "":
 		return rpc.Errorf(rpc.KindNoLease, "this node has heard of no leader for longer than the revocation bound")
@@ -77,23 +41,11 @@ func (n *Node) noLeaseError() error {
 }
 
 // renewLease takes a lease from p, the leader's response to a poll. The catalog must already have reached p.Index.
-//
-// Since it sent the poll, the node may have reported that it is sealed or that its leases are shorter. renewLease then
-// does nothing. A leader that got such a report may complete a revocation without waiting for this lease to expire.
 func (n *Node) renewLease(p pollResult) {
-	k := &n.lease
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if p.bound == 0 || p.dropCount != k.dropCount.Load() || p.boundDecreases != k.boundDecreases ||
-		n.cfg.Opened.Sealed() ||
-		n.whyQuarantined() != "" {
-		return
-	}
-	if old := k.current.Load(); old == nil || p.sentAt > old.requestedAt {
-		if opened := n.cfg.Opened.OpenedIndex(); p.confirmed != nil && opened != 0 { // A sealed catalog has none.
-			p.confirmed(opened)
-		}
-		k.current.Store(&lease{requestedAt: p.sentAt, bound: min(p.bound, k.reportedBound)})
+	opened := n.cfg.Opened.OpenedIndex() // A sealed catalog has none.
+	renewed := n.lease.Renew(p.request, func() bool { return !n.cfg.Opened.Sealed() && n.whyQuarantined() == "" })
+	if renewed && opened != 0 {
+		p.confirmed(opened)
 	}
 }
 
@@ -110,32 +62,6 @@ func (n *Node) unlessSealed(read func() time.Duration) time.Duration {
 		return 0
 	}
 	return bound
-}
-
-// noteReportedBound records the lease duration that this node is about to report to the leader. It shortens the current
-// lease to that duration, because from now on a revocation waits only that long for this node. It returns
-// k.boundDecreases, with which renewLease detects a later decrease.
-func (k *leaseKeeper) noteReportedBound(bound time.Duration) (lowered uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if bound < k.reportedBound {
-		k.boundDecreases++
-	}
-	k.reportedBound = bound
-	if l := k.current.Load(); bound == 0 {
-		k.current.Store(nil)
-	} else if l != nil && l.bound > bound {
-		k.current.Store(&lease{requestedAt: l.requestedAt, bound: bound})
-	}
-	return k.boundDecreases
-}
-
-// dropLease ends the lease and prevents polls in flight from granting a new lease.
-func (n *Node) dropLease() {
-	n.lease.mu.Lock()
-	defer n.lease.mu.Unlock()
-	n.lease.dropCount.Add(1)
-	n.lease.current.Store(nil)
 }
 
 // keepLease polls the leader continually, and more often while there is no lease.
@@ -163,7 +89,7 @@ func (n *Node) keepLease() {
 		n.emitConditionChanges(&seen)
 		select {
 		case <-tick.Next(interval):
-		case <-n.lease.pollNow:
+		case <-n.pollNow:
 		case <-n.ctx.Done():
 			return
 		}
@@ -173,7 +99,7 @@ func (n *Node) keepLease() {
 // Unsealed makes the node request a lease immediately instead of at its next poll.
 func (n *Node) Unsealed() {
 	select {
-	case n.lease.pollNow <- struct{}{}:
+	case n.pollNow <- struct{}{}:
 	default:
 	}
 }
@@ -186,11 +112,11 @@ func (n *Node) catchUpAndRenew(p pollResult) error {
 	if err := n.fsm.Wait(ctx, p.Index); err != nil {
 		return err
 	}
-	n.lease.confirmedAt.Store(max(n.lease.confirmedAt.Load(), int64(p.sentAt)))
+	n.confirmedAt.Store(max(n.confirmedAt.Load(), int64(p.request.Start)))
 	if n.id.needsRecheck.Swap(false) {
 		n.transport.Recheck()
 	}
-	n.raft.CatchUp(ctx, p.Last, p.sentAt)
+	n.raft.CatchUp(ctx, p.Last, p.request.Start)
 	if err := n.waitView(ctx, p.Index); err != nil {
 		return err
 	}
@@ -218,7 +144,7 @@ func (n *Node) renewLate(polls []pollResult) []pollResult {
 
 // stateIsRecent reports whether this node's state is recent enough to be used for refusing peers.
 func (n *Node) stateIsRecent() bool {
-	sent := n.lease.confirmedAt.Load()
+	sent := n.confirmedAt.Load()
 	return sent != 0 && n.clock.Boot()-time.Duration(sent) < n.timing.Contact
 }
 
@@ -227,7 +153,7 @@ func leaseOf(q pollRequest) time.Duration { return time.Duration(q.Bound) * time
 
 // lag returns the time since the leader last confirmed that this node is current, or 0 if it never has.
 func (n *Node) lag() time.Duration {
-	if sent := n.lease.confirmedAt.Load(); sent != 0 {
+	if sent := n.confirmedAt.Load(); sent != 0 {
 		return n.clock.Boot() - time.Duration(sent)
 	}
 	return 0
@@ -235,22 +161,5 @@ func (n *Node) lag() time.Duration {
 
 // noteCommonBound notes the setting revocation_bound, and returns its longest value that a lease may still have.
 func (n *Node) noteCommonBound() time.Duration {
-	return n.longBound.note(n.unlessSealed(n.cfg.RevocationBound), n.clock.Boot())
-}
-
-// longestBound remembers the longest recent revocation bound, for as long as a lease taken under it may last.
-type longestBound struct {
-	mu          sync.Mutex
-	bound       time.Duration // guarded by mu
-	lastInForce time.Duration // boot time at which bound was last in force; guarded by mu
-}
-
-// note records the current bound and returns the longest bound that a lease may still have.
-func (l *longestBound) note(bound, now time.Duration) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if bound >= l.bound || now-l.lastInForce > l.bound {
-		l.bound, l.lastInForce = bound, now
-	}
-	return l.bound
+	return n.longBound.Note(n.unlessSealed(n.cfg.RevocationBound), n.clock.Boot())
 }

@@ -269,7 +269,7 @@ func TestCheck(t *testing.T) {
 		wantKind(t, leader.r.id.Check(peerOf(f, leader.r.nodeID)), rpc.KindRefused)
 
 		// A node with a stale view rejects no peer, because the peer may have been allowed in the meantime.
-		leader.r.lease.confirmedAt.Store(0)
+		leader.r.confirmedAt.Store(0)
 		never := func() bool { return false }
 		leader.r.id.stateIsRecent.Store(&never)
 		if err := leader.r.id.Check(otherKey); err != nil {

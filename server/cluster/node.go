@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/server/cluster/lease"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/propose"
@@ -55,7 +56,11 @@ type Node struct {
 	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
 	siteMissed   atomic.Bool                 // pollAnswer.MissesSite of the last poll
 
-	lease            leaseKeeper
+	lease          *lease.Lease
+	confirmedAt    atomic.Int64 // Clock.Boot at which the leader last confirmed the state machine; 0 if never
+	siteBoundCache atomic.Pointer[cachedSiteBound]
+	pollNow        chan struct{} // requests an immediate poll; capacity 1
+
 	quarantineReason atomic.Pointer[string] // why this node is quarantined; never cleared once set
 	digestSplit      atomic.Bool            // no majority of the nodes agrees on a state digest
 	// why the leader does not count this node as a member; nil if it does
@@ -64,7 +69,7 @@ type Node struct {
 	awaitedVoters atomic.Pointer[string]
 	joinStatus    atomic.Pointer[string]         // why this node has not joined yet; nil once it has joined
 	medianClock   atomic.Pointer[logtime.Sample] // the voters' median clock; nil before the first poll
-	longBound     longestBound                   // longest revocation bound that a lease may still have
+	longBound     lease.LongestBound             // longest revocation bound that a lease may still have
 	lastHandover  atomic.Int64                   // boot time of the last attempt to transfer leadership
 	resigned      atomic.Bool                    // this node is stopping and will not lead again
 	// the last certificate key that OfferKey recorded in the cluster; nil if no key was offered since startup
@@ -110,7 +115,8 @@ func Open(cfg Config) (*Node, error) {
 		clock: cfg.Clock, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.lease.pollNow = make(chan struct{}, 1)
+	n.lease = lease.New(n.clock.Boot, n.Bound)
+	n.pollNow = make(chan struct{}, 1)
 	n.readIndexRounds = rpc.NewCoalescer(n.ctx, rpc.Pace{}, n.readIndexRound)
 	n.polls = rpc.NewCoalescer(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)
 	n.allMembers, n.presentMembers = n.newAudience(methodAwait), n.newAudience(methodAwaitPresent)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/server/cluster/lease"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -83,13 +84,9 @@ func (n *Node) confirmTerm(g *leadership, s raft.Server) bool {
 // pollResult is the result of one poll of the leader.
 type pollResult struct {
 	pollAnswer
-	sentAt    time.Duration // Clock.Boot when the poll was sent
-	bound     time.Duration // revocation bound reported in the poll
-	dropCount uint64        // leaseKeeper.dropCount when the poll was sent
-
-	boundDecreases uint64             // leaseKeeper.boundDecreases when the poll was sent
-	term           uint64             // Raft's term when the poll was sent
-	confirmed      func(index uint64) // see consensus.Probe.Reading; may be nil
+	request   lease.Request
+	term      uint64             // Raft's term when the poll was sent
+	confirmed func(index uint64) // see consensus.Probe.Reading
 }
 
 // pollShare is the part of the leader's time that is set aside for one poll.
@@ -109,12 +106,15 @@ func (n *Node) pollGap(callers int) time.Duration {
 func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	p := pollResult{sentAt: n.clock.Boot(), dropCount: n.lease.dropCount.Load(), term: n.raft.CurrentTerm(),
-		confirmed: n.cfg.Probe.Reading()}
-	q := n.statusReport()
-	q.Sent = int64(p.sentAt)
-	p.bound = leaseOf(q)
-	p.boundDecreases = n.lease.noteReportedBound(p.bound)
+	var p pollResult
+	var q pollRequest
+	p.request = n.lease.Ask(func() time.Duration {
+		p.term = n.raft.CurrentTerm()
+		p.confirmed = n.cfg.Probe.Reading()
+		q = n.statusReport()
+		return leaseOf(q)
+	})
+	q.Sent = int64(p.request.Start)
 	var err error
 	if n.leadership.Load() != nil {
 		p.pollAnswer, err = n.servePoll(ctx, transport.Peer{Hello: n.id.Hello()}, q)
@@ -128,7 +128,7 @@ func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	}
 	n.rejectedReason.Store(nil)
 	n.siteMissed.Store(p.MissesSite)
-	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sentAt + n.clock.Boot()) / 2})
+	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.request.Start + n.clock.Boot()) / 2})
 	n.applyVerdict(q, p.Verdict)
 	return p, nil
 }
@@ -147,7 +147,7 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 	// Ignore the lease duration that a sealed node reports, because it cannot read the setting. It takes no lease until
 	// it is unsealed and has read the setting.
 	if !q.Sealed && !q.SiteBound {
-		n.longBound.note(leaseOf(q), now)
+		n.longBound.Note(leaseOf(q), now)
 	}
 	g.recordPoll(p.NodeID, q, now, n.timing.Contact)
 	last := n.raft.LastIndex()

@@ -56,7 +56,7 @@ func (n *Node) Removed() error {
 
 // stopServing drops the lease of this removed node and emits EventRemoved, which gets the node sealed.
 func (n *Node) stopServing(why string) {
-	n.dropLease()
+	n.lease.Drop()
 	if n.cfg.Opened.Sealed() {
 		n.id.removals.eventEmitted.Store(false)
 	} else if n.id.removals.eventEmitted.CompareAndSwap(false, true) {

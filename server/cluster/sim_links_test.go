@@ -74,7 +74,7 @@ func TestEntriesCrossASlowLink(t *testing.T) {
 		index := voter.putBulk(bytes)
 		written := a.clock.Boot()
 		c.within(timeToCarry(2*bytes), "both replicas catch up", func() bool {
-			if l := a.r.lease.current.Load(); l.requestedAt > written && a.opened.OpenedIndex() < index {
+			if l := a.r.lease.Period(); l.Start > written && a.opened.OpenedIndex() < index {
 				c.t.Fatal("a replica has a lease for more than it has applied")
 			}
 			return min(a.opened.OpenedIndex(), b.opened.OpenedIndex()) >= index
@@ -217,7 +217,7 @@ func TestLaggingNodeKeepsItsLease(t *testing.T) {
 		for begun := time.Now(); time.Since(begun) < 30*time.Second; time.Sleep(200 * time.Millisecond) {
 			voter.put(fmt.Sprint(time.Since(begun)))
 		}
-		if age := a.clock.Boot() - a.r.lease.current.Load().requestedAt; age < lag || age > 10*time.Second {
+		if age := a.clock.Boot() - a.r.lease.Period().Start; age < lag || age > 10*time.Second {
 			t.Errorf("its lease is %v old", age)
 		}
 	})

@@ -42,13 +42,13 @@ func (n *Node) siteBound() time.Duration {
 	if site == "" {
 		return 0
 	}
-	v, cached := n.fsm.View(), n.lease.siteBound.Load()
+	v, cached := n.fsm.View(), n.siteBoundCache.Load()
 	if cached == nil || cached.view != v {
 		cached = &cachedSiteBound{view: v}
 		if record, _, _ := membership.Find(v, n.name); record.NodeID == n.nodeID && record.Site == site {
 			cached.bound = membership.SiteBound(v, site)
 		}
-		n.lease.siteBound.Store(cached)
+		n.siteBoundCache.Store(cached)
 	}
 	return cached.bound
 }
@@ -67,14 +67,14 @@ func (n *Node) CutOff() (leaseLeft time.Duration, cutOff bool) {
 	if n.id.cfg.Site == "" || n.stateIsRecent() {
 		return 0, false
 	}
-	left := n.leaseLeft()
+	left := n.lease.Left()
 	return left, left > 0
 }
 
 // extendLease renews the lease at once if the site's bound has grown, so that the new bound protects the site as soon
 // as the operator's command returns. After a failure the next poll does it.
 func (n *Node) extendLease(ctx context.Context) {
-	if l := n.lease.current.Load(); l != nil && l.bound < n.siteBound() {
+	if bound := n.lease.Period().Bound; bound > 0 && bound < n.siteBound() {
 		_ = n.Confirm(ctx)
 	}
 }

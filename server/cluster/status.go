@@ -33,7 +33,7 @@ type Status struct {
 // CatchingUp reports whether there is a leader (possibly this node), and this node has not yet caught up with the
 // leader's log since starting.
 func (n *Node) CatchingUp() bool {
-	return n.lease.confirmedAt.Load() == 0 && n.raft.LeaderName() != "" && n.CheckQuarantine() == nil
+	return n.confirmedAt.Load() == 0 && n.raft.LeaderName() != "" && n.CheckQuarantine() == nil
 }
 
 // Status returns the current state of this node.
@@ -45,8 +45,8 @@ func (n *Node) Status() Status {
 		Member: n.raft.HasServer(n.nodeID) && n.rejectedReason.Load() == nil, ClockOK: n.clockOK(),
 	}
 	s.ClockOffset, _ = n.clockOffset()
-	s.Lease = n.leaseLeft()
-	if sent := n.lease.confirmedAt.Load(); sent != 0 {
+	s.Lease = n.lease.Left()
+	if sent := n.confirmedAt.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
 	// A node that cannot write its log does not act as the leader, even if Raft, which may be stuck in a write, still

@@ -65,7 +65,7 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 	r.Began, _ = n.id.cfg.Dir.Epochs()
 	r.Epoch = max(v.Epoch(), n.id.cfg.Dir.LatestPledge()) // A node that is down may have entered a pledged epoch.
 	r.CompleteAt, r.SealConfig = v.LogTime(), SealConfigOf(v)
-	if n.lease.confirmedAt.Load() != 0 {
+	if n.confirmedAt.Load() != 0 {
 		r.CompleteAt = n.Clock() - n.lag().Milliseconds()
 	}
 	return r
@@ -90,7 +90,7 @@ type replayedLog struct {
 // LoggedState returns the latest state that this node has. If the node has a site and has found no leader since its
 // start, that is the state in its log, which it has not applied.
 func (n *Node) LoggedState(ctx context.Context) (*fsm.View, error) {
-	if n.id.cfg.Site == "" || n.lease.confirmedAt.Load() != 0 || n.raft.LeaderName() != "" {
+	if n.id.cfg.Site == "" || n.confirmedAt.Load() != 0 || n.raft.LeaderName() != "" {
 		return n.fsm.View(), nil
 	}
 	return n.replays.Ask(ctx)

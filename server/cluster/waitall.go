@@ -238,7 +238,7 @@ func (n *Node) awaitOpenedLocally(ctx context.Context, index uint64) (openedAnsw
 	defer context.AfterFunc(n.ctx, cancel)()
 	for {
 		if n.cfg.Opened.Sealed() {
-			n.dropLease()
+			n.lease.Drop()
 			return openedAnswer{NodeID: n.nodeID, Sealed: true}, nil
 		}
 		err := n.cfg.Opened.WaitOpened(ctx, index)

@@ -38,10 +38,11 @@ var productBugs = []Bug{
 	}},
 	// A follower's lease starts at the last heartbeat, which says nothing about how much the follower has applied.
 	{Name: "lease-from-last-contact", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/cluster/lease.go", "return max(0, l.requestedAt+",
-			"if BUG && n.leadership.Load() == nil { return max(0, " +
-				"n.cfg.RevocationBound()-time.Since(n.raft.LastContact())) }; " +
-				"OLD"},
+		{"server/cluster/lease.go", "n.lease.Left() > 0", `func() bool {
+			if BUG && n.leadership.Load() == nil && n.lease.Period().Bound > 0 {
+				return time.Since(n.raft.LastContact()) < n.cfg.RevocationBound()
+			}
+			return OLD }()`},
 	}},
 	// A name is checked to be free, but the transaction has no guard for that, and may overwrite an existing revision.
 	{Name: "dropped-guard", Rules: []check.Rule{check.Linearizable}, edits: []edit{
@@ -92,11 +93,11 @@ var productBugs = []Bug{
 	// A lease can only be extended. It is not shortened by a lower bound, by reporting that bound, or by the next
 	// lease.
 	{Name: "lease-outlives-bound", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/cluster/lease.go", "min(l.bound, n.Bound())",
-			"func() time.Duration { if BUG { return l.bound }; return OLD }()"},
-		{"server/cluster/lease.go", "l.bound > bound", "!BUG && OLD"},
-		{"server/cluster/lease.go", "p.sentAt > old.requestedAt",
-			"OLD && !(BUG && p.sentAt+p.bound < old.requestedAt+old.bound)"},
+		{"server/cluster/lease/lease.go", "min(p.Bound, l.bound())",
+			"func() time.Duration { if BUG { return p.Bound }; return OLD }()"},
+		{"server/cluster/lease/lease.go", "p.Bound > q.Bound", "!BUG && OLD"},
+		{"server/cluster/lease/lease.go", "q.Start <= old.Start",
+			"(OLD || BUG && q.Start+q.Bound < old.Start+old.Bound)"},
 	}},
 	// The format level is raised once a majority supports it, both according to the records and when the members are
 	// asked.
@@ -171,7 +172,7 @@ var productBugs = []Bug{
 	// A leader assumes that every lease lasts for revocation_bound, whatever bound the node's site has.
 	{Name: "site-lease-forgotten", Rules: []check.Rule{check.Revocation}, Sites: true, edits: []edit{
 		{"server/cluster/holders.go", "bound := longest(h.site)", "OLD; if BUG { bound = n.cfg.RevocationBound() }"},
-		{"server/cluster/holders.go", "h.leaseEnd = c.leaseEnd",
+		{"server/cluster/holders.go", "h.leaseEnd = c.lease.End()",
 			"OLD; if BUG { h.leaseEnd = min(h.leaseEnd, c.lastPollAt+bound+time.Second/10) }"},
 	}},
 	// A merge looks for revocations only in the records that the cluster has not written since.
