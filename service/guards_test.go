@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/iam"
-	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -214,7 +214,7 @@ func TestBackgroundWorkIsDecidedAgain(t *testing.T) {
 			w, _ := st.NewestWorld(t, st.Options{})
 			w.Must(t, w.Root, op, changeRequest(t, w, op))
 			w.Advance(366 * st.Day)
-			work := func() error { return keys.RunDue(t.Context(), w.Gate) }
+			work := func() error { return schedule.RunDue(t.Context(), w.Gate) }
 			if op == kms.OpEnableKey {
 				work = func() error {
 					_, _, err := iam.NewRootAccessKey(t.Context(), w.Gate, st.AliceID, []string{string(w.KeyShare())})

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
 	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	"github.com/lockstep-kms/lockstep/service/merge"
 	"github.com/lockstep-kms/lockstep/service/mounts"
 	"github.com/lockstep-kms/lockstep/service/operator"
@@ -28,6 +29,7 @@ type Service struct {
 func New(c gate.Config) *Service {
 	t := gate.NewTable()
 	keys.Bind(t)
+	schedule.Bind(t)
 	iam.Bind(t)
 	crypto.Bind(t)
 	operator.Bind(t)
@@ -39,12 +41,12 @@ func New(c gate.Config) *Service {
 
 // RunDue carries out the key rotations, expiries and deletions that are due. The leader calls it periodically; on other
 // nodes it does nothing. If a key fails, RunDue continues with the other keys and returns the first error.
-func (s *Service) RunDue(ctx context.Context) error { return keys.RunDue(ctx, s.Gate) }
+func (s *Service) RunDue(ctx context.Context) error { return schedule.RunDue(ctx, s.Gate) }
 
 // ActivateArrived puts the key versions to use that no longer need to wait for other sites. The leader calls it
 // periodically.
 func (s *Service) ActivateArrived(ctx context.Context) error {
-	return keys.ActivateArrived(ctx, s.Gate)
+	return schedule.ActivateArrived(ctx, s.Gate)
 }
 
 // Held returns the number of deletions that are waiting for an operator's release. It examines at most limit keys, in
@@ -54,7 +56,7 @@ func (s *Service) Held(limit int) int {
 	if view == nil {
 		return 0
 	}
-	return len(keys.HeldDeletions(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
+	return len(schedule.HeldDeletions(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
 }
 
 // Reseal re-encrypts records that are still encrypted under keys that a rekey replaced. The leader calls it

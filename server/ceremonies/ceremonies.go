@@ -36,8 +36,8 @@ type Node struct {
 	Logger    *slog.Logger
 
 	Sealed          func() bool
-	SealConfig      func() (c seal.Config, revision uint64, err error) // revision 0 means that there is none
-	HasNoKeys       func() bool                                        // the cluster was neither initialized nor restored
+	SealConfig      func() (c seal.Config, revision uint64, err error)
+	HasNoKeys       func() bool // neither initialized nor restored
 	ErrNoSealConfig func() error
 	OtherMembers    func(context.Context) []string
 

@@ -14,7 +14,7 @@ import (
 type kind struct {
 	checkShares func(context.Context, *submission) error  // decides which set of shares counts
 	terms       func(*submission) (ceremony.Terms, error) // what the holders agree to
-	concurrent  bool                                      // collections with different terms may be open at the same time
+	concurrent  bool                                      // different terms are collected side by side
 	admit       func(context.Context, *submission) error  // a last check; may be nil
 }
 

@@ -20,11 +20,8 @@ import (
 // arrived. The request that rotated tries the second at once, and the leader finishes what is left. Only the key's
 // record says what waits, so any leader of any epoch can go on.
 
-// Limits on the wait for sites that are in contact.
-const (
-	callerWait = time.Second
-	leaderWait = 2 * time.Second
-)
+// callerWait limits how long a request waits for the sites that are in contact.
+const callerWait = time.Second
 
 // survey holds what the sites said about one view, and the settings that apply.
 type survey struct {
@@ -93,32 +90,9 @@ func StartWaiting(r *gate.Request) int64 {
 	return r.LogNow()
 }
 
-// ActivateArrived puts the waiting versions of all keys to use that have arrived. The leader calls it periodically. It
-// destroys nothing, so it also runs while a restore holds scheduled work.
-func ActivateArrived(ctx context.Context, g *gate.Gate) error {
-	r, err := g.Background(ctx)
-	if err != nil {
-		return err
-	}
-	defer r.Release()
-	sites, err := askSites(r, 0, leaderWait)
-	if err != nil {
-		return err
-	}
-	var first error
-	for k := range r.View.Waiting() {
-		err := cmp.Or(ctx.Err(), r.CheckSealing(), activate(r, k, sites))
-		if ctx.Err() != nil || affectsAllKeys(err) {
-			return err
-		}
-		first = cmp.Or(first, err)
-	}
-	return first
-}
-
-// activate puts the waiting versions of k to use that have arrived. k must be no newer than the view that the sites
+// Activate puts the waiting versions of k to use that have arrived. k must be no newer than the view that the sites
 // were asked about.
-func activate(r *gate.Request, k *catalog.Key, sites []gate.Arrival) error {
+func Activate(r *gate.Request, k *catalog.Key, sites []gate.Arrival) error {
 	var activated []kms.Material
 	done, err := r.Commit(r.Ctx, func() (c *gate.Change, err error) {
 		arrived, err := arrivedMaterials(r, k, sites)
@@ -193,7 +167,7 @@ func activateNow(r *gate.Request, k *catalog.Key) *catalog.Key {
 		if err != nil {
 			return err
 		}
-		return activate(b, k, sites)
+		return Activate(b, k, sites)
 	})
 	if err != nil {
 		r.Logger.DebugContext(r.Ctx, "a key version is left for the leader to activate", "key", k.ARN, "error", err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -21,7 +21,7 @@ func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
 	w.Advance(31 * servicetest.Day)
 	var log bytes.Buffer
 	full := w.Cluster.Node(servicetest.Options{MaxKeyBytes: 1, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	servicetest.Want(t, "the rotations", keys.RunDue(t.Context(), full.Gate), kms.CodeLimitExceeded)
+	servicetest.Want(t, "the rotations", schedule.RunDue(t.Context(), full.Gate), kms.CodeLimitExceeded)
 	if tried := strings.Count(log.String(), "will be retried"); tried != 1 || len(w.Keys(t, w.Alice)) != 3 {
 		t.Errorf("want one failed rotation and the deletion:\n%s", &log)
 	}

@@ -30,7 +30,6 @@ func Bind(t *gate.Table) {
 		"GrantOrGrantee": gate.StringParser(parseGrantOrGrantee),
 	})
 	keyHandlers(t.Handlers)
-	releaseHandlers(t.Handlers)
 	aliasHandlers(t.Handlers)
 	tagHandlers(t.Handlers)
 	policyHandlers(t.Handlers)

@@ -142,7 +142,7 @@ var productBugs = []Bug{
 	}},
 	// A recovered cluster trusts the deletion dates in its data directory instead of holding the deletions.
 	{Name: "recovery-holds-nothing", Rules: kept, Careless: true, edits: []edit{
-		{"service/keys/held.go", "(at int64, allowed bool) {",
+		{"service/keys/schedule/held.go", "(at int64, allowed bool) {",
 			"OLD if BUG && c.Recovered > 0 { return w.until, w.until > 0 }"},
 	}},
 	// A leader treats a jump of all clocks as time that has passed.

@@ -1,7 +1,6 @@
-package keys
+package schedule
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -10,6 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
+
+const dayMillis = 24 * 60 * 60 * 1000
 
 // maxDeletionWaitMillis is the longest waiting period of a deletion, in ms.
 const maxDeletionWaitMillis = 30 * dayMillis
@@ -44,13 +45,6 @@ func (w waitPeriod) isOver(r *gate.Request) bool {
 	return allowed && r.LogNow() >= at && r.Node.Due(at)
 }
 
-// waitPeriodEnd returns the end, in Unix ms, of a waiting period that starts now. The clocks may be behind the latest
-// time that the cluster has recorded. The period then counts from the recorded time, so that slow clocks do not shorten
-// it. If the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
-func waitPeriodEnd(r *gate.Request, days int32) int64 {
-	return max(r.LogNow(), cmp.Or(r.View.Clock().Seen, r.View.LogTime())) + int64(days)*dayMillis
-}
-
 // HeldDeletions returns the destructions of keys and of imported material that need an operator's approval at the given
 // time, earliest date first. A deletion needs approval after a restore or a recovery, or if the cluster did not observe
 // its date. HeldDeletions also lists overdue deletions and expiries if the cluster has not observed their whole waiting
@@ -82,21 +76,4 @@ func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremon
 	}
 	slices.SortStableFunc(all, func(a, b ceremony.HeldKey) int { return a.Date.Compare(b.Date) })
 	return all
-}
-
-// checkMaterialLeft returns an error if the scheduler has already destroyed some of k's material, so that its deletion
-// cannot be canceled.
-func checkMaterialLeft(r *gate.Request, k *catalog.Key) error {
-	if !k.Destroying {
-		return nil
-	}
-	view := r.View
-	for _, m := range k.AllMaterials() {
-		if view.Has(view.IDs().Material(m.ID)) {
-			view = view.Peek("the scheduler destroys the first material before the others")
-		} else if !m.Missing {
-			return kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: some of its key material is gone.", k.ARN)
-		}
-	}
-	return nil
 }

@@ -1,4 +1,4 @@
-package keys
+package schedule
 
 import (
 	"context"
@@ -18,9 +18,10 @@ import (
 // maxHeldListed is the maximum number of held deletions that the response to a release lists.
 const maxHeldListed = 1000
 
-func releaseHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseAudit))
-	all[kms.OpReleaseRestored] = gate.Admin(nil, releaseRestored)
+// Bind adds the operations that release held deletions.
+func Bind(t *gate.Table) {
+	t.Handlers[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseAudit))
+	t.Handlers[kms.OpReleaseRestored] = gate.Admin(nil, releaseRestored)
 }
 
 func releaseAudit(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
