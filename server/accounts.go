@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/lockstep-kms/lockstep/server/metrics"
-	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 const (
@@ -26,10 +25,9 @@ func (n *node) accountUses() (all []metrics.AccountUse) {
 			all = append(all, metrics.AccountUse{Account: account, Limit: setting, Share: share})
 		}
 	}
-	limits := n.cfg.Limits
-	maxKeyBytes := gate.KeyBytesLimit(limits.MaxKeyBytes, uint64(limits.MaxKeysPerAccount))
+	limits := n.cfg.Limits.OfAccounts()
 	for _, a := range view.Accounts("", math.MaxInt) {
-		add(a.ID, "max_key_bytes_per_account", view.KeyBytes(a.ID), maxKeyBytes)
+		add(a.ID, "max_key_bytes_per_account", view.KeyBytes(a.ID), limits.MaxKeyBytes)
 		add(a.ID, "max_secret_bytes_per_account", view.SecretBytes(a.ID), limits.MaxSecretBytes)
 	}
 	return all

@@ -115,7 +115,7 @@ func BenchmarkDecrypt(b *testing.B) {
 // BenchmarkCreateKey measures key creation without Raft.
 func BenchmarkCreateKey(b *testing.B) {
 	c := servicetest.New(b)
-	n := c.Node(servicetest.Options{Sink: discard{}, MaxKeys: 1 << 40})
+	n := c.Node(servicetest.Options{Sink: discard{}, Limits: gate.Limits{MaxKeys: 1 << 40}})
 	b.ReportAllocs()
 	for b.Loop() {
 		n.CreateKey(c.Root)

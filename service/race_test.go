@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -120,9 +121,9 @@ func TestTwoWriters(t *testing.T) {
 
 // A limit holds even if several concurrent writers each saw room for one more.
 func TestLimitUnderRace(t *testing.T) {
-	w := newWorld(t, servicetest.Options{MaxKeys: 2})
+	w := newWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: 2}})
 	w.CreateKey(w.Alice)
-	other := w.Cluster.Node(servicetest.Options{MaxKeys: 2})
+	other := w.Cluster.Node(servicetest.Options{Limits: gate.Limits{MaxKeys: 2}})
 	servicetest.Want(t, "catch up", other.CatchUp(t.Context()), "")
 	var once sync.Once
 	other.SetFaults(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { w.CreateKey(w.Alice) }) }})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -150,7 +151,7 @@ func TestWhatAFullAccountCanDo(t *testing.T) {
 			w, _ := servicetest.NewestWorld(t, servicetest.TwoRegions)
 			request := alicesRequest(t, w, op)
 			low := servicetest.TwoRegions
-			low.MaxKeyBytes = 1
+			low.Limits.MaxKeyBytes = 1
 			want := servicetest.ExpectedCode(op)
 			if slices.Contains(adding, op) {
 				want = kms.CodeLimitExceeded
@@ -170,7 +171,7 @@ func TestWhatAFullAccountCanDo(t *testing.T) {
 }
 
 func TestKeysAreLimitedInBytes(t *testing.T) {
-	w := newWorld(t, servicetest.Options{MaxKeyBytes: 20_000}) // The limit needs no level.
+	w := newWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 20_000}}) // The limit needs no level.
 	large, small := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	w.Must(t, w.Alice, kms.OpEnableKeyRotation,
 		servicetest.ValidRequests[kms.OpEnableKeyRotation].Request(&servicetest.Subject{Name: small}))
@@ -195,7 +196,7 @@ func TestKeysAreLimitedInBytes(t *testing.T) {
 
 	w.ScheduleDeletion(t, large, 7)
 	w.Advance(400 * 24 * time.Hour)
-	low := w.Cluster.Node(servicetest.Options{MaxKeyBytes: 1})
+	low := w.Cluster.Node(servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 1}})
 	servicetest.Want(t, "a scheduled rotation", low.RunDue(t.Context()), kms.CodeLimitExceeded)
 	w.CreateKey(w.Alice) // The deletion has made room.
 }

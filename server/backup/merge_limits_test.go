@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -43,7 +44,7 @@ func TestMergeIntoAFullAccount(t *testing.T) {
 	w := newWorld(t)
 	key := w.node.CreateKey(w.Root)
 	previous := w.rollBack()
-	w.node = w.Node(servicetest.Options{MaxKeyBytes: 1})
+	w.node = w.Node(servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 1}})
 	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
 	lists(t, w.merge(previous).Left)
 	w.enable(key)

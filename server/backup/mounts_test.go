@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -33,7 +34,7 @@ func TestMergeBringsMountsBack(t *testing.T) {
 func TestMergeOfTheLargestValues(t *testing.T) {
 	w := newWorld(t)
 	put := func(value string) {
-		node := w.Node(servicetest.Options{MaxSecretValue: kms.MaxSecretValue})
+		node := w.Node(servicetest.Options{Limits: gate.Limits{MaxSecretValue: kms.MaxSecretValue}})
 		_, err := node.Do(w.Root, kms.OpPutSecret,
 			&kms.PutSecretRequest{Name: "kv/a", KeyID: w.key, Value: []byte(`{"v":"` + value + `"}`)})
 		w.must(err)

@@ -124,22 +124,6 @@ type Backup struct {
 // Log configures the node's log on standard error.
 type Log = logs.Config
 
-// Limits limits the resources that requests may use.
-type Limits struct {
-	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"largest request body"`
-	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; further ones get status 429"`
-	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys an account may hold in all regions together"`
-	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST and Vault doors encrypt, 4096 (as AWS KMS) to 65536"`
-
-	MaxKeyBytes    int64 `yaml:"max_key_bytes_per_account" help:"bytes of keys an account may store; 0: automatic"`
-	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"bytes of secrets an account may store"`
-
-	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"largest value of a secret, 32768 to 1048576"`
-
-	RequestsPerSecond int `yaml:"requests_per_second" help:"rate limit per identity on this node; 0 is no limit"`
-	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`
-}
-
 // Raft tunes consensus. The defaults fit a local network.
 type Raft struct {
 	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
@@ -171,7 +155,7 @@ func Default() Node {
 		Console: true, LeanHTTP: true,
 		Backup: Backup{Retain: 30 * 24 * time.Hour},
 		Log:    Log{Level: "info", Format: "text"},
-		Limits: Limits{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000,
+		Limits: Limits{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: gate.DefaultMaxKeys,
 			MaxPlaintextBytes: 4096, MaxSecretBytes: gate.DefaultMaxSecretBytes,
 			MaxSecretValueBytes: kms.DefaultMaxSecretValue},
 		Raft: Raft{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: defaultElectionTimeout,

@@ -190,7 +190,7 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 		t.Fatal(err)
 	}
 	var readers []byte
-	for _, file := range append(files, "paths.go") {
+	for _, file := range append(files, "paths.go", "limits.go") {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

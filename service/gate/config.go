@@ -157,11 +157,7 @@ type Config struct {
 	Regions   []string // served regions, of which the first is the default; us-east-1 if empty
 	NodeName  string   // this node's name, for audit records
 
-	MaxKeys        uint64 // limit on keys per account; default 100,000
-	MaxKeyBytes    int64  // limit on the bytes of keys per account; see KeyBytesLimit
-	MaxSecretBytes int64  // limit on the bytes of secrets per account; default DefaultMaxSecretBytes
-	MaxSecretValue int    // limit on the bytes of a secret's value; default kms.DefaultMaxSecretValue
-
+	Limits  Limits
 	Backoff *limit.Backoff // delays responses to failed authentications; nil means no delay
 	Quota   *limit.Quota   // limits the request rate of each identity; nil means no limit
 

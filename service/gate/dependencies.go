@@ -20,15 +20,6 @@ func (r *Request) NodeName() string { return r.gate.NodeName }
 // Regions returns the regions that are served. The caller must not change the slice.
 func (r *Request) Regions() []string { return r.gate.Regions }
 
-// MaxKeys returns how many keys an account may have.
-func (r *Request) MaxKeys() uint64 { return r.gate.MaxKeys }
-
-// MaxSecretBytes returns how many bytes of secrets an account may store.
-func (r *Request) MaxSecretBytes() int64 { return r.gate.MaxSecretBytes }
-
-// MaxSecretValue returns how many bytes the value of a secret may have.
-func (r *Request) MaxSecretValue() int { return r.gate.MaxSecretValue }
-
 // OIDC returns the verifier of web identities, or nil if the node accepts none.
 func (r *Request) OIDC() *oidc.Verifier { return r.gate.OIDC }
 

@@ -19,17 +19,12 @@ import (
 
 // Limits and timeouts of the gate.
 const (
-	defaultMaxKeys       = 100_000
 	conflictRetryTimeout = 5 * time.Second // how long a conflicting change is retried before it fails with CodeConflict
 	maxAttempts          = 16              // attempts per Commit; the scheduler retries failed work later anyway
 	leaderWait           = 5 * time.Second // longest wait for a leader to confirm the view of a change
 	indexWait            = 2 * time.Second // longest wait for Call.MinIndex
 	revokeWait           = 2 * time.Second // longest wait for the other members under WaitDefault
 )
-
-// DefaultMaxSecretBytes is the default of Config.MaxSecretBytes. It has room for the most secrets that an account may
-// have by default, at 2 KiB each.
-const DefaultMaxSecretBytes = 256 << 20
 
 // Gate serves every operation. It is safe for concurrent use and immutable after New.
 type Gate struct {
@@ -49,16 +44,7 @@ func New(c Config, t *Table) *Gate {
 	if len(c.Regions) == 0 {
 		c.Regions = []string{"us-east-1"}
 	}
-	if c.MaxKeys == 0 {
-		c.MaxKeys = defaultMaxKeys
-	}
-	c.MaxKeyBytes = KeyBytesLimit(c.MaxKeyBytes, c.MaxKeys)
-	if c.MaxSecretBytes == 0 {
-		c.MaxSecretBytes = DefaultMaxSecretBytes
-	}
-	if c.MaxSecretValue == 0 {
-		c.MaxSecretValue = kms.DefaultMaxSecretValue
-	}
+	c.Limits = c.Limits.WithDefaults()
 	if c.Now == nil {
 		c.Now = time.Now
 	}

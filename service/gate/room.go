@@ -6,24 +6,11 @@ import (
 )
 
 const (
-	// The default of Config.MaxKeyBytes has room for as many keys as an account may have, of any spec, each with an
-	// alias and a short policy.
-	defaultBytesPerKey = 5 << 10
-	minDefaultKeyBytes = 512 << 20
-
 	// Tags and key policies can revoke, but they can also be large. A full account may therefore enlarge them at will
 	// only within a reserve, a quarter of its limit. Beyond that, a revocation may leave records of smallRecord bytes.
 	reserveDivisor = 4
 	smallRecord    = 4 << 10
 )
-
-// KeyBytesLimit returns the limit that applies with the given Config.MaxKeyBytes and Config.MaxKeys.
-func KeyBytesLimit(maxKeyBytes int64, maxKeys uint64) int64 {
-	if maxKeyBytes > 0 {
-		return maxKeyBytes
-	}
-	return max(minDefaultKeyBytes, int64(min(maxKeys, 1<<40))*defaultBytesPerKey)
-}
 
 // sizes returns the view from which the limit is judged.
 func (r *Request) sizes() *catalog.View {
@@ -34,7 +21,7 @@ func (r *Request) sizes() *catalog.View {
 // refuses a change that adds to the keys of a full account, and names the owner of the change's tombstones.
 func (r *Request) admit(c *Change) error {
 	r.View.NameOwner(c.Writes, r.Scope.Account)
-	limit := r.gate.MaxKeyBytes
+	limit := r.gate.Limits.MaxKeyBytes
 	if c.BeyondLimit || r.sizes().AllKeyBytes() < limit {
 		return nil
 	}
@@ -56,10 +43,10 @@ func (r *Request) admit(c *Change) error {
 // CheckRoom returns an error if the account's keys have reached their limit of bytes. The gate checks every change by
 // itself, so a handler needs CheckRoom only for a dry run, or to spare costly work.
 func (r *Request) CheckRoom(account string) error {
-	if r.sizes().KeyBytes(account) < r.gate.MaxKeyBytes {
+	if r.sizes().KeyBytes(account) < r.gate.Limits.MaxKeyBytes {
 		return nil
 	}
 	return kms.Errorf(kms.CodeLimitExceeded, "The keys of account %s, with their versions, policies, aliases and "+
 		"grants, have reached the limit of %d bytes. Remove grants, aliases or tags that are no longer needed, or "+
-		"have an operator raise limits.max_key_bytes_per_account.", account, r.gate.MaxKeyBytes)
+		"have an operator raise limits.max_key_bytes_per_account.", account, r.gate.Limits.MaxKeyBytes)
 }

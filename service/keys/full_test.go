@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -20,7 +21,8 @@ func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
 	do.Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: w.CreateKey(w.Alice)})
 	w.Advance(31 * servicetest.Day)
 	var log bytes.Buffer
-	full := w.Cluster.Node(servicetest.Options{MaxKeyBytes: 1, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	full := w.Cluster.Node(servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 1},
+		Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	servicetest.Want(t, "the rotations", schedule.RunDue(t.Context(), full.Gate), kms.CodeLimitExceeded)
 	if tried := strings.Count(log.String(), "will be retried"); tried != 1 || len(w.Keys(t, w.Alice)) != 3 {
 		t.Errorf("want one failed rotation and the deletion:\n%s", &log)
@@ -28,7 +30,7 @@ func TestFullAccountDoesNotHoldUpTheScheduler(t *testing.T) {
 }
 
 func TestDryRunsInAFullAccount(t *testing.T) {
-	w, _ := servicetest.NewestWorld(t, servicetest.Options{MaxKeyBytes: 1})
+	w, _ := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeyBytes: 1}})
 	grant := servicetest.GrantRequest(w.CreateKey(w.Alice))
 	grant.DryRun = true
 	_, err := w.Do(w.Alice, kms.OpCreateGrant, grant)

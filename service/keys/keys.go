@@ -337,7 +337,7 @@ func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
 	if k.Managed != SecretsAlias { // Other managed keys, which nobody can delete, may have filled the account.
-		if err := r.RequireBelow(keys, r.MaxKeys(), "The account", "keys"); err != nil {
+		if err := r.RequireBelow(keys, r.Limits().MaxKeys, "The account", "keys"); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -270,7 +271,7 @@ func TestPaging(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	w := newWorld(t, servicetest.Options{MaxKeys: 3})
+	w := newWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: 3}})
 	key := w.CreateKey(w.Alice)
 	w.CreateKey(w.Alice)
 	w.CreateKey(w.Alice)

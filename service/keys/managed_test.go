@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -256,7 +257,7 @@ func TestManagedKeysAreLimited(t *testing.T) {
 // Neither the limit on managed keys nor the limit on all keys keeps an account from storing its first secret.
 func TestKeyOfSecretsAlwaysHasItsPlace(t *testing.T) {
 	for _, maxKeys := range []uint64{64, 100} {
-		w, do := servicetest.NewestWorld(t, servicetest.Options{MaxKeys: maxKeys})
+		w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: maxKeys}})
 		for i := range 64 {
 			w.DescribeAs(t, w.Alice, fmt.Sprintf("alias/aws/x%d", i))
 		}

@@ -132,9 +132,9 @@ func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []k
 		return errAccountFull(r, destroyOthers)
 	}
 	stored := r.View.IDs().SecretValuesOf(s.Scope.Account)
-	if values > r.MaxKeys() || !r.View.HasFewer(stored, r.MaxKeys()-values+1) {
+	if values > r.Limits().MaxKeys || !r.View.HasFewer(stored, r.Limits().MaxKeys-values+1) {
 		return kms.Errorf(kms.CodeLimitExceeded, "The account would have more than %d versions of secrets, "+
-			"which is the limit.", r.MaxKeys())
+			"which is the limit.", r.Limits().MaxKeys)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -55,7 +56,7 @@ func TestImportKeepsNumbersAndTimes(t *testing.T) {
 }
 
 func TestTheLargestValue(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{MaxSecretValue: kms.MaxSecretValue})
+	w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxSecretValue: kms.MaxSecretValue}})
 	value := func(size int) []byte { return []byte(`{"a":"` + strings.Repeat("x", size-8) + `"}`) }
 	do.Must(t, kms.OpPutSecret, &kms.PutSecretRequest{Name: "kv/a", Value: value(kms.MaxSecretValue)})
 	got := do.Must(t, kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a"}).(*kms.GetSecretAnswer)

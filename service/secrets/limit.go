@@ -20,14 +20,14 @@ const reserveDivisor = 4
 
 // fits reports whether the account stays within its limit if it grows by so many bytes.
 func fits(r *gate.Request, growth int64) bool {
-	largestWrite := int64(r.MaxSecretValue() + validate.Named("SecretName").Max + 2*recordOverhead)
-	return r.View.SecretsFit(r.Scope.Account, r.MaxSecretBytes()-growth, largestWrite)
+	largestWrite := int64(r.Limits().MaxSecretValue + validate.Named("SecretName").Max + 2*recordOverhead)
+	return r.View.SecretsFit(r.Scope.Account, r.Limits().MaxSecretBytes-growth, largestWrite)
 }
 
 func errAccountFull(r *gate.Request, remedy string) error {
 	return kms.Errorf(kms.CodeLimitExceeded, "The account's secrets take %d bytes, and this write does not fit in the "+
 		"limit of %d. %s, or have an operator raise limits.max_secret_bytes_per_account.",
-		r.View.SecretBytes(r.Scope.Account), r.MaxSecretBytes(), remedy)
+		r.View.SecretBytes(r.Scope.Account), r.Limits().MaxSecretBytes, remedy)
 }
 
 const destroyOthers = "Destroy secrets or versions that are no longer needed"
@@ -39,7 +39,7 @@ func checkValueFits(r *gate.Request, s *kms.Secret, size int, destroyed []int) (
 	if fits(r, growth) {
 		return false, nil
 	}
-	return true, checkRewrite(r, s, size, destroyed, fits(r, growth-r.MaxSecretBytes()/reserveDivisor))
+	return true, checkRewrite(r, s, size, destroyed, fits(r, growth-r.Limits().MaxSecretBytes/reserveDivisor))
 }
 
 // checkRewrite decides on a write of an account that is at its limit. A stored secret can get a new version that is no

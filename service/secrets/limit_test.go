@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -15,7 +16,7 @@ func sized(name string, size int) *kms.PutSecretRequest {
 }
 
 func TestSecretsAreLimitedInBytes(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{MaxSecretBytes: 100_000})
+	w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxSecretBytes: 100_000}})
 	for i := range 9 {
 		do.Must(t, kms.OpPutSecret, sized(fmt.Sprint("kv/", i), 10_000))
 	}
@@ -41,7 +42,7 @@ func TestStoredSecretsWorkFarAboveTheLimit(t *testing.T) {
 		do.Must(t, kms.OpPutSecret, sized(name, 1000))
 	}
 	do.Must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/one", Metadata: map[string]string{"a": "bc"}})
-	low := w.Cluster.Node(servicetest.Options{MaxSecretBytes: 1})
+	low := w.Cluster.Node(servicetest.Options{Limits: gate.Limits{MaxSecretBytes: 1}})
 	for i, row := range []struct {
 		op      *kms.Operation
 		request any
@@ -67,7 +68,7 @@ func TestStoredSecretsWorkFarAboveTheLimit(t *testing.T) {
 }
 
 func TestConcurrentWritesShareTheRoom(t *testing.T) {
-	options := servicetest.Options{MaxSecretBytes: 40_000}
+	options := servicetest.Options{Limits: gate.Limits{MaxSecretBytes: 40_000}}
 	w, do := servicetest.NewestWorld(t, options)
 	do.Must(t, kms.OpPutSecret, sized("kv/first", 10))
 	other := w.Cluster.Node(options)

@@ -130,7 +130,7 @@ func findOrCreate(r *gate.Request, name string) (*kms.Secret, error) {
 	if r.View.Taken(level.VersionGaps) {
 		s.NameFreed = r.View.DeletedAt(r.View.IDs().Secret(r.Scope, name))
 	}
-	return s, r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
+	return s, r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), r.Limits().MaxKeys, "The account", "secrets")
 }
 
 // finishChange adds the write of the secret's record to c. It puts that write first, because the gate queues

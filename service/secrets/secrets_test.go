@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -53,7 +54,7 @@ func TestSecretsKeepEveryVersion(t *testing.T) {
 }
 
 func TestSecretQuotas(t *testing.T) {
-	w, do := servicetest.NewestWorld(t, servicetest.Options{MaxKeys: 2})
+	w, do := servicetest.NewestWorld(t, servicetest.Options{Limits: gate.Limits{MaxKeys: 2}})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/b", "", 1))
 	w.WantRefused(t, "a third value", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2),

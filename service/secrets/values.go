@@ -106,9 +106,9 @@ func parseCAS(r *gate.Request, m *validate.Field, v reflect.Value) error {
 func checkPut(r *gate.Request, q *kms.PutSecretRequest) error { return checkValue(r, q.Value) }
 
 func checkValueSize(r *gate.Request, value []byte) error {
-	if len(value) > r.MaxSecretValue() {
+	if len(value) > r.Limits().MaxSecretValue {
 		return kms.Errorf(kms.CodeValidation, "A secret's value has at most %d bytes. The setting "+
-			"limits.max_secret_value_bytes can allow up to %d.", r.MaxSecretValue(), kms.MaxSecretValue)
+			"limits.max_secret_value_bytes can allow up to %d.", r.Limits().MaxSecretValue, kms.MaxSecretValue)
 	}
 	return nil
 }

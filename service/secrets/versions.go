@@ -134,7 +134,7 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, limit retention.Li
 	if len(destroyed) > 0 {
 		return destroyed, nil
 	}
-	return nil, r.RequireBelow(r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account",
+	return nil, r.RequireBelow(r.View.IDs().SecretValuesOf(s.Scope.Account), r.Limits().MaxKeys, "The account",
 		"versions of secrets")
 }
 

@@ -252,10 +252,7 @@ type Node struct {
 
 // Options configures a test node.
 type Options struct {
-	MaxKeys        uint64
-	MaxKeyBytes    int64
-	MaxSecretBytes int64
-	MaxSecretValue int
+	Limits gate.Limits
 
 	Regions []string
 	Sealed  bool // start the node sealed
@@ -301,10 +298,10 @@ func (c *Cluster) Node(o Options) *Node {
 		Catalog: n.Catalog, Node: gateNode{n}, Cluster: fakeCluster{n},
 		Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"},
 			OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
-		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
+		Regions: o.Regions, NodeName: n.Name, Limits: o.Limits, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider, CheckGrowth: o.CheckGrowth,
-		MaxSecretBytes: o.MaxSecretBytes, MaxSecretValue: o.MaxSecretValue, Sites: o.Sites, MaxKeyBytes: o.MaxKeyBytes,
+		Sites:           o.Sites,
 		KeyStores:       keystore.New(keystore.Config{Transport: &c.Proxy}),
 		ProviderSetting: o.ProviderSetting,
 	})

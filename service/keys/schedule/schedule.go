@@ -39,7 +39,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
-	due := view.DueExcept(s.Node.Clock(), dueBatch, refusedRotations(view, s.MaxKeyBytes))
+	due := view.DueExcept(s.Node.Clock(), dueBatch, refusedRotations(view, s.Limits.MaxKeyBytes))
 	for k := range inTurn(due, s.Node.Clock) {
 		if ctx.Err() != nil {
 			return ctx.Err()
