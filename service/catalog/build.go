@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/tidwall/btree"
 
@@ -414,14 +413,6 @@ func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	r.byTarget.Set(item)
 }
 
-func (b *builder) putSetting(f *loadedRecord, body *kms.Setting) {
-	if f.record.Deleted {
-		b.settings.Delete(body.Name)
-		return
-	}
-	b.settings.Set(body.Name, &Setting{Setting: *body, Record: f.ref.ID, Revision: f.record.Revision})
-}
-
 // publish returns an immutable snapshot of the working trees.
 func (b *builder) publish(state *fsm.View) *View {
 	for id, a := range b.dirty {
@@ -444,46 +435,20 @@ func (b *builder) publish(state *fsm.View) *View {
 	if b.publishedKinds == nil {
 		b.publishedKinds = maps.Clone(b.kinds)
 	}
-	return &View{snapshot: &snapshot{
+	v := &View{snapshot: &snapshot{
 		session: b.session, state: state,
-		tenants:         b.tenants.Copy(),
-		credentials:     b.credentials.Copy(),
-		settings:        b.settings.Copy(),
-		secrets:         b.secrets.Copy(),
-		mounts:          b.mounts.Copy(),
-		stores:          b.stores.Copy(),
-		unreadable:      b.unreadable.Copy(),
-		due:             b.due.Copy(),
-		waiting:         b.waiting.Copy(),
-		kinds:           b.publishedKinds,
-		keyBytes:        b.keyBytes,
-		revocationBound: b.revocationBound(),
+		tenants:     b.tenants.Copy(),
+		credentials: b.credentials.Copy(),
+		settings:    b.settings.Copy(),
+		secrets:     b.secrets.Copy(),
+		mounts:      b.mounts.Copy(),
+		stores:      b.stores.Copy(),
+		unreadable:  b.unreadable.Copy(),
+		due:         b.due.Copy(),
+		waiting:     b.waiting.Copy(),
+		kinds:       b.publishedKinds,
+		keyBytes:    b.keyBytes,
 	}}
-}
-
-// revocationBound returns the revocation bound. If the setting cannot be read, it returns the minimum, so that the
-// result never exceeds the configured value.
-func (b *builder) revocationBound() time.Duration {
-	s, ok := b.settings.Get(kms.SettingRevocationBound)
-	if !ok && !b.isUnreadable(func() fsm.Ref { return NewIDs(b.session.barrier).Setting(kms.SettingRevocationBound) }) {
-		return kms.DefaultRevocationBound
-	}
-	if !ok {
-		return kms.MinRevocationBound
-	}
-	d, err := kms.ParseRevocationBound(s.Value)
-	if err != nil {
-		return kms.MinRevocationBound
-	}
-	return d
-}
-
-// isUnreadable reports whether a record cannot be decrypted. It calls ref to compute the record's ID only if there are
-// unreadable records.
-func (b *builder) isUnreadable(ref func() fsm.Ref) bool {
-	if b.unreadable.Len() == 0 {
-		return false
-	}
-	_, damaged := b.unreadable.Get(refKey(ref()))
-	return damaged
+	v.revocationBound = revocationBound.In(v)
+	return v
 }

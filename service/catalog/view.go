@@ -112,34 +112,6 @@ func (v *View) Txn(id fsm.TxnID, request [32]byte) (fsm.Outcome, bool) {
 	return v.state.Txn(id, request)
 }
 
-// RevocationBound returns the value of the revocation bound setting, or its default.
-func (v *View) RevocationBound() time.Duration {
-	v.ReadUnguarded("the cached revocation bound")
-	return v.revocationBound
-}
-
-// LongestRevocationBound returns the longest bound that may still apply to a lease on any node, including a node that
-// has not seen the latest change of the setting. After the setting is lowered, that is the earlier bound until its
-// leases have expired. At other times it is the current bound. The argument now is log time in ms.
-func (v *View) LongestRevocationBound(now int64) time.Duration {
-	const slack = time.Minute // time allowed between timestamping a change and committing it
-	s, err := v.Setting(kms.SettingRevocationBound)
-	if errors.Is(err, ErrNotFound) || err == nil && s.Longest == "" {
-		return v.revocationBound
-	}
-	if err != nil {
-		return kms.MaxRevocationBound
-	}
-	longest, err := kms.ParseRevocationBound(s.Longest)
-	if err != nil {
-		return kms.MaxRevocationBound
-	}
-	if now > s.Changed+(longest+slack).Milliseconds() {
-		return v.revocationBound
-	}
-	return max(v.revocationBound, longest)
-}
-
 // Unreadable returns the number of live records that cannot be decrypted. Key material is not counted before its first
 // use.
 func (v *View) Unreadable() int {
@@ -339,16 +311,6 @@ func (v *View) AliasesOf(s kms.Scope, target [16]byte, after string, limit int) 
 		return len(page) < limit
 	})
 	return page
-}
-
-// Setting returns a stored setting. The error is ErrNotFound if the setting was never written, or CodeUnavailable if
-// its record cannot be decrypted.
-func (v *View) Setting(name string) (*Setting, error) {
-	if s, ok := v.settings.Get(name); ok {
-		v.read(fsm.KindSetting, s.Record)
-		return s, nil
-	}
-	return nil, v.missingError(func() fsm.Ref { return v.IDs().Setting(name) })
 }
 
 func (v *View) region(s kms.Scope) *region {

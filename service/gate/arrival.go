@@ -2,7 +2,6 @@ package gate
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -73,14 +72,7 @@ func (r *Request) Sites() Sites {
 // NeedsTwoSites reports whether the setting acknowledge_sites asks for a second site. An unreadable setting does. A
 // cluster without sites ignores the setting, which may have come with a backup.
 func (r *Request) NeedsTwoSites() bool {
-	if r.gate.Sites.Count() == 0 {
-		return false
-	}
-	s, err := r.View.Setting(kms.SettingAcknowledgeSites)
-	if err != nil {
-		return !errors.Is(err, catalog.ErrNotFound)
-	}
-	return s.Value != "1"
+	return r.gate.Sites.Count() > 0 && catalog.AcknowledgeSites.In(r.View) > 1
 }
 
 // SecondSiteRemedy ends the errors that the setting acknowledge_sites causes.

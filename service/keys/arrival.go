@@ -50,17 +50,8 @@ func askSites(r *gate.Request, enough int, wait time.Duration) ([]gate.Arrival, 
 }
 
 // arrivedMaterials returns the ids of k's waiting versions that may be used, by the settings in r's view.
-func arrivedMaterials(r *gate.Request, k *catalog.Key, sites []gate.Arrival) (ids []string, err error) {
-	value := kms.Settings[kms.SettingSiteAwayAfter].Default
-	if set, err := r.View.Setting(kms.SettingSiteAwayAfter); err == nil {
-		value = set.Value
-	} else if !errors.Is(err, catalog.ErrNotFound) {
-		value = kms.MaxSiteBound.String() // An unreadable setting may have had any value.
-	}
-	s := survey{sites: sites}
-	if s.awayAfter, err = time.ParseDuration(value); err != nil {
-		return nil, err
-	}
+func arrivedMaterials(r *gate.Request, k *catalog.Key, sites []gate.Arrival) (ids []string) {
+	s := survey{sites: sites, awayAfter: catalog.SiteAwayAfter.In(r.View)}
 	if r.NeedsTwoSites() {
 		s.needed = 2
 	}
@@ -70,7 +61,7 @@ func arrivedMaterials(r *gate.Request, k *catalog.Key, sites []gate.Arrival) (id
 			ids = append(ids, m.ID)
 		}
 	}
-	return ids, nil
+	return ids
 }
 
 // waitedOut reports whether m has waited for site_away_after. A site that still lacks it has been away that long. This
@@ -95,9 +86,9 @@ func StartWaiting(r *gate.Request) int64 {
 func Activate(r *gate.Request, k *catalog.Key, sites []gate.Arrival) error {
 	var activated []kms.Material
 	done, err := r.Commit(r.Ctx, func() (c *gate.Change, err error) {
-		arrived, err := arrivedMaterials(r, k, sites)
-		if err != nil || len(arrived) == 0 {
-			return nil, err
+		arrived := arrivedMaterials(r, k, sites)
+		if len(arrived) == 0 {
+			return nil, nil
 		}
 		if err := r.CheckAudit(); err != nil {
 			return nil, err

@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -64,10 +63,8 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 	if err != nil {
 		return nil, err
 	}
-	if q.Name == kms.SettingSiteAwayAfter || q.Name == kms.SettingAcknowledgeSites {
-		if err := r.View.RequireLevel(level.WaitingVersions); err != nil {
-			return nil, err
-		}
+	if err := r.View.RequireLevelOfSetting(q.Name); err != nil {
+		return nil, err
 	}
 	if q.Name == kms.SettingAcknowledgeSites && value == "2" && r.Sites().Count() < 2 {
 		return nil, kms.Errorf(kms.CodeInvalidState, "The cluster has no second site that could acknowledge keys and "+
