@@ -93,7 +93,8 @@ var privileges = []privilege{
 	{
 		"read or write a record of key material",
 		[]string{"service/catalog.Material"},
-		[]string{"service/catalog/codec.go", "service/catalog/session.go", "service/keys/import.go",
+		[]string{"service/catalog/codec.go", "service/catalog/kinds.go", "service/catalog/session.go",
+			"service/keys/import.go",
 			"service/keys/moved.go", "service/keys/keys.go:writeMaterial", "service/merge/materials.go"},
 	},
 	{
@@ -111,7 +112,7 @@ var privileges = []privilege{
 		[]string{"service/catalog.View.Open"},
 		[]string{"service/catalog", "service/gate/change.go:Record", "service/iam/auth_mounts.go:listAuthMounts",
 			"service/keys/grants.go:liveGrant", "service/keys/moved.go:keepHMACKey", "service/merge/records.go",
-			"server/backup/revived.go:eachChanged"},
+			"server/backup/differences.go:eachChanged"},
 	},
 	{
 		"address the record of a secret's value",

@@ -10,49 +10,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
-
-// bound says what keeps the records of a kind from filling a node. It has one of the first three fields.
-type bound struct {
-	countedIn *kms.Operation // an operation that writes the kind, and adds to the account's bytes
-	cap       string         // words of docs/reference/limits.md that state the cap
-	few       string         // why no tenant can add such records at will
-
-	fewTombstones string // why the state machine need not cap the kind's tombstones
-}
-
-var bounds = map[fsm.Kind]bound{
-	fsm.KindKey:         {countedIn: kms.OpCreateKey, fewTombstones: "a key counts for the week that it waits"},
-	fsm.KindMaterial:    {countedIn: kms.OpRotateKeyOnDemand},
-	fsm.KindAlias:       {countedIn: kms.OpCreateAlias},
-	fsm.KindPolicy:      {countedIn: kms.OpPutKeyPolicy},
-	fsm.KindGrant:       {countedIn: kms.OpCreateGrant},
-	fsm.KindSecret:      {countedIn: kms.OpPutSecret},
-	fsm.KindSecretValue: {countedIn: kms.OpPutSecret, fewTombstones: "see TestValueTombstonesAreBounded"},
-
-	fsm.KindIdentity:      {cap: "users, groups and roles of an account"},
-	fsm.KindCredential:    {cap: "access keys of a user"},
-	fsm.KindManagedPolicy: {cap: "managed policies of an account"},
-	fsm.KindProvider:      {cap: "providers and trust anchors of an account"},
-	fsm.KindMount:         {cap: "mounts of an account"},
-	fsm.KindAuthMount:     {cap: "auth mounts of the cluster"},
-	fsm.KindRevocations:   {cap: "revoked sessions of an account"},
-	fsm.KindKeyStore:      {cap: "key stores of an account"},
-	fsm.KindNode:          {cap: "A cluster has at most", fewTombstones: "never deleted"},
-
-	fsm.KindUsage:       {few: "one for each key and access key"},
-	fsm.KindAccount:     {few: "only operators create accounts"},
-	fsm.KindStaged:      {few: "only operators stage backups"},
-	fsm.KindSetting:     {few: "one for each setting"},
-	fsm.KindAuditAnchor: {few: "one for each node"},
-	fsm.KindLevel:       {few: "one for each level", fewTombstones: "never deleted"},
-	fsm.KindSealConfig:  {few: "one", fewTombstones: "one"},
-	fsm.KindRekey:       {few: "one", fewTombstones: "one"},
-	fsm.KindOldestTerm:  {few: "one", fewTombstones: "one"},
-	fsm.KindRestore:     {few: "fixed ids", fewTombstones: "fixed ids"},
-}
 
 func storedBytes(v *fsm.View, kinds ...fsm.Kind) (size int64) {
 	for _, kind := range kinds {
@@ -94,8 +55,8 @@ func TestEveryKindCountsOrHasACap(t *testing.T) {
 	for _, kind := range fsm.Kinds() {
 		t.Run(kind.String(), func(t *testing.T) {
 			w, do := servicetest.NewestWorld(t, servicetest.Options{})
-			b := bounds[kind]
-			switch op := b.countedIn; {
+			b := catalog.KindOf(kind).Limit
+			switch op := b.CountedIn; {
 			case op != nil:
 				request := alicesRequest(t, w, op)
 				stored, counted := storedBytes(w.State(), kind), countedBytes(w.Node)
@@ -104,10 +65,10 @@ func TestEveryKindCountsOrHasACap(t *testing.T) {
 				if stored <= 0 || counted < stored {
 					t.Errorf("%s stores %d bytes, and %d are counted", op.Name, stored, counted)
 				}
-			case b.few == "" && (b.cap == "" || !strings.Contains(string(page), b.cap)):
-				t.Error("count the kind in catalog/sizes.go, or give it a cap in limits.md; then add it to bounds")
+			case b.Few == "" && (b.Cap == "" || !strings.Contains(string(page), b.Cap)):
+				t.Error("count the kind in catalog/sizes.go, or give it a cap in limits.md; then say so in its row")
 			}
-			if b.fewTombstones != "" {
+			if b.FewTombstones != "" {
 				return
 			}
 			w.Catalog.Seal()

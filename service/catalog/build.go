@@ -14,14 +14,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// indexedKinds lists the record kinds that the catalog keeps decrypted, ordered so that each kind depends only on
-// earlier kinds. Policies are read together with their keys. Material and usage records are read on demand; the builder
-// only has to drop decrypted material whose record is gone.
-var indexedKinds = [...]fsm.Kind{
-	fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindKeyStore,
-	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindSecret, fsm.KindMount, fsm.KindPolicy,
-}
-
 // builder holds the working trees: the mutable B-trees of decrypted records, from which publish makes immutable Views.
 // Only one goroutine may use it.
 type builder struct {
@@ -100,13 +92,13 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 			if r.Kind == fsm.KindMaterial {
 				b.session.dropMaterial(state, r.ID)
 			}
-			if slices.Contains(indexedKinds[:], r.Kind) {
+			if KindOf(r.Kind).isIndexed() {
 				refs = append(refs, r)
 			}
 		}
 	}
 	slices.SortStableFunc(refs, func(x, y fsm.Ref) int {
-		return slices.Index(indexedKinds[:], x.Kind) - slices.Index(indexedKinds[:], y.Kind)
+		return KindOf(x.Kind).row - KindOf(y.Kind).row
 	})
 	policies := slices.IndexFunc(refs, func(r fsm.Ref) bool { return r.Kind == fsm.KindPolicy })
 	if policies < 0 {
@@ -133,12 +125,12 @@ func logUnreadable(log *slog.Logger, ref fsm.Ref, err error) {
 func (b *builder) put(f *loadedRecord) {
 	switch {
 	case errors.Is(f.err, ErrNotFound), f.err != nil && f.record.Deleted:
-		b.dropRecord(f.ref)
+		KindOf(f.ref.Kind).drop(b, f.ref.ID)
 		b.setReadable(f.ref, true)
 		return
 	case f.err != nil:
 		logUnreadable(b.log, f.ref, f.err)
-		b.dropRecord(f.ref)
+		KindOf(f.ref.Kind).drop(b, f.ref.ID)
 		if f.ref.Kind != fsm.KindPolicy {
 			// For an unreadable policy, setKey marks the policy's key as unreadable instead.
 			b.setReadable(f.ref, false)
@@ -146,34 +138,7 @@ func (b *builder) put(f *loadedRecord) {
 		return
 	}
 	b.setReadable(f.ref, true)
-	switch body := f.body.(type) {
-	case *kms.Account:
-		b.putAccount(f, body)
-	case *kms.Identity:
-		b.putIdentity(f, body)
-	case *kms.Credential:
-		b.putCredential(f, body)
-	case *kms.ManagedPolicy:
-		b.putManagedPolicy(f, body)
-	case *kms.Provider:
-		b.putProvider(f, body)
-	case *kms.Key:
-		b.putKey(f, body)
-	case *kms.Alias:
-		b.putAlias(f, body)
-	case *kms.Grant:
-		b.putGrant(f, body)
-	case *kms.Policy:
-		b.putPolicy(f, body)
-	case *kms.Setting:
-		b.putSetting(f, body)
-	case *kms.Secret:
-		b.putSecret(f, body)
-	case *kms.Mount:
-		b.putMount(f, body)
-	case *kms.KeyStore:
-		b.putStore(f, body)
-	}
+	KindOf(f.ref.Kind).put(b, f)
 }
 
 // account returns the builder's mutable copy of an account, and marks it as changed for the next View.

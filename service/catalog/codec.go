@@ -68,79 +68,23 @@ func newCodec() codec {
 	return codec{enc, dec}
 }
 
-// newBody returns an empty body for an encrypted record of the given kind, or false if the kind is unknown.
-func newBody(kind fsm.Kind) (any, bool) {
-	switch kind {
-	case fsm.KindAccount:
-		return new(kms.Account), true
-	case fsm.KindIdentity:
-		return new(kms.Identity), true
-	case fsm.KindCredential:
-		return new(kms.Credential), true
-	case fsm.KindKey:
-		return new(kms.Key), true
-	case fsm.KindMaterial:
-		return new(Material), true
-	case fsm.KindAlias:
-		return new(kms.Alias), true
-	case fsm.KindPolicy:
-		return new(kms.Policy), true
-	case fsm.KindGrant:
-		return new(kms.Grant), true
-	case fsm.KindUsage:
-		return new(kms.Usage), true
-	case fsm.KindManagedPolicy:
-		return new(kms.ManagedPolicy), true
-	case fsm.KindProvider:
-		return new(kms.Provider), true
-	case fsm.KindAuthMount:
-		return new(kms.AuthMount), true
-	case fsm.KindRevocations:
-		return new(kms.Revocations), true
-	case fsm.KindSetting:
-		return new(kms.Setting), true
-	case fsm.KindAuditAnchor:
-		return new(kms.AuditAnchor), true
-	case fsm.KindRekey:
-		return new(kms.Rekey), true
-	case fsm.KindSecret:
-		return new(kms.Secret), true
-	case fsm.KindSecretValue:
-		return new(kms.SecretValue), true
-	case fsm.KindKeyStore:
-		return new(kms.KeyStore), true
-	case fsm.KindMount:
-		return new(kms.Mount), true
-	}
-	return nil, false
-}
-
 // decode parses and validates the plaintext of a record of the given kind.
 func (c codec) decode(kind fsm.Kind, plain []byte) (any, error) {
 	if kind == fsm.KindKey && compact.Is(plain) {
 		return compact.Decode(plain)
 	}
-	body, known := newBody(kind)
-	if !known {
+	k := KindOf(kind)
+	if k.newBody == nil {
 		return nil, fmt.Errorf("no %v is readable in this release", kind)
 	}
+	body := k.newBody()
 	if err := c.dec.Unmarshal(plain, body); err != nil {
 		return nil, err
 	}
 	if s := reflect.ValueOf(body).Elem().FieldByName("Schema").Uint(); s != schema {
 		return nil, fmt.Errorf("schema %d is not known to this release", s)
 	}
-	switch body := body.(type) {
-	case *kms.Key:
-		return body, checkKey(body)
-	case *kms.Grant:
-		return body, checkGrant(body)
-	case *kms.Revocations:
-		return body, checkRevocations(body)
-	case *kms.AuditAnchor:
-		return body, checkAnchor(body)
-	}
-	return body, nil
+	return body, k.check(body)
 }
 
 // checkAnchor rejects an audit anchor whose seed or hash has the wrong length.
@@ -230,4 +174,16 @@ func encryptRecord(b *seal.Barrier, ref fsm.Ref, revision uint64, plain []byte, 
 	w = fsm.Write{Kind: ref.Kind, ID: ref.ID, Revision: revision, Scopes: scopes}
 	w.Body, w.Term, err = b.Seal(uint8(ref.Kind), string(ref.ID), revision, plain)
 	return w, err
+}
+
+// WipeBody overwrites the credential in a record's body, if it has one.
+func WipeBody(body any) {
+	switch body := body.(type) {
+	case *kms.Credential:
+		secret.Wipe(body.Secret)
+	case *kms.KeyStore:
+		secret.Wipe(body.Secret)
+	case *kms.Provider:
+		secret.Wipe(body.ClientSecret)
+	}
 }

@@ -1,93 +1,81 @@
 package catalog
 
-import "github.com/lockstep-kms/lockstep/fsm"
+import (
+	"github.com/tidwall/btree"
 
-// dropRecord removes the entry of a record that can no longer be read, so that requests do not rely on outdated data.
-// Entries are indexed by names that are in the record's unreadable body, so dropRecord has to search all entries for
-// the record's id. The search is slow, but only damaged records and lost tombstones cause it.
-func (b *builder) dropRecord(ref fsm.Ref) {
-	if ref.Kind == fsm.KindSetting {
-		b.dropSetting(ref)
-		return
-	}
-	if ref.Kind == fsm.KindSecret {
-		b.dropSecret(ref.ID)
-		return
-	}
-	if ref.Kind == fsm.KindMount {
-		b.dropMount(ref.ID)
-		return
-	}
-	if ref.Kind == fsm.KindKeyStore {
-		b.dropStore(ref.ID)
-		return
-	}
-	if ref.Kind == fsm.KindGrant {
-		b.dropGrant(ref.ID)
-		return
-	}
+	"github.com/lockstep-kms/lockstep/fsm"
+)
+
+// The functions in this file remove the entry of a record that can no longer be read, so that requests do not rely on
+// outdated data. Entries are indexed by names that are in the unreadable body, so they search all entries for the
+// record's id. The search is slow, but only damaged records and lost tombstones cause it.
+
+func (b *builder) dropSetting(record fsm.ID) {
+	dropFrom(b.settings, func(s *Setting) bool { return s.Record == record })
+}
+
+func (b *builder) dropAccount(record fsm.ID) {
 	for id, a := range b.accounts {
-		if a.dropRecord(b, ref) {
-			b.dirty[id] = a
-			return
+		if a.account != nil && a.account.Record == record {
+			b.account(id).account = nil
 		}
 	}
 }
 
-func (b *builder) dropSetting(ref fsm.Ref) {
-	var name string
-	b.settings.Scan(func(n string, s *Setting) bool {
-		if s.Record == ref.ID {
-			name = n
-		}
-		return name == ""
+func (b *builder) dropIdentity(record fsm.ID) {
+	b.searchIAM(func(e *iamEntries) bool {
+		return dropFrom(e.identities, func(one *Identity) bool { return one.Record == record })
 	})
-	b.settings.Delete(name)
 }
 
-// dropRecord removes the record's entry from the account, and reports whether the account had such an entry.
-func (a *account) dropRecord(b *builder, ref fsm.Ref) bool {
-	switch ref.Kind {
-	case fsm.KindAccount:
-		if a.account != nil && a.account.Record == ref.ID {
-			a.account = nil
-			return true
-		}
-	case fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider:
-		if a.dropIAMEntry(b, ref) {
-			a.iamDirty = true
-			return true
-		}
-	default:
-		for _, r := range a.regions {
-			if r.dropRecord(b, ref) {
-				a.dirtyRegions[r] = struct{}{}
-				return true
+func (b *builder) dropManagedPolicy(record fsm.ID) {
+	b.searchIAM(func(e *iamEntries) bool {
+		return dropFrom(e.policies, func(one *ManagedPolicy) bool { return one.Record == record })
+	})
+}
+
+func (b *builder) dropProvider(record fsm.ID) {
+	b.searchIAM(func(e *iamEntries) bool {
+		return dropFrom(e.providers, func(one *Provider) bool { return one.Record == record })
+	})
+}
+
+func (b *builder) dropCredential(record fsm.ID) {
+	b.searchIAM(func(e *iamEntries) bool {
+		return dropFrom(e.credentials, func(c *Credential) bool {
+			if c.Record == record {
+				b.credentials.Delete(c.AccessKeyID)
 			}
-		}
-	}
-	return false
+			return c.Record == record
+		})
+	})
 }
 
-func (r *region) dropRecord(b *builder, ref fsm.Ref) bool {
-	switch ref.Kind {
-	case fsm.KindKey:
-		k := r.findKey(func(p *packedKey) bool { return p.record == ref.ID })
+func (b *builder) dropKeyRecord(record fsm.ID) {
+	b.searchRegions(func(r *region) bool {
+		k := r.findKey(func(p *packedKey) bool { return p.record == record })
 		if k != nil {
 			b.dropKey(r, k.Raw)
 		}
 		return k != nil
-	case fsm.KindPolicy:
-		k := r.findKey(func(p *packedKey) bool { return p.policy != nil && p.policy.Record == ref.ID })
-		if k == nil {
-			return false
+	})
+}
+
+func (b *builder) dropPolicy(record fsm.ID) {
+	b.searchRegions(func(r *region) bool {
+		k := r.findKey(func(p *packedKey) bool { return p.policy != nil && p.policy.Record == record })
+		if k != nil {
+			b.setPolicy(r, k, Policy{Record: record})
 		}
-		b.setPolicy(r, k, Policy{Record: ref.ID})
-		return true
-	case fsm.KindAlias:
+		return k != nil
+	})
+}
+
+func (b *builder) dropAliasRecord(record fsm.ID) {
+	b.searchRegions(func(r *region) bool {
 		var alias *Alias
 		r.aliases.Scan(func(_ string, a *Alias) bool {
-			if a.Record == ref.ID {
+			if a.Record == record {
 				alias = a
 			}
 			return alias == nil
@@ -96,8 +84,29 @@ func (r *region) dropRecord(b *builder, ref fsm.Ref) bool {
 			b.dropAlias(r, alias)
 		}
 		return alias != nil
+	})
+}
+
+// searchIAM calls drop for each account until it reports a change, and marks that account for the next View.
+func (b *builder) searchIAM(drop func(*iamEntries) bool) {
+	for id, a := range b.accounts {
+		if drop(a.iam) {
+			b.account(id).iamDirty = true
+			return
+		}
 	}
-	return false
+}
+
+// searchRegions is like searchIAM, for the regions of all accounts.
+func (b *builder) searchRegions(drop func(*region) bool) {
+	for id, a := range b.accounts {
+		for _, r := range a.regions {
+			if drop(r) {
+				b.account(id).dirtyRegions[r] = struct{}{}
+				return
+			}
+		}
+	}
 }
 
 func (r *region) findKey(is func(*packedKey) bool) (found *Key) {
@@ -107,5 +116,20 @@ func (r *region) findKey(is func(*packedKey) bool) (found *Key) {
 		}
 		return found == nil
 	})
+	return found
+}
+
+func dropFrom[V any](all *btree.Map[string, V], is func(V) bool) bool {
+	var key string
+	found := false
+	all.Scan(func(k string, v V) bool {
+		if is(v) {
+			key, found = k, true
+		}
+		return !found
+	})
+	if found {
+		all.Delete(key)
+	}
 	return found
 }

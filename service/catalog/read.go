@@ -26,8 +26,8 @@ type loadedRecord struct {
 func allRecords(state *fsm.View) iter.Seq[loadedRecord] {
 	return func(yield func(loadedRecord) bool) {
 		more := true
-		for _, kind := range indexedKinds {
-			if more && kind != fsm.KindPolicy {
+		for _, k := range kinds {
+			if kind := k.ID; more && k.isIndexed() && kind != fsm.KindPolicy {
 				state.Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 					more = yield(loadedRecord{ref: fsm.Ref{Kind: kind, ID: id}, record: r})
 					return more
@@ -42,7 +42,7 @@ func (b *builder) selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[load
 	return func(yield func(loadedRecord) bool) {
 		for _, ref := range refs {
 			r, ok := state.GetAny(ref.Kind, ref.ID)
-			if (!ok || r.Bare()) && isIndexedByName(ref.Kind) {
+			if (!ok || r.Bare()) && KindOf(ref.Kind).foundByName {
 				// This node has caught up with more deletions than keep their bodies. The earlier record has the name.
 				r, ok = b.published.Get(ref.Kind, ref.ID)
 				if !ok {
@@ -59,12 +59,6 @@ func (b *builder) selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[load
 			}
 		}
 	}
-}
-
-// isIndexedByName reports whether the kind's entries are found by a name in the body, and can be too many for
-// dropRecord's search.
-func isIndexedByName(kind fsm.Kind) bool {
-	return kind == fsm.KindAlias || kind == fsm.KindSecret || kind == fsm.KindMount || kind == fsm.KindPolicy
 }
 
 // ingest decrypts records, with the policy of each key, and inserts them into the trees in order. The only error is

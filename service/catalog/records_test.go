@@ -61,15 +61,6 @@ func TestGoldenRecords(t *testing.T) {
 	}
 }
 
-// Every kind of record has a body type here, except the unencrypted kinds, which other packages read.
-func TestEveryKindHasABody(t *testing.T) {
-	for _, kind := range fsm.Kinds() {
-		if _, ok := newBody(kind); ok == kind.Clear() {
-			t.Errorf("newBody knows records of kind %v: %v", kind, ok)
-		}
-	}
-}
-
 func TestCheckedRecords(t *testing.T) {
 	material := func(versions ...uint32) (all []kms.Material) {
 		for _, v := range versions {

@@ -49,7 +49,8 @@ func storedSince(t *testing.T, release uint32) {
 	now := map[string]bool{}
 	for _, kind := range fsm.Kinds() {
 		added := later(func(f *level.Feature) bool { return slices.Contains(f.Records, kind) })
-		if body, ok := newBody(kind); ok && !added {
+		if newBody := KindOf(kind).newBody; newBody != nil && !added {
+			body := newBody()
 			fieldsOf(reflect.TypeOf(body), now)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"iter"
 	"log/slog"
-	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -18,7 +17,7 @@ import (
 func CountUnreadable(b *seal.Barrier, records iter.Seq2[fsm.Ref, fsm.Record], log *slog.Logger) (int, error) {
 	indexed := func(yield func(loadedRecord) bool) {
 		for ref, r := range records {
-			if r.Deleted || !slices.Contains(indexedKinds[:], ref.Kind) {
+			if r.Deleted || !KindOf(ref.Kind).isIndexed() {
 				continue
 			}
 			if r.Body = bytes.Clone(r.Body); !yield(loadedRecord{ref: ref, record: r}) {

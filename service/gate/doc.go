@@ -51,4 +51,6 @@
 // The most important invariant is that all inputs of a decision are read from a single view, and that the gate checks
 // that this view is recent enough. For a change, the transaction's guards are that check. For a cryptographic
 // operation, it is the lease. For any other read, and for a refusal, the view is confirmed with the leader.
+//
+// Most tests of the gate are in package service, where it has operations to serve.
 package gate

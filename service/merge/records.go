@@ -54,21 +54,9 @@ func (m *merger) copyRecord(r *gate.Request, p *plan, ref fsm.Ref) error {
 	if err != nil {
 		return err
 	}
-	defer wipeBody(body)
+	defer catalog.WipeBody(body)
 	record, _ := m.backup.State().Get(ref.Kind, ref.ID)
 	return p.Put(r, ref, body, record.Scopes...)
-}
-
-// wipeBody overwrites the credential in a record's body, if it has one.
-func wipeBody(body any) {
-	switch body := body.(type) {
-	case *kms.Credential:
-		secret.Wipe(body.Secret)
-	case *kms.KeyStore:
-		secret.Wipe(body.Secret)
-	case *kms.Provider:
-		secret.Wipe(body.ClientSecret)
-	}
 }
 
 // accountSteps returns a step for each of the accounts.

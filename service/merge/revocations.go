@@ -11,14 +11,13 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A rule finds the revocations in the records of one kind. Exactly one of plan and none is set.
+// A rule finds the revocations in the records of one kind.
 type rule struct {
 	plan      func(*comparison) error
-	onlyThere bool   // a record can revoke although the cluster has none to compare it with
-	none      string // why the kind needs no comparison of its own
+	onlyThere bool // a record can revoke although the cluster has none to compare it with
 }
 
-// rules has an entry for every kind of record.
+// rules has an entry for every kind of record that the table in package catalog does not excuse.
 var rules = map[fsm.Kind]rule{
 	fsm.KindAccount:       {plan: comparing(compareAccount)},
 	fsm.KindIdentity:      {plan: comparing(compareIdentity)},
@@ -35,18 +34,6 @@ var rules = map[fsm.Kind]rule{
 	fsm.KindSetting:       {plan: comparing(compareSetting), onlyThere: true},
 	fsm.KindSealConfig:    {plan: compareSealConfig},
 	fsm.KindNode:          {plan: compareNode, onlyThere: true},
-
-	fsm.KindPolicy:      {none: "It is written and compared with its key."},
-	fsm.KindMaterial:    {none: "Its key's record says whether it was deleted."},
-	fsm.KindSecret:      {none: "The step of each secret compares it."},
-	fsm.KindSecretValue: {none: "Its secret's record says whether it was deleted."},
-	fsm.KindRekey:       {none: "A finished rekey shows in the seal configuration."},
-	fsm.KindOldestTerm:  {none: "It follows from a rekey."},
-	fsm.KindUsage:       {none: "Nobody decides it."},
-	fsm.KindAuditAnchor: {none: "It permits nothing."},
-	fsm.KindLevel:       {none: "It permits nothing."},
-	fsm.KindStaged:      {none: "It permits nothing."},
-	fsm.KindRestore:     {none: "It permits nothing."},
 }
 
 // revocationSteps returns a step for each record in which the backup may have a revocation. The steps for the caller's
@@ -136,13 +123,13 @@ func comparing[T any](compare func(c *comparison, ours, theirs *T) error) func(*
 		if ours == nil {
 			ours = new(T)
 		}
-		defer wipeBody(ours)
+		defer catalog.WipeBody(ours)
 		theirs, err := openLive[T](c.backup, c.ref)
 		if err != nil {
 			return err
 		}
 		if theirs != nil {
-			defer wipeBody(theirs)
+			defer catalog.WipeBody(theirs)
 		} else if !isDeleted(c.backup, c.ref) && c.madeHere(ours) {
 			return nil
 		}

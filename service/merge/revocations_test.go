@@ -8,11 +8,12 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 func TestEveryKindHasARule(t *testing.T) {
 	for _, kind := range fsm.Kinds() {
-		if r := rules[kind]; (r.plan == nil) == (r.none == "") {
+		if (rules[kind].plan == nil) == (catalog.KindOf(kind).Merge.Uncompared == "") {
 			t.Errorf("say in the table rules how a merge finds the revocations in a record of kind %v", kind)
 		}
 	}

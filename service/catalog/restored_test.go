@@ -1,6 +1,8 @@
-package backup
+package catalog
 
 import (
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,8 +57,36 @@ func TestWhatARestoreSaysOfOneRecord(t *testing.T) {
 				t.Errorf("%s: the restore says %q, want %q", name, got, want)
 			}
 		}
-		says(describeLoss(c.now, c.then).How, c.lost)
-		_, _, revived := describeRevival(c.then, c.now)
+		if c.now != nil {
+			says(kindOfBody(c.now).Lost(c.now, c.then).How, c.lost)
+		}
+		revived := describeRevival(c.then, c.now)
 		says(revived, c.revived)
 	}
 }
+
+func TestARestoreNamesVersionsThatComeBack(t *testing.T) {
+	for _, limited := range []*kms.Key{{MinDecryption: 2}, {MinEncryption: 2}} {
+		lowered := describeRevival(&kms.Key{}, limited)
+		raised := describeRevival(limited, &kms.Key{})
+		if lowered == "" || raised != "" {
+			t.Errorf("lowered: %q, raised: %q", lowered, raised)
+		}
+	}
+}
+
+func TestARestoreNamesTheSettingsOfASecret(t *testing.T) {
+	metadata := map[string]string{"team": "blue"}
+	for _, changed := range []*kms.Secret{{MaxVersions: 2}, {CASRequired: true}, {Metadata: metadata}} {
+		if how := describeRevival(&kms.Secret{}, changed); how != "has its earlier settings and metadata again" {
+			t.Errorf("%+v: %q", changed, how)
+		}
+	}
+}
+
+func kindOfBody(body any) *Kind {
+	has := func(k *Kind) bool { return reflect.TypeOf(k.newBody()) == reflect.TypeOf(body) }
+	return kinds[slices.IndexFunc(kinds, has)]
+}
+
+func describeRevival(was, now any) string { return kindOfBody(was).Revived(was, now).How }
