@@ -335,8 +335,9 @@ func TestEveryReadIsRecorded(t *testing.T) {
 func TestReadsWithoutGuardsAreListed(t *testing.T) {
 	call := regexp.MustCompile(`\.(Peek|ReadUnguarded)\(("[^"]*")?`)
 	files, _ := filepath.Glob("*/*.go")
+	nested, _ := filepath.Glob("*/*/*.go")
 	var found []string
-	for _, file := range files {
+	for _, file := range append(files, nested...) {
 		text, err := os.ReadFile(file)
 		st.Want(t, file, err, "")
 		for _, m := range call.FindAllSubmatch(text, -1) {

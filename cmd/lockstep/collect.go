@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -80,7 +79,7 @@ func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []st
 	if q.KeyShares, err = g.readKeyShares(args, 1); err != nil {
 		return nil, err
 	}
-	_, asks := g.terminal()
+	asks := g.CanAsk()
 	if asks = asks && (g.skipConfirmation == nil || !*g.skipConfirmation); asks && !g.preview {
 		if q.AgreedTerms, err = g.confirmTerms(ctx, c, q); err != nil {
 			return nil, err
@@ -137,12 +136,11 @@ func (g *shareCollector) confirmTerms(ctx context.Context, c *client.Client, q c
 		return nil, err
 	}
 	g.showTerms(answer)
-	fmt.Fprint(g.Err, "Type yes to have your share count for this: ")
-	typed, err := bufio.NewReader(g.In).ReadString('\n')
+	agreed, err := g.Confirm("", "have your share count for this")
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	if strings.TrimSpace(typed) != "yes" {
+	if !agreed {
 		return nil, errors.New("your share was not counted")
 	}
 	return answer.Terms, nil

@@ -51,13 +51,12 @@ func summarizeDifferences(all []ceremony.Difference, others int) string {
 }
 
 // confirmChanges shows the changes on the terminal and asks for confirmation. Without a terminal, it returns false.
-func (a commands) confirmChanges(changes func(io.Writer), question string) (bool, error) {
+func (a commands) confirmChanges(changes func(io.Writer), warning, action string) (bool, error) {
 	if !a.CanAsk() {
 		return false, nil
 	}
 	changes(a.Err)
-	typed, err := a.Ask("\n" + question)
-	return typed == "yes", err
+	return a.Confirm("\n"+warning, action)
 }
 
 // announceBackup describes the backup and the key shares it needs, if the command is running on a terminal.

@@ -172,7 +172,7 @@ var unfitShare = []kms.Code{kms.CodeInvalidShare, kms.CodeShareOtherCluster, kms
 func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, args []string) (
 	[]kms.SensitiveString, error) {
 	q := ceremony.CollectRequest{Ceremony: ceremony.KindFailover, Site: f.site, Drill: f.drill}
-	if _, prompts := f.terminal(); !prompts || f.collect || len(args) > 0 {
+	if !f.CanAsk() || f.collect || len(args) > 0 {
 		return f.shares(ctx, c, args, q, func() (int, error) { return 0, nil })
 	}
 	// The node checks each share as it is typed. It also tells the threshold only then, if it has heard no leader since

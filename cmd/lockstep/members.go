@@ -311,11 +311,11 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		if without != "" {
 			without = "Without " + name + ", " + without
 		}
-		typed, err := a.Ask(fmt.Sprintf("%s%sType yes to %s %s: ", warning, without, verb, name))
+		agreed, err := a.Confirm(warning+without, verb+" "+name)
 		if err != nil {
 			return err
 		}
-		if typed != "yes" {
+		if !agreed {
 			return errors.New("nothing was changed")
 		}
 	}

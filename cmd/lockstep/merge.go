@@ -150,7 +150,7 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 			return answer, err
 		}
 		changes := func(w io.Writer) { printMergeDifferences(w, answer, "WOULD ADD") }
-		agreed, err := a.confirmChanges(changes, "Type yes to merge: ")
+		agreed, err := a.confirmChanges(changes, "", "merge")
 		if agreed {
 			r.Agreed = answer.List
 			continue

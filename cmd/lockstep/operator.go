@@ -133,7 +133,7 @@ func (a commands) skipLeftBehind(ctx context.Context, addrs []string) (kept []st
 // printIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling the returned
 // function before then cancels the message. Without a terminal, nothing is printed.
 func (a commands) printIfSlow(text string) (done func()) {
-	if _, ok := a.terminal(); !ok {
+	if !a.CanAsk() {
 		return func() {}
 	}
 	told := make(chan struct{})

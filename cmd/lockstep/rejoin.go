@@ -92,7 +92,7 @@ func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.Rejo
 		if err != nil || answer.Done || r.DryRun || !a.CanAsk() {
 			return answer, err
 		}
-		agreed, err := a.confirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "Type yes to go on: ")
+		agreed, err := a.confirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "", "go on")
 		if err != nil {
 			return nil, err
 		}

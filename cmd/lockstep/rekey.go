@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -105,7 +102,7 @@ func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString,
 	}
 	var all []kms.SensitiveString
 	for {
-		if _, ok := a.terminal(); ok && need > 1 {
+		if a.CanAsk() && need > 1 {
 			fmt.Fprintf(a.Err, "%d of %d. ", len(all)+1, need)
 		}
 		given, err := a.readShares(nil)
@@ -117,16 +114,10 @@ func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString,
 				all = append(all, share)
 			}
 		}
-		if _, ok := a.terminal(); !ok || len(all) >= need {
+		if !a.CanAsk() || len(all) >= need {
 			return all, nil
 		}
 	}
-}
-
-// terminal returns standard input, and reports whether it is a terminal.
-func (a commands) terminal() (*os.File, bool) {
-	f, ok := a.In.(*os.File)
-	return f, ok && term.IsTerminal(int(f.Fd()))
 }
 
 func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
@@ -229,7 +220,7 @@ keep such copies.`,
 				return err
 			}
 			q := &ceremony.KeySharesRequest{}
-			f, asks := a.terminal()
+			asks := a.CanAsk()
 			finish := ceremony.CollectRequest{Ceremony: ceremony.KindRekeyFinish}
 			q.KeyShares, err = g.shares(cmd.Context(), c, args, finish, func() (int, error) {
 				if !asks {
@@ -249,7 +240,7 @@ keep such copies.`,
 				if err != nil {
 					return err
 				}
-				if err := a.confirmUnproven(f, s.Pending); err != nil {
+				if err := a.confirmUnproven(s.Pending); err != nil {
 					return err
 				}
 			}
@@ -277,17 +268,16 @@ keep such copies.`,
 
 // confirmUnproven asks the user whether to finish a rekey although some holders have not confirmed their new share
 // with 'rekey prove'. If every holder has confirmed, it asks nothing.
-func (a commands) confirmUnproven(f *os.File, p *ceremony.PendingRekey) error {
+func (a commands) confirmUnproven(p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil
 	}
-	fmt.Fprintf(a.Err, "Nobody has proven share %s. One that is lost cannot be made again. Type yes to finish all "+
-		"the same: ", formatNumbers(p.Missing))
-	typed, err := bufio.NewReader(f).ReadString('\n')
-	if err != nil && typed == "" {
+	agreed, err := a.Confirm("Nobody has proven share "+formatNumbers(p.Missing)+
+		". One that is lost cannot be made again. ", "finish all the same")
+	if err != nil {
 		return err
 	}
-	if strings.TrimSpace(typed) != "yes" {
+	if !agreed {
 		return errors.New("the rekey is still under way, and the shares before are valid")
 	}
 	return nil

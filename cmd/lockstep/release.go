@@ -90,9 +90,9 @@ func (a commands) confirmRelease(answer *ceremony.ReleaseAnswer) error {
 	var question strings.Builder
 	printHeldKeys(&question, answer)
 	fmt.Fprintf(&question, "This destroys the material of %s within minutes, for good.\n"+
-		"To keep a key: lockstep key cancel-deletion KEY\nType yes to go on: ", text.Count(answer.Passed, "key"))
-	typed, err := a.Ask(question.String())
-	if err == nil && typed != "yes" {
+		"To keep a key: lockstep key cancel-deletion KEY\n", text.Count(answer.Passed, "key"))
+	agreed, err := a.Confirm(question.String(), "go on")
+	if err == nil && !agreed {
 		err = errors.New("nothing was released")
 	}
 	return err

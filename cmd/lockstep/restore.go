@@ -164,11 +164,11 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
-		question := "This saves the present state, replaces it, and seals every node.\nType yes to restore: "
+		warning := "This saves the present state, replaces it, and seals every node.\n"
 		if r.Agreed != "" {
-			question = "The list has changed meanwhile; on a busy cluster use --yes.\n" + question
+			warning = "The list has changed meanwhile; on a busy cluster use --yes.\n" + warning
 		}
-		agreed, err := a.confirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, question)
+		agreed, err := a.confirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, warning, "restore")
 		if agreed {
 			// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a
 			// new list and the loop asks again.
@@ -219,7 +219,7 @@ func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive
 		part := &ceremony.StageSnapshotRequest{Stage: name, Part: parts, Data: data[:n], InitToken: initToken}
 		sending.Go(func() error { return c.StageSnapshot(ctx, part) })
 		sent += n
-		if _, ok := a.terminal(); ok && time.Since(told) > 2*time.Second {
+		if a.CanAsk() && time.Since(told) > 2*time.Second {
 			fmt.Fprintf(a.Err, "%d%% uploaded\n", 100*uint64(sent)/f.Manifest.Size)
 			told = time.Now()
 		}

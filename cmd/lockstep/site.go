@@ -128,7 +128,7 @@ func (a commands) beginSwitchover(ctx context.Context, c *client.Client, site st
 	}
 	if !yes {
 		a.Say(refusal.Message)
-		if typed, err := a.Ask("Type yes to switch over: "); err != nil || typed != "yes" {
+		if agreed, err := a.Confirm("", "switch over"); err != nil || !agreed {
 			return nil, errors.New("nothing was changed")
 		}
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
@@ -18,8 +17,6 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
@@ -198,22 +195,6 @@ func (a *App) ReadInput(file string) ([]byte, error) {
 		return nil, ErrInputTooLarge
 	}
 	return b, nil
-}
-
-// CanAsk reports whether standard input is a terminal, so that Ask can prompt the user. Scripts are not prompted.
-func (a *App) CanAsk() bool {
-	f, ok := a.In.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
-// Ask prompts on the terminal and returns the line that the user types.
-func (a *App) Ask(question string) (string, error) {
-	fmt.Fprint(a.Err, a.Aim(question))
-	typed, err := bufio.NewReader(a.In).ReadString('\n')
-	if err != nil && typed == "" {
-		return "", err
-	}
-	return strings.TrimSpace(typed), nil
 }
 
 // ReadText is like ReadInput, but converts the content to UTF-8 and removes byte order marks. ReadPEM does the same for
