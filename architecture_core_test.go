@@ -25,7 +25,7 @@ type program map[string]*packages.Package
 
 var loadProduct = sync.OnceValues(func() ([]*packages.Package, error) {
 	// The import rules keep all other packages away from the privileges.
-	return packages.Load(&packages.Config{Mode: packages.LoadSyntax}, "./cmd/lockstep", "./server/...", "./api/...",
+	return packages.Load(&packages.Config{Mode: packages.LoadSyntax}, "./cmd/...", "./server/...", "./api/...",
 		"./service/...", "./fsm/...", "./auth/...", "./seal/...", "./storage", "./audit")
 })
 

@@ -66,10 +66,18 @@ var rules = []rule{
 	{[]string{"audit/verify", "audit/chain"}, []string{"audit/chain"}, "the verifier must not trust the writer's code"},
 	{
 		[]string{"cmd/lockstep/internal/..."},
-		[]string{"cmd/lockstep/internal/...", "api/client", "api/status", "auth/policy", "auth/vocabulary",
+		[]string{"cmd/lockstep/internal/...", "api/client", "api/wire", "api/status", "auth/policy", "auth/vocabulary",
 			"audit/chain", "audit/verify", "transport", "internal/...", "kms/..."},
 		"client commands reach a node only through its API",
 	},
+}
+
+// exceptions lists what single packages may import although a rule forbids it.
+var exceptions = map[string][]string{
+	// These commands read the files of backups and of stopped nodes.
+	"cmd/lockstep/internal/backupcmd": {"server/backup/...", "server/offline", "storage", "fsm/level"},
+	// These check the names of providers and the keys of holders before they ask for shares.
+	"cmd/lockstep/internal/operatorcmd": {"seal/provider", "seal/recipient"},
 }
 
 // A privilege is something that only a few places of the product may do. An auditor starts at these places.
@@ -243,7 +251,7 @@ func TestImportRules(t *testing.T) {
 				t.Errorf("%s may not import %s, which is for tests", pkg, target)
 			}
 			for _, r := range rules {
-				if matches(pkg, r.packages) && !matches(target, r.only) {
+				if matches(pkg, r.packages) && !matches(target, r.only) && !matches(target, exceptions[pkg]) {
 					t.Errorf("%s may not import %s: %s", pkg, target, r.why)
 				}
 			}

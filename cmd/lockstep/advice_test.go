@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/operatorcmd"
 )
 
 func TestAdviceLeadsToTheSameCluster(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	a := commands{&cli.App{Streams: cli.Streams{Out: &out, Err: &out, Env: func(string) string { return "" }}}}
-	root := cli.Group("lockstep", "", "", a.operator(), newCertCommand())
+	root := cli.Group("lockstep", "", "", operatorcmd.Command(a.App), newCertCommand())
 	unseal, _, _ := root.Find([]string{"operator", "unseal"})
 	mustSucceed(t, unseal.ParseFlags([]string{"--profile", "a b/operator", "--cacert", "ca.pem"}))
 	for _, text := range []string{ // @ marks where the flags belong.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/operatorcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -22,8 +23,8 @@ var quoted = regexp.MustCompile(`'lockstep ([^']+)'`)
 // Every command that the doctor advises exists and accepts the given flags and arguments.
 func TestAdviceCanBeTyped(t *testing.T) {
 	seen, all := 0, maps.Clone(status.Advice)
-	for _, end := range destructionAdvice {
-		all["destruction, "+end.what] = end.advice
+	for _, end := range operatorcmd.DestructionAdvice {
+		all["destruction, "+end.What] = end.Advice
 	}
 	for check, advice := range all {
 		for _, line := range quoted.FindAllStringSubmatch(advice, -1) {

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/logincmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/mountcmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/operatorcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/secretcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/setupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
@@ -78,7 +79,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 
 	c := commands{&cli.App{Streams: s, Version: version, Level: level.Newest}}
 	root.AddCommand(newServerCommand(), dev.Command(), newCertCommand(), newVersionCommand(),
-		c.operator(), c.doctor(), c.health(), c.account(), c.setting())
+		operatorcmd.Command(c.App), c.doctor(), c.health(), c.account(), c.setting())
 	root.AddCommand(logincmd.Commands(c.App)...)
 	root.AddCommand(keycmd.Commands(c.App)...)
 	root.AddCommand(cryptocmd.Commands(c.App)...)

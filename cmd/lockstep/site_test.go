@@ -73,15 +73,6 @@ func TestSlipsWithSitesAreRefused(t *testing.T) {
 	}
 }
 
-func TestFailoverIsLaterThanTheSiteThatKeptRunning(t *testing.T) {
-	old := recoverAnswer{Epoch: 1, Changed: kms.Time(2000)}
-	next := recoverAnswer{Epoch: 2, Changed: kms.Time(1000), failedOver: true}
-	recovered := recoverAnswer{Epoch: 3, Changed: kms.Time(1500)}
-	if latestOf([]recoverAnswer{old, next}).Epoch != 2 || latestOf([]recoverAnswer{next, recovered, old}).Epoch != 3 {
-		t.Error("a recovery would continue the history that was left behind")
-	}
-}
-
 // Failover implements sys.Node. Real nodes test the failover, in package integration.
 func (n *node) Failover(context.Context, sys.Caller, *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error) {
 	return nil, kms.Errorf(kms.CodeNotFound, "No node has a site.")

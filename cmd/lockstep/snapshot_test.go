@@ -46,7 +46,10 @@ func TestSnapshotSave(t *testing.T) {
 	}
 	for _, verb := range []string{"inspect", "verify"} {
 		code, out, _ := lockstep(t, nil, "", "operator", "snapshot", verb, file, "-o", "json")
-		var s backupSummary
+		var s struct {
+			Keys, Threshold int
+			Verified        bool
+		}
 		if err := json.Unmarshal([]byte(out), &s); code != 0 || err != nil || s.Keys != 3 || s.Threshold != 2 || s.Verified != (verb == "verify") {
 			t.Errorf("%s: %d %s", verb, code, out)
 		}

@@ -3,8 +3,10 @@ package cli
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/term"
 )
@@ -29,4 +31,28 @@ func (a *App) Ask(question string) (string, error) {
 func (a *App) Confirm(text, action string) (bool, error) {
 	typed, err := a.Ask(text + "Type yes to " + action + ": ")
 	return typed == "yes", err
+}
+
+// ConfirmChanges shows the changes on the terminal and asks for confirmation. Without a terminal, it returns false.
+func (a *App) ConfirmChanges(changes func(io.Writer), warning, action string) (bool, error) {
+	if !a.CanAsk() {
+		return false, nil
+	}
+	changes(a.Err)
+	return a.Confirm("\n"+warning, action)
+}
+
+// PrintIfSlow prints text after three seconds, to tell the user why a command is taking long. Calling the returned
+// function before then cancels the message. Without a terminal, nothing is printed.
+func (a *App) PrintIfSlow(text string) (done func()) {
+	if !a.CanAsk() {
+		return func() {}
+	}
+	told := make(chan struct{})
+	timer := time.AfterFunc(3*time.Second, func() { fmt.Fprintln(a.Err, text); close(told) })
+	return func() {
+		if !timer.Stop() {
+			<-told
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -51,10 +52,10 @@ func printAutoUnseal(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 }
 
 func (a commands) autoUnsealAdd() *cobra.Command {
-	g := &shareCollector{commands: a}
+	g := &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
 		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node",
-		Args: shareArgs,
+		Args: keyshares.Args,
 		Long: `Enables auto-unseal with the provider (auto_unseal) of the node at the first address. This requires a
 threshold of key shares, because anyone who can use the provider and has a data directory or backup can then
 read everything. Shares are read from hidden prompts, standard input (one per line), or arguments, which other
@@ -66,13 +67,14 @@ users of this machine can see while the command runs.`,
 				return err
 			}
 			r, q := ceremony.AddAutoUnsealRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindAutoUnsealAdd}
-			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, thresholdFunc(cmd.Context(), c)); err != nil {
+			if r.KeyShares, err = g.Shares(cmd.Context(), c, args, q,
+				keyshares.ThresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, printAutoUnseal)
 		},
 	}
-	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus"))
+	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus"))
 }
 
 func (a commands) autoUnsealRemove() *cobra.Command {

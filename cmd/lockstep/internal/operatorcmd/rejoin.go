@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"context"
@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -21,7 +23,7 @@ import (
 
 func (a commands) siteRejoin() *cobra.Command {
 	var r ceremony.RejoinSiteRequest
-	g := &shareCollector{commands: a, skipConfirmation: &r.Yes}
+	g := &keyshares.Collector{App: a.App, Yes: &r.Yes}
 	cmd := &cobra.Command{
 		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site that a failover left behind",
 		Args: cli.AtLeast("SITE"),
@@ -47,7 +49,7 @@ up. Keys that were given up are then lost for good.`,
 				return cli.UsageErrorf("the first argument is the name of the site that comes back")
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRejoin, Site: r.Site, GiveUp: r.GiveUp, Drill: r.DryRun}
-			r.KeyShares, err = g.shares(ctx, c, args[1:], q, func() (int, error) {
+			r.KeyShares, err = g.Shares(ctx, c, args[1:], q, func() (int, error) {
 				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
 				if kms.CodeOf(err) == kms.CodeSealed {
@@ -76,14 +78,14 @@ up. Keys that were given up are then lost for good.`,
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would change, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
 	f.StringSliceVar(&r.GiveUp, "give-up", nil, "give up what cannot be merged of this `NODE`; repeatable")
-	return g.addFlags(cli.Calls(cmd, "RejoinSite"))
+	return g.AddFlags(cli.Calls(cmd, "RejoinSite"))
 }
 
 // rejoin asks for the rejoin, and again once the user has agreed to its changes.
 func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest) (
 	*ceremony.RejoinSiteAnswer, error) {
 	for {
-		done := a.printIfSlow("Working with the nodes of site " + r.Site + ". If you interrupt this, run it again.")
+		done := a.PrintIfSlow("Working with the nodes of site " + r.Site + ". If you interrupt this, run it again.")
 		answer, err := c.RejoinSite(ctx, r, client.NoTimeout())
 		done()
 		if responseLost(err) && !r.DryRun {
@@ -92,7 +94,7 @@ func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.Rejo
 		if err != nil || answer.Done || r.DryRun || !a.CanAsk() {
 			return answer, err
 		}
-		agreed, err := a.confirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "", "go on")
+		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRejoinChanges(w, answer) }, "", "go on")
 		if err != nil {
 			return nil, err
 		}
@@ -136,8 +138,8 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		left := atOldSite(m.Left)
 		m.Added = atOldSite(m.Added)
 		m.Left = nil
-		printMergeDifferences(w, &m, added)
-		listDifferences(w, "NOT MERGED", left, m.OthersLeft)
+		backupcmd.PrintMergeDifferences(w, &m, added)
+		backupcmd.ListDifferences(w, "NOT MERGED", left, m.OthersLeft)
 	}
 	if len(answer.Merges) == 0 {
 		fmt.Fprintf(w, "Nothing is merged from site %s now.\n", answer.Site)
@@ -150,7 +152,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 			fmt.Fprintf(w, "\n%s\n  %s\n", list.heading, cli.Cell(strings.Join(list.names, ", ")))
 		}
 	}
-	listDifferences(w, "NOT FINISHED", answer.Unfinished, 0)
+	backupcmd.ListDifferences(w, "NOT FINISHED", answer.Unfinished, 0)
 }
 
 // atOldSite rewords the texts of a merge, which call its source a backup.

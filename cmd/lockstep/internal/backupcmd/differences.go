@@ -1,4 +1,4 @@
-package main
+package backupcmd
 
 import (
 	"fmt"
@@ -14,9 +14,9 @@ import (
 // This file prints the differences between a backup and the cluster, for restore and merge, and asks whether to
 // continue.
 
-// listDifferences writes a heading and a line for each difference. It writes nothing for an empty list. The parameter
+// ListDifferences writes a heading and a line for each difference. It writes nothing for an empty list. The parameter
 // others counts further differences that the cluster did not list.
-func listDifferences(w io.Writer, heading string, all []ceremony.Difference, others int) {
+func ListDifferences(w io.Writer, heading string, all []ceremony.Difference, others int) {
 	if len(all) == 0 {
 		return
 	}
@@ -48,15 +48,6 @@ func summarizeDifferences(all []ceremony.Difference, others int) string {
 		words = append(words, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(words, "; ")
-}
-
-// confirmChanges shows the changes on the terminal and asks for confirmation. Without a terminal, it returns false.
-func (a commands) confirmChanges(changes func(io.Writer), warning, action string) (bool, error) {
-	if !a.CanAsk() {
-		return false, nil
-	}
-	changes(a.Err)
-	return a.Confirm("\n"+warning, action)
 }
 
 // announceBackup describes the backup and the key shares it needs, if the command is running on a terminal.

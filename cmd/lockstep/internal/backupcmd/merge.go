@@ -1,4 +1,4 @@
-package main
+package backupcmd
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -24,7 +25,7 @@ import (
 
 func (a commands) snapshotMerge() *cobra.Command {
 	var r ceremony.MergeSnapshotRequest
-	g := &shareCollector{commands: a, skipConfirmation: &r.Yes}
+	g := &keyshares.Collector{App: a.App, Yes: &r.Yes}
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
 		Args: cli.AtLeast("FILE"),
@@ -61,7 +62,7 @@ them in a form that can be undone, and brings keys back in their state.`,
 			a.announceBackup(s)
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindMerge, Drill: r.DryRun,
 				Keys: r.Keys, Secrets: r.Secrets, RepeatRevocations: r.RepeatRevocations}
-			if r.KeyShares, err = g.backupShares(cmd.Context(), c, args[1:], q, f, s.Threshold); err != nil {
+			if r.KeyShares, err = backupShares(cmd.Context(), g, c, args[1:], q, f, s.Threshold); err != nil {
 				return err
 			}
 			r.Proof = f.Proof
@@ -83,7 +84,7 @@ them in a form that can be undone, and brings keys back in their state.`,
 		"also revoke what was revoked on a node that was left behind")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
+	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
 }
 
 // openToMerge opens the backup to merge. If the parameter directory is true, the path names a stopped node's data
@@ -143,14 +144,14 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 	}
 	wait, _ := waitForBackupCall(ctx, c)
 	for {
-		done := a.printIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
+		done := a.PrintIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
 		answer, err = c.MergeSnapshot(ctx, r, wait...)
 		done()
 		if err != nil || answer.Merged || r.DryRun {
 			return answer, err
 		}
-		changes := func(w io.Writer) { printMergeDifferences(w, answer, "WOULD ADD") }
-		agreed, err := a.confirmChanges(changes, "", "merge")
+		changes := func(w io.Writer) { PrintMergeDifferences(w, answer, "WOULD ADD") }
+		agreed, err := a.ConfirmChanges(changes, "", "merge")
 		if agreed {
 			r.Agreed = answer.List
 			continue
@@ -183,9 +184,10 @@ func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSn
 	return nil
 }
 
-func printMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
-	listDifferences(w, added, answer.Added, answer.OthersAdded)
-	listDifferences(w, "LEFT IN THE BACKUP", answer.Left, answer.OthersLeft)
+// PrintMergeDifferences lists what a merge adds, leaves and repeats. added is the heading of the first list.
+func PrintMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
+	ListDifferences(w, added, answer.Added, answer.OthersAdded)
+	ListDifferences(w, "LEFT IN THE BACKUP", answer.Left, answer.OthersLeft)
 	repeated := "REVOKED THERE, WOULD BE REPEATED HERE"
 	if answer.Merged {
 		repeated = "REVOKED THERE, AND NOW HERE"
@@ -194,7 +196,7 @@ func printMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, ad
 	listRevocations(w, "REVOKED THERE, BUT NOT HERE", answer.Missing, 0)
 }
 
-// listRevocations is like listDifferences, for longer texts. A policy in a text stays on one line, to be copied.
+// listRevocations is like ListDifferences, for longer texts. A policy in a text stays on one line, to be copied.
 func listRevocations(w io.Writer, heading string, all []ceremony.Difference, others int) {
 	if len(all) > 0 {
 		fmt.Fprintf(w, "\n%s\n", heading)
@@ -235,7 +237,7 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	if answer.Unreadable > 0 {
 		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable, "record")+" of the backup cannot be opened")
 	}
-	printMergeDifferences(w, answer, added)
+	PrintMergeDifferences(w, answer, added)
 	fmt.Fprint(w, "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n")
 	isDisabled := func(d ceremony.Difference) bool {
 		return d.What == "key" && (strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, "deleted version"))

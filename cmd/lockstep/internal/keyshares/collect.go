@@ -1,4 +1,4 @@
-package main
+package keyshares
 
 import (
 	"context"
@@ -15,7 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 // collectHelp is appended to the help text of every ceremony command.
@@ -24,25 +23,26 @@ const collectHelp = `
 With --collect each holder runs the same command with their own share, at any
 node. The last share completes the ceremony, and its holder gets the result.`
 
-// shareCollector obtains the key shares for a ceremony command. By default one person enters all shares. With
+// Collector obtains the key shares for a ceremony command. By default one person enters all shares. With
 // --collect, each holder runs the command and submits one share, and the cluster collects them.
-type shareCollector struct {
-	commands
-	collect, preview bool
-	skipConfirmation *bool // the command's --yes flag; nil if it has none
-	hasTicket        bool  // whether the cluster has collected enough shares and returned a ticket in their place
+type Collector struct {
+	*cli.App
+	Collect   bool // the flag --collect
+	preview   bool
+	Yes       *bool // the command's --yes flag; nil if it has none
+	hasTicket bool  // whether the cluster has collected enough shares and returned a ticket in their place
 }
 
-// addFlags adds the --collect and --preview flags and their help text to a ceremony command. Call it after cli.Calls,
+// AddFlags adds the --collect and --preview flags and their help text to a ceremony command. Call it after cli.Calls,
 // because it extends the annotation that cli.Calls sets.
-func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
+func (g *Collector) AddFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
-	cmd.Flags().BoolVar(&g.collect, "collect", false, "submit your share alone; the last one completes the ceremony")
+	cmd.Flags().BoolVar(&g.Collect, "collect", false, "submit your share alone; the last one completes the ceremony")
 	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the terms of --collect, and do not count your share")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		g.collect = g.collect || g.preview
+		g.Collect = g.Collect || g.preview
 		err := run(cmd, args)
 		switch {
 		case errors.Is(err, errMoreSharesNeeded):
@@ -58,29 +58,29 @@ func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 // errMoreSharesNeeded makes a command exit successfully while its ceremony is still waiting for more shares.
 var errMoreSharesNeeded = errors.New("more shares are needed")
 
-// shares returns the key shares for a ceremony's request. Without --collect, it prompts for all the shares. The
+// Shares returns the key shares for a ceremony's request. Without --collect, it prompts for all the shares. The
 // callback need says how many are required.
 //
 // With --collect, it submits one share to the cluster. If that share reaches the threshold, the result is a ticket,
 // which takes the place of the collected shares in the request. Otherwise it prints the progress and returns
 // errMoreSharesNeeded.
-func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
+func (g *Collector) Shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	need func() (int, error)) (shares []kms.SensitiveString, err error) {
-	if !g.collect {
+	if !g.Collect {
 		n, err := need()
 		if err != nil {
 			return nil, err
 		}
-		return g.readKeyShares(args, n)
+		return ReadEnough(g.App, args, n)
 	}
 	if _, _, err := g.WriteOptions(); err != nil { // Validate the options before the share is submitted.
 		return nil, err
 	}
-	if q.KeyShares, err = g.readKeyShares(args, 1); err != nil {
+	if q.KeyShares, err = ReadEnough(g.App, args, 1); err != nil {
 		return nil, err
 	}
 	asks := g.CanAsk()
-	if asks = asks && (g.skipConfirmation == nil || !*g.skipConfirmation); asks && !g.preview {
+	if asks = asks && (g.Yes == nil || !*g.Yes); asks && !g.preview {
 		if q.AgreedTerms, err = g.confirmTerms(ctx, c, q); err != nil {
 			return nil, err
 		}
@@ -103,20 +103,8 @@ func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []st
 	return []kms.SensitiveString{answer.Ticket}, nil
 }
 
-// backupShares is like shares, but for a ceremony that decrypts the backup f. Such a ceremony takes the key shares
-// that were valid when the backup was made. The parameter need is their threshold.
-func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
-	f *archive.File, need int) (shares []kms.SensitiveString, err error) {
-	if q.Proof = f.Proof; g.collect {
-		if q.SealConfig, err = f.SealRecord(); err != nil {
-			return nil, err
-		}
-	}
-	return g.shares(ctx, c, args, q, func() (int, error) { return need, nil })
-}
-
-// thresholdFunc returns a function that asks the cluster for the threshold of its current key shares.
-func thresholdFunc(ctx context.Context, c *client.Client) func() (int, error) {
+// ThresholdFunc returns a function that asks the cluster for the threshold of its current key shares.
+func ThresholdFunc(ctx context.Context, c *client.Client) func() (int, error) {
 	return func() (int, error) {
 		now, err := c.ClusterSealStatus(ctx)
 		if err != nil {
@@ -128,7 +116,7 @@ func thresholdFunc(ctx context.Context, c *client.Client) func() (int, error) {
 
 // confirmTerms shows a share holder the terms of the ceremony, meaning its parameters, and asks for confirmation on the
 // terminal. It returns the confirmed terms, or an error if the holder declines.
-func (g *shareCollector) confirmTerms(ctx context.Context, c *client.Client, q ceremony.CollectRequest) (
+func (g *Collector) confirmTerms(ctx context.Context, c *client.Client, q ceremony.CollectRequest) (
 	[]ceremony.Term, error) {
 	q.Preview = true
 	answer, err := c.CollectKeyShares(ctx, q)
@@ -148,9 +136,9 @@ func (g *shareCollector) confirmTerms(ctx context.Context, c *client.Client, q c
 
 // showTerms prints a ceremony's parameters and progress. It writes to standard error, because standard output is
 // reserved for the ceremony's result.
-func (g *shareCollector) showTerms(answer *ceremony.CollectAnswer) {
+func (g *Collector) showTerms(answer *ceremony.CollectAnswer) {
 	w := tabwriter.NewWriter(g.Err, 0, 0, 2, ' ', 0)
-	printCollection(w, &answer.Collection)
+	PrintCollection(w, &answer.Collection)
 	if answer.Warning != "" {
 		cli.Row(w, "WARNING", cli.Advice(w, answer.Warning))
 	}
@@ -158,8 +146,8 @@ func (g *shareCollector) showTerms(answer *ceremony.CollectAnswer) {
 	fmt.Fprintln(g.Err)
 }
 
-func (g *shareCollector) printProgress(w io.Writer, answer *ceremony.CollectAnswer) {
-	printCollection(w, &answer.Collection)
+func (g *Collector) printProgress(w io.Writer, answer *ceremony.CollectAnswer) {
+	PrintCollection(w, &answer.Collection)
 	if answer.ID != "" {
 		cli.Row(w, "COLLECTION ID", answer.ID)
 	}
@@ -173,38 +161,14 @@ func (g *shareCollector) printProgress(w io.Writer, answer *ceremony.CollectAnsw
 	}
 }
 
-func printCollection(w io.Writer, c *ceremony.Collection) {
+// PrintCollection prints a ceremony's terms and progress.
+func PrintCollection(w io.Writer, c *ceremony.Collection) {
 	cli.Row(w, "CEREMONY", string(c.Ceremony))
 	for _, term := range c.Terms {
 		cli.Row(w, strings.ToUpper(term.Name), term.Value)
 	}
 	cli.Row(w, "PROGRESS", fmt.Sprintf("%d of %s", c.Progress, text.Count(c.Threshold, "share")))
 	if c.ExpiresAt != nil {
-		cli.Pairs(w, "SUBMITTED", "share "+formatNumbers(c.Submitted), "HELD BY", c.Node, "EXPIRES", *c.ExpiresAt)
+		cli.Pairs(w, "SUBMITTED", "share "+FormatNumbers(c.Submitted), "HELD BY", c.Node, "EXPIRES", *c.ExpiresAt)
 	}
-}
-
-func (a commands) operatorCancelCollect() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "cancel-collect COLLECTION_ID", Short: "Discard the shares collected for a ceremony",
-		Args: cli.Exactly("COLLECTION_ID"),
-		Long: `Wipes the key shares that holders have submitted with --collect. It needs no
-identity. Every holder who submits a share, or tries with --preview, is shown
-the id.`,
-		Example: "  lockstep operator cancel-collect 5xq2mwn7hdlcbk3t4yafr6ejuz@node1",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Connect()
-			if err != nil {
-				return err
-			}
-			was, err := c.CancelCollect(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Print(was, func(w io.Writer) {
-				fmt.Fprintf(w, "The shares that were collected for %s are wiped.\n", cli.Cell(string(was.Ceremony)))
-			})
-		},
-	}
-	return cli.Calls(cmd, "CancelCollect")
 }

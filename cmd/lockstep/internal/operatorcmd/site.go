@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"context"
@@ -190,15 +190,4 @@ func switchoverProgress(seen *kms.SitesAnswer) string {
 		leader = seen.Leader
 	}
 	return fmt.Sprintf("Votes: %s; %s leads.", strings.Join(votes, ", "), leader)
-}
-
-// waitForBackupCall returns the options for a merge or a restore, which may take long and then waits for all nodes. In
-// a cluster with sites that wait has a limit, because a site may be away for days.
-func waitForBackupCall(ctx context.Context, c *client.Client) ([]client.Option, *client.Meta) {
-	var limit time.Duration
-	if h, err := c.ClusterHealth(ctx); err == nil && h.Site != "" {
-		limit = 5 * time.Second
-	}
-	meta := &client.Meta{}
-	return []client.Option{client.WaitAll(limit), client.NoTimeout(), client.WithMeta(meta)}, meta
 }

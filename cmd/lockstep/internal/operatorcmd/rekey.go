@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,15 +13,16 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorRekey() *cobra.Command {
-	r, g := ceremony.RekeyRequest{}, &shareCollector{commands: a}
+	r, g := ceremony.RekeyRequest{}, &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
-		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: shareArgs,
+		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: keyshares.Args,
 		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
 read from hidden prompts, standard input (one per line), or arguments, which other users of this machine can
 see while the command runs. The new shares are printed only once and are not stored.
@@ -50,7 +49,8 @@ everything written later.`,
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRekey,
 				Shares: r.Shares, Threshold: r.Threshold, SharesOnly: r.SharesOnly, Recipients: r.Recipients}
-			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, thresholdFunc(cmd.Context(), c)); err != nil {
+			if r.KeyShares, err = g.Shares(cmd.Context(), c, args, q,
+				keyshares.ThresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Rekey, &r, func(w io.Writer, answer *ceremony.RekeyAnswer) {
@@ -72,7 +72,7 @@ everything written later.`,
 	f.StringArrayVar(&r.Recipients, "recipient", nil, recipientHelp)
 	f.BoolVar(&r.SharesOnly, "shares-only", false, "keep the root key and the keyring")
 	cmd.AddCommand(a.rekeyStatus(), a.rekeyProve(), a.rekeyFinish(), a.rekeyCancel())
-	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
+	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
 }
 
 // ageFilePattern matches an ASCII-armored file of the age encryption tool. A share from a node's response is printed
@@ -91,35 +91,6 @@ func printShares(w io.Writer, shares []kms.SensitiveString, recipients []string)
 	}
 }
 
-// shareArgs validates the arguments of a ceremony command, which are up to 32 shares.
-var shareArgs = cli.Between(0, 32)
-
-// readKeyShares returns the shares for a ceremony. On a terminal, it prompts until it has enough. The parameter need
-// says how many are required.
-func (a commands) readKeyShares(args []string, need int) ([]kms.SensitiveString, error) {
-	if len(args) > 0 {
-		return a.readShares(args)
-	}
-	var all []kms.SensitiveString
-	for {
-		if a.CanAsk() && need > 1 {
-			fmt.Fprintf(a.Err, "%d of %d. ", len(all)+1, need)
-		}
-		given, err := a.readShares(nil)
-		if err != nil {
-			return nil, err
-		}
-		for _, share := range given {
-			if !slices.Contains(all, share) {
-				all = append(all, share)
-			}
-		}
-		if !a.CanAsk() || len(all) >= need {
-			return all, nil
-		}
-	}
-}
-
 func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	cli.Row(w, "UNSEAL", anyShares(s.Threshold, s.Shares))
 	if o := s.OldKeys; o != nil {
@@ -128,7 +99,7 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	defer func() {
 		for _, c := range s.Collections {
 			fmt.Fprint(w, "\nShares are being collected:\n")
-			printCollection(w, &c)
+			keyshares.PrintCollection(w, &c)
 		}
 	}()
 	p := s.Pending
@@ -138,19 +109,10 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	}
 	cli.Pairs(w, "REKEY", p.RekeyID, "SINCE", p.CreatedAt, "TO", anyShares(p.Threshold, p.Shares),
 		"SHARES ONLY", p.SharesOnly,
-		"PROVEN", formatNumbers(p.Proven), "NOT PROVEN", formatNumbers(p.Missing))
+		"PROVEN", keyshares.FormatNumbers(p.Proven), "NOT PROVEN", keyshares.FormatNumbers(p.Missing))
 	for i, name := range p.Recipients {
 		cli.Row(w, fmt.Sprintf("SHARE %d", i+1), name)
 	}
-}
-
-// formatNumbers formats share numbers as a comma-separated list.
-func formatNumbers(all []int) string {
-	words := make([]string, len(all))
-	for i, n := range all {
-		words[i] = strconv.Itoa(n)
-	}
-	return strings.Join(words, ", ")
 }
 
 func (a commands) rekeyStatus() *cobra.Command {
@@ -186,12 +148,12 @@ With --share it prints one share again that was encrypted to a recipient.`,
 
 func (a commands) rekeyProve() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "prove [SHARE...]", Short: "Confirm that a holder has received a new share", Args: shareArgs,
+		Use: "prove [SHARE...]", Short: "Confirm that a holder has received a new share", Args: keyshares.Args,
 		Long: `Confirms that a holder has received a new share, which 'lockstep operator rekey status' then shows as proven.
 The share is read in the same way as for 'lockstep operator rekey', and is not stored.`,
 		Example: "  lockstep operator rekey prove\n  lockstep operator rekey prove < share.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			shares, err := a.readKeyShares(args, 1)
+			shares, err := keyshares.ReadEnough(a.App, args, 1)
 			if err != nil {
 				return err
 			}
@@ -204,9 +166,10 @@ The share is read in the same way as for 'lockstep operator rekey', and is not s
 
 func (a commands) rekeyFinish() *cobra.Command {
 	var yes bool
-	g := &shareCollector{commands: a, skipConfirmation: &yes}
+	g := &keyshares.Collector{App: a.App, Yes: &yes}
 	cmd := &cobra.Command{
-		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones", Args: shareArgs,
+		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones",
+		Args: keyshares.Args,
 		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
 same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. An unreachable node seals itself when
 it learns of the change.
@@ -222,7 +185,7 @@ keep such copies.`,
 			q := &ceremony.KeySharesRequest{}
 			asks := a.CanAsk()
 			finish := ceremony.CollectRequest{Ceremony: ceremony.KindRekeyFinish}
-			q.KeyShares, err = g.shares(cmd.Context(), c, args, finish, func() (int, error) {
+			q.KeyShares, err = g.Shares(cmd.Context(), c, args, finish, func() (int, error) {
 				if !asks {
 					return 1, nil
 				}
@@ -235,7 +198,7 @@ keep such copies.`,
 			if err != nil {
 				return err
 			}
-			if asks && !yes && !g.collect { // With --collect each holder was warned before agreeing.
+			if asks && !yes && !g.Collect { // With --collect each holder was warned before agreeing.
 				s, err := c.RekeyProve(cmd.Context(), q)
 				if err != nil {
 					return err
@@ -247,7 +210,7 @@ keep such copies.`,
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).RekeyFinish, q, func(w io.Writer, answer *ceremony.RekeyFinishAnswer) {
 				cli.Row(w, "UNSEAL", anyShares(answer.Threshold, answer.Shares)+" of the rekey "+answer.RekeyID)
 				if len(answer.Missing) > 0 {
-					cli.Row(w, "NOT PROVEN", formatNumbers(answer.Missing))
+					cli.Row(w, "NOT PROVEN", keyshares.FormatNumbers(answer.Missing))
 				}
 				if len(answer.Missed) > 0 {
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
@@ -263,7 +226,7 @@ keep such copies.`,
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
+	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
 }
 
 // confirmUnproven asks the user whether to finish a rekey although some holders have not confirmed their new share
@@ -272,7 +235,7 @@ func (a commands) confirmUnproven(p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil
 	}
-	agreed, err := a.Confirm("Nobody has proven share "+formatNumbers(p.Missing)+
+	agreed, err := a.Confirm("Nobody has proven share "+keyshares.FormatNumbers(p.Missing)+
 		". One that is lost cannot be made again. ", "finish all the same")
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package main
+package backupcmd
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -25,7 +26,7 @@ import (
 func (a commands) snapshotRestore() *cobra.Command {
 	var r ceremony.RestoreSnapshotRequest
 	var yes bool
-	g := &shareCollector{commands: a, skipConfirmation: &yes}
+	g := &keyshares.Collector{App: a.App, Yes: &yes}
 	cmd := &cobra.Command{
 		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
 		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run
@@ -57,7 +58,7 @@ To restore a fresh cluster from another machine, pass its init_token
 			defer closeFile()
 			a.announceBackup(s)
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Drill: r.Drill, InitToken: r.InitToken}
-			if r.KeyShares, err = g.backupShares(cmd.Context(), c, args[1:], q, f, s.Threshold); err != nil {
+			if r.KeyShares, err = backupShares(cmd.Context(), g, c, args[1:], q, f, s.Threshold); err != nil {
 				return err
 			}
 			r.Proof, r.Revive = f.Proof, yes
@@ -82,7 +83,7 @@ To restore a fresh cluster from another machine, pass its init_token
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, whatever is lost or comes back")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
-	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
+	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
 
 // sayWhoMissesRestore only warns, because a script that took this for a failure would restore a second time.
@@ -139,8 +140,8 @@ func printRestoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer
 	if answer.Restored {
 		lost, back = "LOST", "CAME BACK"
 	}
-	listDifferences(w, back, revivedDifferences(answer), answer.Others)
-	listDifferences(w, lost, answer.Lost, answer.OthersLost)
+	ListDifferences(w, back, revivedDifferences(answer), answer.Others)
+	ListDifferences(w, lost, answer.Lost, answer.OthersLost)
 }
 
 // revivedDifferences lists what the restore brings back: things that were taken away after the backup was made.
@@ -158,7 +159,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		return nil, err
 	}
 	for {
-		done := a.printIfSlow("The cluster is verifying every record of the backup.")
+		done := a.PrintIfSlow("The cluster is verifying every record of the backup.")
 		answer, err = c.RestoreSnapshot(ctx, r, wait...)
 		done()
 		if err != nil || answer.Restored || r.Drill {
@@ -168,7 +169,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		if r.Agreed != "" {
 			warning = "The list has changed meanwhile; on a busy cluster use --yes.\n" + warning
 		}
-		agreed, err := a.confirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, warning, "restore")
+		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, warning, "restore")
 		if agreed {
 			// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a
 			// new list and the loop asks again.
@@ -225,4 +226,28 @@ func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive
 		}
 	}
 	return name, parts, sending.Wait()
+}
+
+// waitForBackupCall returns the options for a merge or a restore, which may take long and then waits for all nodes. In
+// a cluster with sites that wait has a limit, because a site may be away for days.
+func waitForBackupCall(ctx context.Context, c *client.Client) ([]client.Option, *client.Meta) {
+	var limit time.Duration
+	if h, err := c.ClusterHealth(ctx); err == nil && h.Site != "" {
+		limit = 5 * time.Second
+	}
+	meta := &client.Meta{}
+	return []client.Option{client.WaitAll(limit), client.NoTimeout(), client.WithMeta(meta)}, meta
+}
+
+// backupShares is like Collector.Shares, but for a ceremony that decrypts the backup f. Such a ceremony takes the key
+// shares that were valid when the backup was made. The parameter need is their threshold.
+func backupShares(ctx context.Context, g *keyshares.Collector, c *client.Client, args []string,
+	q ceremony.CollectRequest,
+	f *archive.File, need int) (shares []kms.SensitiveString, err error) {
+	if q.Proof = f.Proof; g.Collect {
+		if q.SealConfig, err = f.SealRecord(); err != nil {
+			return nil, err
+		}
+	}
+	return g.Shares(ctx, c, args, q, func() (int, error) { return need, nil })
 }

@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"bytes"
@@ -10,13 +10,14 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorResetKeyPolicy() *cobra.Command {
-	g := &shareCollector{commands: a}
+	g := &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
 		Use: "reset-key-policy KEY [SHARE...]", Short: "Give a key that nobody can manage its default policy",
 		Args: cli.Between(1, 33, "KEY"),
@@ -43,13 +44,13 @@ scheduled deletion.
 			}
 			ctx, r := cmd.Context(), &kms.ResetKeyPolicyRequest{KeyID: args[0]}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindResetKeyPolicy, KeyID: r.KeyID}
-			if r.KeyShares, err = g.shares(ctx, c, args[1:], q, thresholdFunc(ctx, c)); err != nil {
+			if r.KeyShares, err = g.Shares(ctx, c, args[1:], q, keyshares.ThresholdFunc(ctx, c)); err != nil {
 				return err
 			}
 			return cli.Call(ctx, a.App, c, (*client.Client).ResetKeyPolicy, r, printPolicyReset)
 		},
 	}
-	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "ResetKeyPolicy", "SealStatus"))
+	return g.AddFlags(cli.Calls(a.WriteFlags(cmd), "ResetKeyPolicy", "SealStatus"))
 }
 
 func printPolicyReset(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {

@@ -1,4 +1,4 @@
-package main
+package backupcmd
 
 import (
 	"errors"
@@ -41,7 +41,9 @@ type comparedAnswer struct {
 	Directories []recoverAnswer `json:"directories"`
 }
 
-func (a commands) operatorRecover() *cobra.Command {
+// Recover returns 'lockstep operator recover'.
+func Recover(app *cli.App) *cobra.Command {
+	a := commands{app}
 	var dirs []string
 	var dry, yes bool
 	cmd := &cobra.Command{

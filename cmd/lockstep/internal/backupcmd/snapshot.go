@@ -1,4 +1,6 @@
-package main
+// Package backupcmd has the commands that read and write backups and the data directories of stopped nodes. No other
+// client command knows those formats.
+package backupcmd
 
 import (
 	"context"
@@ -16,7 +18,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
-func (a commands) operatorSnapshot() *cobra.Command {
+type commands struct{ *cli.App }
+
+// Snapshot returns 'lockstep operator snapshot'.
+func Snapshot(app *cli.App) *cobra.Command {
+	a := commands{app}
 	return cli.Group("snapshot", "Back the cluster up, and restore it",
 		`A snapshot is one encrypted file with the cluster's keys, policies, identities and settings. You can restore
 it on any machines with a threshold of the key shares that were valid when it was taken. It is useless without

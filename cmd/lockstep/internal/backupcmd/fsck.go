@@ -1,4 +1,4 @@
-package main
+package backupcmd
 
 import (
 	"fmt"
@@ -28,7 +28,9 @@ type fsckSnapshot struct {
 	Index uint64 `json:"index"`
 }
 
-func (a commands) operatorFsck() *cobra.Command {
+// Fsck returns 'lockstep operator fsck'.
+func Fsck(app *cli.App) *cobra.Command {
+	a := commands{app}
 	var compare string
 	cmd := &cobra.Command{
 		Use: "fsck DIR", Short: "Check the data directory of a stopped node", Args: cli.Exactly("DIR"),

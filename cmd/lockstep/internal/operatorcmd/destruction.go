@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"fmt"
@@ -172,16 +172,16 @@ func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeC
 	}
 	ends = append(ends, string(k.Keyring))
 	fmt.Fprintln(w)
-	for _, end := range destructionAdvice {
-		if slices.Contains(ends, end.what) {
-			fmt.Fprintln(w, end.advice)
+	for _, end := range DestructionAdvice {
+		if slices.Contains(ends, end.What) {
+			fmt.Fprintln(w, end.Advice)
 		}
 	}
 }
 
-// destructionAdvice tells the operator how to get rid of a deleted key's material, for each place where the material
+// DestructionAdvice tells the operator how to get rid of a deleted key's material, for each place where the material
 // may remain. The advice never asks the operator to destroy the last copy of other data.
-var destructionAdvice = []struct{ what, advice string }{
+var DestructionAdvice = []struct{ What, Advice string }{
 	{"use", `IN USE: the same multi-Region key lives in another region, with this material.`},
 	{"unknown", `Ask again when every node is up, unsealed and of this release.`},
 	{string(ceremony.CopyLog), `The log moves on with every change. Sooner: a smaller raft.trailing_logs and

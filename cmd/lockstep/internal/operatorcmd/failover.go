@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -24,14 +25,14 @@ import (
 
 // failoverCommand is one run of 'operator site failover'.
 type failoverCommand struct {
-	shareCollector
+	keyshares.Collector
 	site       string
 	drill, yes bool
 }
 
 func (a commands) siteFailover() *cobra.Command {
 	f := &failoverCommand{}
-	f.shareCollector = shareCollector{commands: a, skipConfirmation: &f.yes}
+	f.Collector = keyshares.Collector{App: a.App, Yes: &f.yes}
 	cmd := &cobra.Command{
 		Use: "failover SITE [SHARE...]", Short: "Let a site take over when the voters are lost",
 		Args: cli.Between(1, 33, "SITE"),
@@ -55,7 +56,7 @@ Nodes that take no part are left behind: keep their data directories for 'lockst
 	}
 	cmd.Flags().BoolVar(&f.drill, "drill", false, "check the shares and show what would happen; change nothing")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
-	f.addFlags(cli.Calls(cmd, "FailoverSite", "Health"))
+	f.AddFlags(cli.Calls(cmd, "FailoverSite", "Health"))
 	cmd.Long = strings.Replace(cmd.Long, "at any\nnode", "at the same\nnode", 1)
 	return cmd
 }
@@ -172,8 +173,8 @@ var unfitShare = []kms.Code{kms.CodeInvalidShare, kms.CodeShareOtherCluster, kms
 func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, args []string) (
 	[]kms.SensitiveString, error) {
 	q := ceremony.CollectRequest{Ceremony: ceremony.KindFailover, Site: f.site, Drill: f.drill}
-	if !f.CanAsk() || f.collect || len(args) > 0 {
-		return f.shares(ctx, c, args, q, func() (int, error) { return 0, nil })
+	if !f.CanAsk() || f.Collect || len(args) > 0 {
+		return f.Shares(ctx, c, args, q, func() (int, error) { return 0, nil })
 	}
 	// The node checks each share as it is typed. It also tells the threshold only then, if it has heard no leader since
 	// its start.
@@ -182,7 +183,7 @@ func (f *failoverCommand) readThreshold(ctx context.Context, c *client.Client, a
 		if len(all) > 0 {
 			fmt.Fprintf(f.Err, "%d of %d. ", len(all)+1, need)
 		}
-		given, err := f.readShares(nil)
+		given, err := keyshares.Read(f.App, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package main
+package operatorcmd
 
 import (
 	"fmt"
@@ -8,14 +8,15 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorRootKey() *cobra.Command {
-	g := &shareCollector{commands: a}
+	g := &keyshares.Collector{App: a.App}
 	cmd := &cobra.Command{
 		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key",
-		Args: shareArgs,
+		Args: keyshares.Args,
 		Long: `Makes a new access key of the operator account's root with a threshold of the key shares, and no other
 identity. All access keys that the root had are deleted: one that is lost may have been found. The cluster has
 to be unsealed.
@@ -29,7 +30,8 @@ this machine can see while the command runs. The access key is printed this once
 				return err
 			}
 			r, q := client.RootAccessKeyRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey}
-			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, thresholdFunc(cmd.Context(), c)); err != nil {
+			if r.KeyShares, err = g.Shares(cmd.Context(), c, args, q,
+				keyshares.ThresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
 			answer, err := c.CreateRootAccessKey(cmd.Context(), r)
@@ -42,5 +44,5 @@ this machine can see while the command runs. The access key is printed this once
 			})
 		},
 	}
-	return g.addFlags(cli.Calls(cmd, "CreateRootAccessKey", "SealStatus"))
+	return g.AddFlags(cli.Calls(cmd, "CreateRootAccessKey", "SealStatus"))
 }

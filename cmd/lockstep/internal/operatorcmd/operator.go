@@ -1,0 +1,176 @@
+// Package operatorcmd has the commands below 'lockstep operator'. Those that read backups and data directories are in
+// package backupcmd.
+package operatorcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+type commands struct{ *cli.App }
+
+// Command returns 'lockstep operator'.
+func Command(app *cli.App) *cobra.Command {
+	a := commands{app}
+	return a.ClientFlags(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
+		`Commands for cluster operators. init, unseal and seal act on the first address; with --cluster, unseal and
+seal act on every node.`,
+		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
+		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
+		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
+		statuscmd.ReportCommand(a.App), backupcmd.Snapshot(app), a.operatorRootKey(),
+		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
+		backupcmd.Fsck(app), backupcmd.Recover(app)))
+}
+
+// askEach asks all addresses at once, without credentials. An address that fails to answer soon has a nil result.
+func askEach[Answer any](ctx context.Context, a commands, addrs []string,
+	ask func(*client.Client, context.Context) (*Answer, error)) []*Answer {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	answers := make([]*Answer, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		if c, err := a.ConnectAnonymously(addr); err == nil {
+			wg.Go(func() { answers[i], _ = ask(c, ctx) })
+		}
+	}
+	wg.Wait()
+	return answers
+}
+
+func printSealStatus(w io.Writer, s client.SealStatus) {
+	switch {
+	case !s.Initialized:
+		cli.Row(w, "STATE", "not initialized")
+	case !s.Sealed:
+		cli.Row(w, "STATE", "unsealed")
+	case s.Opening:
+		cli.Pairs(w, "STATE", "sealed", "PROGRESS", "enough shares; decrypting the records")
+	default:
+		cli.Pairs(w, "STATE", "sealed", "PROGRESS",
+			fmt.Sprintf("%d of %s (of %d)", s.Progress, text.Count(s.Threshold, "share"), s.Shares))
+		if s.AttemptLabel != "" {
+			cli.Row(w, "ATTEMPT", s.AttemptLabel)
+		}
+		if s.ExpiresAt != nil {
+			cli.Row(w, "EXPIRES", *s.ExpiresAt)
+		}
+	}
+}
+
+func (a commands) operatorCancel() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "cancel-unseal ATTEMPT_ID", Short: "Discard the shares submitted so far", Args: cli.Exactly("ATTEMPT_ID"),
+		Example: "  lockstep operator cancel-unseal 6f1b7d0c0f0a4f4e8a540d8f2c9f1e11",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			s, err := c.CancelUnseal(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Print(s, func(w io.Writer) { printSealStatus(w, *s) })
+		},
+	}
+	return cli.Calls(cmd, "CancelUnseal")
+}
+
+func (a commands) operatorSeal() *cobra.Command {
+	var r kms.SealRequest
+	cmd := &cobra.Command{
+		Use: "seal", Short: "Seal the first address's node, or every node", Args: cobra.NoArgs,
+		Long:    "Seals a node: running requests get 5 s to finish, then every key is wiped from its memory.\nOnly key shares unseal it again, also after a restart.",
+		Example: "  lockstep operator seal --addr https://node2:8200\n  lockstep operator seal --cluster",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("site") {
+				return cli.UsageErrorf("--site does not choose what is sealed: name one node at a time with --addr")
+			}
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			answer, err := c.Seal(cmd.Context(), &r)
+			if err != nil {
+				return err
+			}
+			if err := a.Print(answer, func(w io.Writer) {
+				cli.Row(w, "SEALED", strings.Join(answer.Sealed, ", "))
+			}); err != nil {
+				return err
+			}
+			if len(answer.Unreachable) > 0 {
+				return fmt.Errorf("these nodes could not be reached and may not be sealed: %s", strings.Join(answer.Unreachable, ", "))
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVar(&r.Cluster, "cluster", false, "seal every node")
+	return cli.Calls(cmd, "Seal")
+}
+
+func (a commands) operatorStatus() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show each node's health and unseal progress", Args: cobra.NoArgs,
+		Long:    "Asks every address for its health and seal status. It needs no identity. Exit status 1 when no node answers.",
+		Example: "  lockstep operator status\n  lockstep operator status -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := statuscmd.QueryNodes(cmd.Context(), a.App)
+			if err != nil {
+				return err
+			}
+			if err := a.Print(map[string]any{"nodes": all},
+				func(w io.Writer) { statuscmd.PrintNodes(w, all) }); err != nil {
+				return err
+			}
+			for _, n := range all {
+				if n.Health != nil {
+					return nil
+				}
+			}
+			return errors.New("no node answers")
+		},
+	}
+	return cli.Calls(cmd, "Health", "SealStatus")
+}
+
+func (a commands) operatorCancelCollect() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "cancel-collect COLLECTION_ID", Short: "Discard the shares collected for a ceremony",
+		Args: cli.Exactly("COLLECTION_ID"),
+		Long: `Wipes the key shares that holders have submitted with --collect. It needs no
+identity. Every holder who submits a share, or tries with --preview, is shown
+the id.`,
+		Example: "  lockstep operator cancel-collect 5xq2mwn7hdlcbk3t4yafr6ejuz@node1",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			was, err := c.CancelCollect(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Print(was, func(w io.Writer) {
+				fmt.Fprintf(w, "The shares that were collected for %s are wiped.\n", cli.Cell(string(was.Ceremony)))
+			})
+		},
+	}
+	return cli.Calls(cmd, "CancelCollect")
+}

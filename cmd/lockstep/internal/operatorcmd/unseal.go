@@ -1,0 +1,213 @@
+package operatorcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// stillSealedWait is how long 'unseal --cluster' waits before it reports nodes as still sealed. The node that
+// receives the shares needs a second or two to pass them on to the other nodes.
+const stillSealedWait = 5 * time.Second
+
+func (a commands) operatorUnseal() *cobra.Command {
+	var r client.UnsealRequest
+	cmd := &cobra.Command{
+		Use: "unseal [SHARE]", Short: "Submit a key share", Args: cli.AtMost("SHARE"),
+		Long: `Submits a share to the first address. It comes from a hidden prompt, from standard input (one share a
+line), or from the argument, which others on this machine can see while the command runs. With
+--cluster the node relays the shares to every sealed node, also when it is unsealed itself. With an
+identity the command then names the nodes that are still sealed after a few seconds. After a threshold of
+shares, it fails if one of them answers that it still waits for shares.`,
+		Example: `  lockstep operator unseal --cluster
+  lockstep operator unseal --cluster < shares.txt`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			shares, err := keyshares.Read(a.App, args)
+			if err != nil {
+				return err
+			}
+			addrs := a.Addrs()
+			if r.Cluster {
+				addrs = a.skipLeftBehind(cmd.Context(), addrs)
+			}
+			if len(addrs) < len(a.Addrs()) { // Connecting reads the TLS files again, which a pipe does not allow.
+				if c, err = a.ConnectTo(addrs); err != nil {
+					return err
+				}
+			}
+			var result unsealResult
+			done := a.PrintIfSlow("Waiting for the node. After the last share it decrypts every record.")
+			result.UnsealAnswer, err = submitShares(cmd.Context(), c, r, shares)
+			// A node that has not joined yet takes no shares, but the others may be waiting for them.
+			for rest := addrs; r.Cluster && kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
+				rest = rest[1:]
+				if next, failed := a.ConnectTo(rest); failed == nil {
+					if answer, failed := submitShares(cmd.Context(), next, r, shares); !cli.IsTransient(failed) {
+						result.UnsealAnswer, err = answer, failed
+					}
+				}
+			}
+			done()
+			if err != nil {
+				return err
+			}
+			var sealed []kms.Member
+			if r.Cluster && !result.Sealed && a.HasIdentity() {
+				sealed = stillSealedMembers(cmd.Context(), c)
+			}
+			for _, m := range sealed {
+				result.StillSealed = append(result.StillSealed, m.Name)
+			}
+			if len(result.StillSealed) > 0 && len(shares) < result.Threshold {
+				fmt.Fprintf(a.Err, "The share was passed on. A sealed node opens when it has %d different ones.\n",
+					result.Threshold)
+			}
+			if err := a.Print(result, result.print); err != nil || len(shares) < result.Threshold {
+				return err
+			}
+			return a.checkSharesArrived(cmd.Context(), sealed)
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&r.Cluster, "cluster", false, "relay to every sealed node")
+	f.StringVar(&r.AttemptID, "attempt", "", "the attempt that the share is for; refused when another one runs")
+	return cli.Calls(cmd, "Unseal")
+}
+
+// leftBehindWait is how long a node has to say that a failover left it behind.
+const leftBehindWait = 2 * time.Second
+
+// skipLeftBehind drops the addresses of nodes that a failover left behind, up to the first other node that responds.
+// Such nodes cannot relay shares. The last address always stays.
+func (a commands) skipLeftBehind(ctx context.Context, addrs []string) (kept []string) {
+	for ; len(addrs) > 1; addrs = addrs[1:] {
+		c, err := a.ConnectTo(addrs[:1])
+		if err != nil {
+			break
+		}
+		limited, cancel := context.WithTimeout(ctx, leftBehindWait)
+		h, err := c.Health(limited)
+		cancel()
+		if err != nil {
+			kept = append(kept, addrs[0])
+		} else if !status.IsQuarantinedAtSite(h) {
+			break
+		}
+	}
+	return append(kept, addrs...)
+}
+
+// unsealResult is the output of the unseal command.
+type unsealResult struct {
+	*client.UnsealAnswer
+	StillSealed []string `json:"still_sealed,omitempty"` // node names; empty if the caller may not list members
+}
+
+func (r unsealResult) print(w io.Writer) {
+	printSealStatus(w, r.SealStatus)
+	if r.AttemptID != "" && r.Sealed {
+		cli.Row(w, "ATTEMPT ID", r.AttemptID)
+	}
+	if len(r.StillSealed) > 0 {
+		cli.Row(w, "STILL SEALED", strings.Join(r.StillSealed, ", "))
+	}
+}
+
+// checkSharesArrived returns an error if one of the members says that it still waits for shares. A node that is down,
+// or is decrypting its records, is no failure of the unseal.
+func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) error {
+	var addrs []string
+	for _, m := range sealed {
+		addrs = append(addrs, m.APIAddr)
+	}
+	for i, s := range askEach(ctx, a, addrs, (*client.Client).SealStatus) {
+		if s != nil && s.Initialized && s.Sealed && !s.Opening {
+			return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
+				sealed[i].Name, cli.QuoteForShell(addrs[i]))
+		}
+	}
+	return nil
+}
+
+// submitShares sends shares to a node until the node is unsealed. With --cluster it always sends a full threshold of
+// shares, because the node passes them on to other nodes that may still be sealed.
+func submitShares(ctx context.Context, c *client.Client, r client.UnsealRequest,
+	shares []kms.SensitiveString) (*client.UnsealAnswer, error) {
+	var answer *client.UnsealAnswer
+	for i, s := range shares {
+		r.Share = s
+		got, err := submitShare(ctx, c, r)
+		switch {
+		case err == nil:
+			answer = got
+		case !r.Cluster || kms.CodeOf(err) != kms.CodeShareDuplicate || i+1 == len(shares) && answer == nil:
+			return nil, err
+		}
+		if answer != nil && !answer.Sealed && (!r.Cluster || i+1 >= answer.Threshold) {
+			break
+		}
+	}
+	return answer, nil
+}
+
+// leaderContactWait is how long a share waits for a node that has just started.
+const leaderContactWait = 10 * time.Second
+
+// submitShare sends one share. A restarted node refuses shares until a leader has reached it, which takes a moment.
+func submitShare(ctx context.Context, c *client.Client, r client.UnsealRequest) (*client.UnsealAnswer, error) {
+	patience, cancel := context.WithTimeout(ctx, leaderContactWait)
+	defer cancel()
+	for {
+		answer, err := c.Unseal(ctx, r)
+		if kms.CodeOf(err) != kms.CodeUnavailable || !transport.Pause(patience, formationPollInterval) {
+			return answer, err
+		}
+	}
+}
+
+// stillSealedMembers returns the members that are still sealed after a few seconds, or nil if the caller may not list
+// members.
+func stillSealedMembers(ctx context.Context, c *client.Client) []kms.Member {
+	ctx, cancel := context.WithTimeout(ctx, stillSealedWait)
+	defer cancel()
+	tick := time.NewTicker(stillSealedWait / 20)
+	defer tick.Stop()
+	var sealed []kms.Member
+	for {
+		answer, err := c.Members(ctx)
+		switch {
+		case err == nil:
+			sealed = nil
+			for _, m := range answer.Members {
+				if m.Sealed {
+					sealed = append(sealed, m)
+				}
+			}
+			if len(sealed) == 0 {
+				return nil
+			}
+		case ctx.Err() == nil && kms.CodeOf(err).Class() != kms.ClassUnavailable:
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return sealed
+		case <-tick.C:
+		}
+	}
+}
