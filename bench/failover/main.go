@@ -105,10 +105,10 @@ func measureRound(ctx context.Context, o options, c *lab.Cluster) (r round, err 
 	if err != nil {
 		return r, err
 	}
-	if err = pause(ctx, o.loadBefore); err == nil {
+	if err = lab.Pause(ctx, o.loadBefore); err == nil {
 		if err = c.Kill(leader); err == nil {
 			if err = r.awaitWrites(ctx, c, survivors); err == nil {
-				err = pause(ctx, o.loadAfter)
+				err = lab.Pause(ctx, o.loadAfter)
 			}
 		}
 	}
@@ -120,15 +120,6 @@ func measureRound(ctx context.Context, o options, c *lab.Cluster) (r round, err 
 	err = c.Restart(ctx, leader)
 	r.restartTime = time.Since(start)
 	return r, err
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // summary formats the statistics over all rounds.

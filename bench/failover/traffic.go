@@ -136,7 +136,7 @@ func (r *round) awaitWrites(ctx context.Context, c *lab.Cluster, survivors []lab
 					return
 				}
 				refused.Add(1)
-				if pause(ctx, retryAfter) != nil {
+				if lab.Pause(ctx, retryAfter) != nil {
 					errs[i] = err
 					return
 				}

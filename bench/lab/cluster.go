@@ -86,10 +86,7 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = c.devProcess.Await(ctx, startTimeout, func() bool {
-		_, err := os.Stat(c.envFile)
-		return err == nil
-	})
+	_, err = c.devProcess.AwaitDev(ctx, startTimeout, c.envFile)
 	if err == nil {
 		err = c.Reload()
 	}
@@ -166,35 +163,16 @@ func OpenDev(envFile string) (*Cluster, error) {
 
 // Reload reads the env file again. The file changes whenever a node is restarted.
 func (c *Cluster) Reload() error {
-	text, err := os.ReadFile(c.envFile)
+	dev, err := launch.ReadDev(c.envFile)
 	if err != nil {
 		return err
 	}
-	c.env = parseEnv(string(text))
-	urls, pids := strings.Split(c.env["LOCKSTEP_ADDR"], ","), strings.Split(c.env["LOCKSTEP_NODE_PIDS"], ",")
-	if len(urls) != len(pids) {
-		return fmt.Errorf("%s: %d addresses and %d process ids", c.envFile, len(urls), len(pids))
-	}
+	c.env = dev.Env
 	c.Nodes = nil
-	for i, url := range urls {
-		pid, err := strconv.Atoi(pids[i])
-		if err != nil {
-			return fmt.Errorf("%s: process id %q", c.envFile, pids[i])
-		}
-		c.Nodes = append(c.Nodes, Node{url, pid})
+	for i, url := range dev.URLs {
+		c.Nodes = append(c.Nodes, Node{url, dev.PIDs[i]})
 	}
 	return nil
-}
-
-// parseEnv reads KEY=value lines.
-func parseEnv(text string) map[string]string {
-	env := map[string]string{}
-	for line := range strings.Lines(text) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
-			env[key] = value
-		}
-	}
-	return env
 }
 
 // Close stops the cluster if StartDev started it.
@@ -229,51 +207,18 @@ func (c *Cluster) VaultURL(n Node) string {
 // Shares returns the key shares that unseal the cluster.
 func (c *Cluster) Shares() []string { return strings.Split(c.env["LOCKSTEP_UNSEAL_SHARES"], ",") }
 
-// Health is the response of a node's health endpoint.
-type Health struct {
-	Leader       bool   `json:"leader"`
-	Initialized  bool   `json:"initialized"`
-	Sealed       bool   `json:"sealed"`
-	Serves       bool   `json:"can_serve_crypto"`
-	Writes       bool   `json:"can_write"`
-	Reason       string `json:"reason"`
-	AppliedIndex uint64 `json:"applied_index"`
-	CutOff       bool   `json:"cut_off"`
-}
-
 // Health returns a node's health. It also succeeds for an unhealthy node, as long as the node responds with a health
 // report.
-func (c *Cluster) Health(ctx context.Context, n Node) (Health, error) {
-	var h Health
-	err := c.Call(ctx, http.MethodGet, n.URL+"/v1/sys/health", "", &h)
-	var refused *StatusError
-	if errors.As(err, &refused) && json.Unmarshal(refused.Body, &h) == nil {
-		return h, nil
-	}
-	return h, err
+func (c *Cluster) Health(ctx context.Context, n Node) (launch.Health, error) {
+	return launch.HealthOf(ctx, &c.client, n.URL)
 }
 
-// Ready reports whether every node serves crypto and accepts writes.
-func (c *Cluster) Ready(ctx context.Context) bool {
-	for _, n := range c.Nodes {
-		if h, err := c.Health(ctx, n); err != nil || !h.Serves || !h.Writes {
-			return false
-		}
-	}
-	return true
-}
-
-// AwaitReady polls until Ready is true, for at most a minute.
+// AwaitReady waits until every node serves crypto and accepts writes.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	poll := time.NewTicker(pollEvery)
-	defer poll.Stop()
-	for !c.Ready(ctx) {
-		select {
-		case <-ctx.Done():
-			return errors.New("the cluster is not ready")
-		case <-poll.C:
+	ready := func(h launch.Health) bool { return h.Serves && h.Writes }
+	for _, n := range c.Nodes {
+		if err := launch.AwaitHealth(ctx, startTimeout, &c.client, n.URL, ready); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -100,7 +100,7 @@ func (c *Cluster) unseal(ctx context.Context, i int) error {
 	p := c.servers[slices.IndexFunc(c.servers, func(p *launch.Process) bool { return p.PID() == n.PID })]
 	var last error
 	err := p.Await(ctx, startTimeout, func() bool {
-		var h Health
+		var h launch.Health
 		if h, last = c.Health(ctx, n); h.Sealed && h.Initialized {
 			for _, share := range c.Shares() {
 				last = c.Call(ctx, http.MethodPost, n.URL+"/v1/sys/unseal", fmt.Sprintf(`{"share":%q}`, share), new(struct{}))

@@ -13,7 +13,6 @@ import (
 const (
 	startTimeout = time.Minute      // time allowed for a server to respond
 	stopTimeout  = 15 * time.Second // time allowed for a program to exit after an interrupt
-	pollEvery    = 50 * time.Millisecond
 )
 
 // command returns a command that shares this process's standard error. Canceling ctx interrupts the command, and
@@ -65,4 +64,14 @@ func freeAddress() (string, error) {
 	}
 	defer l.Close()
 	return l.Addr().String(), nil
+}
+
+// Pause waits for d, unless ctx ends first.
+func Pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
 }

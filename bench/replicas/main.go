@@ -107,7 +107,7 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 		fmt.Printf("  a change, %-16s %v; CPU of the leader %v, of another node %v\n", way.name, lab.Summarize(took),
 			leader/changesPerMeasurement, last/changesPerMeasurement)
 	}
-	leader, last, err := s.cpuCost(func() error { return pause(ctx, idle) })
+	leader, last, err := s.cpuCost(func() error { return lab.Pause(ctx, idle) })
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (s measuredCluster) changeEverywhere(ctx context.Context) error {
 	defer cancel()
 	want, err := s.Health(ctx, s.leader)
 	for _, n := range s.Nodes {
-		for h := (lab.Health{}); err == nil && h.AppliedIndex < want.AppliedIndex; {
+		for h := (launch.Health{}); err == nil && h.AppliedIndex < want.AppliedIndex; {
 			h, err = s.Health(ctx, n)
 		}
 	}
@@ -167,7 +167,8 @@ func (s measuredCluster) measureRejoin(ctx context.Context, kept string) error {
 		return made < keysBeforeJoin
 	}))
 	i := len(s.Nodes) - 1
-	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
+	if err := errors.Join(s.Kill(i), lab.Pause(ctx, contact),
+		os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
 		return err
 	}
 	var load string
@@ -204,12 +205,4 @@ func (s measuredCluster) createKeysWhile(ctx context.Context, more func(made int
 		return fmt.Sprintf("%d changes, of which %d failed, the first with: %v", all.Load(), failed.Load(), first)
 	}
 	return fmt.Sprintf("%d changes, of which none failed", all.Load())
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }

@@ -119,7 +119,7 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	if err := n.expireTxns(ctx, keys+o.changes, created); err != nil {
 		return err
 	}
-	if err := pause(ctx, o.settleTime); err != nil {
+	if err := lab.Pause(ctx, o.settleTime); err != nil {
 		return err
 	}
 	after, err := n.memory()

@@ -32,15 +32,6 @@ type memoryUsage struct {
 	heap int64 // live heap after the last garbage collection
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
-
 func (s measuredNode) path(name string) string {
 	return filepath.Join(s.dataDir, fmt.Sprint("node-", s.index), name)
 }
@@ -87,7 +78,7 @@ const txnsExpiredPerCommand = 4096
 // enough. It then makes a series of writes, because a node forgets only a limited number of transactions with each
 // write.
 func (s measuredNode) expireTxns(ctx context.Context, keys int, created time.Time) error {
-	if err := pause(ctx, txnRetention-time.Since(created)); err != nil {
+	if err := lab.Pause(ctx, txnRetention-time.Since(created)); err != nil {
 		return err
 	}
 	for range keys/txnsExpiredPerCommand + 4 {
@@ -124,7 +115,7 @@ func (s measuredNode) measureRestarts(ctx context.Context, n int) error {
 		start := time.Now()
 		up := make(chan time.Duration, 1)
 		go func(address string) {
-			for !acceptsConnections(address) && pause(ctx, 2*time.Millisecond) == nil {
+			for !acceptsConnections(address) && lab.Pause(ctx, 2*time.Millisecond) == nil {
 			}
 			up <- time.Since(start)
 		}(s.cluster.Nodes[s.index].Address())
@@ -146,11 +137,11 @@ func (s measuredNode) measureRestarts(ctx context.Context, n int) error {
 // waitForExit waits until the killed node's port is free and 'lockstep dev' has noticed the exit.
 func (s measuredNode) waitForExit(ctx context.Context) error {
 	for acceptsConnections(s.cluster.Nodes[s.index].Address()) {
-		if err := pause(ctx, 10*time.Millisecond); err != nil {
+		if err := lab.Pause(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}
-	return pause(ctx, 200*time.Millisecond)
+	return lab.Pause(ctx, 200*time.Millisecond)
 }
 
 func acceptsConnections(address string) bool {

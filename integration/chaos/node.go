@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -83,7 +84,7 @@ func (r *run) prepareNodes() (err error) {
 			return r.world.Dial(ctx, addr)
 		}}}
 	r.settings = map[string]string{
-		"peer-tls-ca-file": filepath.Join(r.certDir, transport.CACertFile), "init-token": initToken,
+		"init-token":              initToken,
 		"allow-unlocked-memory":   "true",
 		"audit-durability":        pick(r.rng, "write", "fsync"),
 		"raft-snapshot-threshold": pick(r.rng, "8", "30", "50000"), "raft-trailing-logs": pick(r.rng, "4", "20"),
@@ -195,17 +196,12 @@ func (r *run) flags(n *node) map[string]string {
 			peers = append(peers, m.name+"="+m.peer)
 		}
 	}
+	cert, key := r.certificate(n)
 	f := maps.Clone(r.settings)
-	scheme, listen, _ := strings.Cut(n.api, "://")
-	f["name"], f["data-dir"], f["audit-file"] = n.name, n.dataDir(), filepath.Join(n.Dir(), AuditDir, "audit.jsonl")
-	f["api-listen"], f["api-addr"], f["peer-listen"], f["peer-addr"], f["peers"] = listen, n.api, n.peer, n.peer, strings.Join(peers, ",")
-	f["peer-tls-cert-file"], f["peer-tls-key-file"] = r.certificate(n)
+	maps.Copy(f, launch.Node{Name: n.name, DataDir: n.dataDir(), API: n.api, Peer: n.peer, Peers: peers,
+		AuditFile: filepath.Join(n.Dir(), AuditDir, "audit.jsonl"),
+		CAFile:    filepath.Join(r.certDir, transport.CACertFile), CertFile: cert, KeyFile: key}.Flags())
 	f["audit-max-age"] = "0"
-	if scheme == "https" {
-		f["api-tls-cert-file"], f["api-tls-key-file"] = r.certificate(n)
-	} else {
-		f["dev"] = "true"
-	}
 	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
 	}

@@ -161,14 +161,11 @@ func (n *Node) file(name string) string { return filepath.Join(n.Dir, name) }
 func (n *Node) DataDir() string { return n.file("data") }
 
 func (n *Node) configure() {
-	cfg := map[string]string{
-		"name": n.Name, "data-dir": n.DataDir(), "api-listen": n.apiAddr, "api-addr": n.APIAddr, "peer-listen": n.peer, "peer-addr": n.peer,
-		"peer-tls-ca-file": filepath.Join(n.c.dir, "certs", transport.CACertFile), "peer-tls-cert-file": n.file("node.pem"), "peer-tls-key-file": n.file("node-key.pem"),
-		"audit-file": n.file("audit.jsonl"), "dev": "true", "log-level": "debug", "peers": n.c.peerList(),
-	}
-	if n.c.o.TLS {
-		cfg["api-tls-cert-file"], cfg["api-tls-key-file"] = n.file("node.pem"), n.file("node-key.pem")
-	}
+	cfg := launch.Node{Name: n.Name, DataDir: n.DataDir(), AuditFile: n.file("audit.jsonl"), API: n.APIAddr,
+		Peer: n.peer, Peers: n.c.peerList(), CAFile: filepath.Join(n.c.dir, "certs", transport.CACertFile),
+		CertFile: n.file("node.pem"), KeyFile: n.file("node-key.pem")}.Flags()
+	cfg["dev"] = "true"
+	cfg["log-level"] = "debug"
 	if lean := os.Getenv(launch.LeanHTTP); lean != "" {
 		cfg["lean-http"] = lean
 	}
@@ -225,12 +222,12 @@ func withoutDefaults(all, usual map[string]any) map[string]any {
 	return left
 }
 
-func (c *Cluster) peerList() string {
+func (c *Cluster) peerList() []string {
 	var list []string
 	for _, n := range c.Nodes {
 		list = append(list, n.Name+"="+n.peer)
 	}
-	return strings.Join(list, ",")
+	return list
 }
 
 // Start starts the node. It does not wait until it serves.
@@ -485,16 +482,12 @@ func (n *Node) Unseal() {
 // WaitServing waits until the node reports that it can serve cryptographic operations.
 func (n *Node) WaitServing() {
 	n.c.TB.Helper()
-	n.c.Eventually(30*time.Second, n.Name+" serving", func(ctx context.Context) error {
-		h, err := n.Client().Health(ctx)
-		if err != nil {
-			return err
-		}
-		if !h.CanServeCrypto {
-			return errors.New(h.Reason)
-		}
-		return nil
-	})
+	probe := shortIdleClient(n.c.ClientTLS())
+	defer probe.CloseIdleConnections()
+	serves := func(h launch.Health) bool { return h.Serves }
+	if err := launch.AwaitHealth(context.Background(), 30*time.Second, probe, n.APIAddr, serves); err != nil {
+		n.c.TB.Fatalf("%s: %v\n%s", n.Name, err, n.c.logs())
+	}
 }
 
 // Leader waits until exactly one running node says that it leads, and returns it.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/netns"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 const triggerTimeout = time.Second // how long TornWrite waits for a write, and KillAtAnswer for a response
@@ -72,10 +73,7 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	if release < chaos.ThisRelease {
 		program = m.programs.Earlier[release-1]
 	}
-	cmd := exec.Command(program, "server")
-	for name, value := range flags {
-		cmd.Args = append(cmd.Args, "--"+name+"="+value)
-	}
+	cmd := exec.Command(program, launch.ServerArgs(flags)...)
 	cmd.Env = []string{}                                  // Do not inherit the caller's LOCKSTEP_ variables.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Keep the terminal's signals away from the node.
 	// Sync first, so that a power cut cannot undo the run's own changes to the files.

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -84,21 +84,6 @@ func tail(path string) string {
 	return string(raw[max(0, len(raw)-4096):])
 }
 
-// readEnv reads a file of KEY=value lines.
-func readEnv(path string) (map[string]string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	env := map[string]string{}
-	for s := bufio.NewScanner(f); s.Scan(); {
-		name, value := splitEnv(s.Text())
-		env[name] = value
-	}
-	return env, nil
-}
-
 // devNodes are the nodes of one 'lockstep dev'.
 type devNodes struct {
 	dev      *process
@@ -126,19 +111,12 @@ func (c *Cluster) startDev(regions []string) error {
 		return err
 	}
 	c.nodes = d
-	var env map[string]string
-	err = eventually("lockstep dev", func() (err error) {
-		if env, err = readEnv(d.envFile); err != nil {
-			if dead := d.dev.checkExited(); dead != nil {
-				return dead
-			}
-		}
-		return err
-	})
+	dev, err := d.dev.AwaitDev(context.Background(), waitTimeout, d.envFile)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, tail(log))
 	}
-	c.Nodes = strings.Split(env["LOCKSTEP_ADDR"], ",")
+	env := dev.Env
+	c.Nodes = dev.URLs
 	c.Vault = strings.Split(env["LOCKSTEP_VAULT_ADDR"], ",")
 	c.AccessKeyID, c.SecretAccessKey = env["LOCKSTEP_ACCESS_KEY_ID"], env["LOCKSTEP_SECRET_ACCESS_KEY"]
 	addr, stop, err := startHTTPProxy(c.Nodes)
@@ -150,13 +128,13 @@ func (c *Cluster) startDev(regions []string) error {
 }
 
 func (d *devNodes) kill(n int) error {
-	env, err := readEnv(d.envFile)
+	dev, err := launch.ReadDev(d.envFile)
 	if err != nil {
 		return err
 	}
-	pid, err := strconv.Atoi(strings.Split(env["LOCKSTEP_NODE_PIDS"], ",")[n])
-	if err != nil || pid <= 0 {
-		return fmt.Errorf("no process id of node %d: %v", n, err)
+	pid := dev.PIDs[n]
+	if pid <= 0 {
+		return fmt.Errorf("node %d does not run", n)
 	}
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		return err
@@ -183,6 +161,7 @@ type servers struct {
 	dir       string
 	env       []string // environment for the lockstep CLI
 	addrs     []string
+	args      [][]string // of each process
 	processes []*process
 	shares    []string
 	peerAddrs []string // where the other nodes reach each node
@@ -208,7 +187,7 @@ func (c *Cluster) startServers(o Options) error {
 		return err
 	}
 	s := &servers{path: path, dir: c.dir, processes: make([]*process, len(ports)), link: &link{sites: map[int]int{}}}
-	var peers strings.Builder
+	var peers []string
 	for n, port := range ports {
 		peer := fmt.Sprintf("127.0.0.1:%d", port+100)
 		if o.TwoSites {
@@ -220,12 +199,12 @@ func (c *Cluster) startServers(o Options) error {
 			peer = relay.Addr().String()
 		}
 		s.peerAddrs = append(s.peerAddrs, peer)
-		fmt.Fprintf(&peers, "  - {name: node-%d, addr: %q}\n", n, peer)
+		peers = append(peers, fmt.Sprintf("node-%d=%s", n, peer))
 		s.addrs = append(s.addrs, fmt.Sprintf("https://127.0.0.1:%d", port))
 		c.Vault = append(c.Vault, fmt.Sprintf("https://127.0.0.1:%d", port+200))
 	}
 	for n, port := range ports {
-		if err := s.configure(n, port, certs, peers.String(), o); err != nil {
+		if err := s.configure(n, port, certs, peers, o); err != nil {
 			return err
 		}
 	}
@@ -256,7 +235,7 @@ func (c *Cluster) startServers(o Options) error {
 }
 
 // configure creates the certificates and the configuration file of node n.
-func (s *servers) configure(n, port int, certs, peers string, o Options) error {
+func (s *servers) configure(n, port int, certs string, peers []string, o Options) error {
 	node := fmt.Sprintf("node-%d", n)
 	for _, args := range [][]string{{"node", node}, {"server", node + "-api", "--host", "localhost"}} {
 		args = append([]string{"cert"}, append(args, "--host", "127.0.0.1", "--ca", certs, "--out", certs)...)
@@ -268,24 +247,21 @@ func (s *servers) configure(n, port int, certs, peers string, o Options) error {
 	if err := os.MkdirAll(filepath.Join(s.dir, node), 0o700); err != nil {
 		return err
 	}
-	text := fmt.Sprintf(`name: %s
-data_dir: %q
-api_listen: 127.0.0.1:%d
-api_addr: %s
-api_tls: {cert_file: %q, key_file: %q}
-peer_listen: 127.0.0.1:%d
-peer_addr: %s
-peer_tls: {ca_file: %q, cert_file: %q, key_file: %q}
-peers:
-%soperator_account_id: %q
+	flags := launch.Node{Name: node, DataDir: filepath.Join(s.dir, node, "data"), API: s.addrs[n],
+		AuditFile: filepath.Join(s.dir, node, "audit.jsonl"), Peer: s.peerAddrs[n], Peers: peers,
+		PeerListen: fmt.Sprint("127.0.0.1:", port+100),
+		CAFile:     file("ca.pem"), CertFile: file(node + ".pem"), KeyFile: file(node + "-key.pem")}.Flags()
+	flags["api-tls-cert-file"] = file(node + "-api.pem")
+	flags["api-tls-key-file"] = file(node + "-api-key.pem")
+	flags["config"] = s.config(n)
+	flags["exit-with-stdin"] = "true"
+	s.args = append(s.args, launch.ServerArgs(flags))
+	text := fmt.Sprintf(`operator_account_id: %q
 regions: [%s]
-audit: {file: %q}
 allow_unlocked_memory: true
 client_certificates: true
 vault_listen: 127.0.0.1:%d
-`, node, filepath.Join(s.dir, node, "data"), port, s.addrs[n], file(node+"-api.pem"), file(node+"-api-key.pem"),
-		port+100, s.peerAddrs[n], file("ca.pem"), file(node+".pem"), file(node+"-key.pem"),
-		peers, account, strings.Join(o.Regions, ", "), filepath.Join(s.dir, node, "audit.jsonl"), port+200)
+`, account, strings.Join(o.Regions, ", "), port+200)
 	if o.TwoSites {
 		text += siteSettings(n)
 	}
@@ -296,7 +272,7 @@ func (s *servers) config(n int) string { return filepath.Join(s.dir, fmt.Sprintf
 func (s *servers) log(n int) string    { return filepath.Join(s.dir, fmt.Sprintf("node-%d.log", n)) }
 
 func (s *servers) start(n int) (err error) {
-	s.processes[n], err = spawn(s.log(n), s.path, "server", "--config", s.config(n), "--exit-with-stdin")
+	s.processes[n], err = spawn(s.log(n), s.path, s.args[n]...)
 	if err == nil {
 		s.link.notePID(n, s.processes[n].PID())
 	}

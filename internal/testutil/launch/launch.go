@@ -1,8 +1,8 @@
 // Package launch builds the programs of this repository and runs them as child processes, for tests and benchmarks.
 //
-// This file may import only the standard library, because the module integration/clients includes it through a symbolic
-// link. That module cannot import this package: depending on Lockstep's module would change the versions of the clients
-// that it tests.
+// The package may import only the standard library, because the module integration/clients includes it through symbolic
+// links. That module cannot import this package: depending on Lockstep's module would change the versions of the
+// clients that it tests.
 package launch
 
 import (
