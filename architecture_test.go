@@ -60,7 +60,7 @@ var rules = []rule{
 	{[]string{"fsm"}, []string{"storage", "internal/parallel"}, "the state machine never has a key"},
 	{
 		[]string{"auth/policy", "auth/sigv4", "auth/oidc", "auth/limit"},
-		[]string{"internal/text"},
+		[]string{"internal/text", "internal/egress"},
 		"the code that judges strangers' input can be reviewed alone",
 	},
 	{[]string{"audit/verify", "audit/chain"}, []string{"audit/chain"}, "the verifier must not trust the writer's code"},

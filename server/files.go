@@ -140,8 +140,9 @@ func readCredentials(f config.TLSFiles) (*credentials, error) {
 		if c.pool = x509.NewCertPool(); !c.pool.AppendCertsFromPEM(cas) {
 			return nil, fmt.Errorf("%s holds no PEM certificate", f.CAFile)
 		}
-		for block, rest := pem.Decode(cas); block != nil; block, rest = pem.Decode(rest) {
-			c.cas = append(c.cas, block.Bytes)
+		readable, _ := text.Certificates(cas) // The pool has skipped the rest too.
+		for _, ca := range readable {
+			c.cas = append(c.cas, ca.Raw)
 		}
 		c.incompleteErr = errors.Join(c.incompleteErr, checkPEMComplete(f.CAFile, cas))
 	}

@@ -9,15 +9,15 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // issuerAddressRules returns the rules that say which addresses the node may contact to fetch an OpenID Connect
 // issuer's documents.
-func (n *node) issuerAddressRules() (oidc.Reach, error) {
-	reach, err := oidc.ParseReach(n.cfg.IssuerHosts)
+func (n *node) issuerAddressRules() (egress.Reach, error) {
+	reach, err := egress.ParseReach(n.cfg.IssuerHosts)
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
 		// Without a leader, Members times out and returns the members that this node knows of.
 		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond)

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -21,7 +21,7 @@ const (
 )
 
 // openKeyStores returns the client for external key stores, and starts checking the health of the connected ones.
-func (s *Server) openKeyStores(issuers oidc.Reach) (*keystore.Client, error) {
+func (s *Server) openKeyStores(issuers egress.Reach) (*keystore.Client, error) {
 	n := s.node
 	reach, err := keystore.ParseReach(n.cfg.KeyStoreHosts)
 	if err != nil {

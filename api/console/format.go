@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -26,7 +27,7 @@ var templateFuncs = template.FuncMap{
 	"actions": func() []string { return actions() }, "count": formatCount, "identityPage": identityPage,
 	"indent": indentJSON, "keyPage": keyPage,
 	"link": link, "now": time.Now, "once": rand.Text, "plain": displayJSON, "policyPage": policyPage,
-	"prose": splitCommands, "quote": shellQuote,
+	"prose": splitCommands, "quote": text.ShellWord,
 	"relative": formatRelative, "seconds": formatSeconds, "short": arnResource, "words": humanize,
 	"folders": foldersOf, "secretPageOf": secretPageOf, "after": strings.TrimPrefix, "hasSuffix": strings.HasSuffix,
 	"size":   formatSize,

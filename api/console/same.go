@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -142,8 +142,8 @@ func (v *visit) showEquivalent(op *kms.Operation, request any) {
 	}
 	program, curl := "lockstep", v.curl()+` -u "$LOCKSTEP_ACCESS_KEY_ID:$LOCKSTEP_SECRET_ACCESS_KEY"`
 	if region := v.Region(); region != v.door.Regions[0] {
-		program, curl = "LOCKSTEP_REGION="+shellQuote(region)+" "+program,
-			curl+" -H "+shellQuote(wire.HeaderRegion+": "+region)
+		program, curl = "LOCKSTEP_REGION="+text.ShellWord(region)+" "+program,
+			curl+" -H "+text.ShellWord(wire.HeaderRegion+": "+region)
 	}
 	restCall := v.curlCall(curl, routes()[op], request)
 	v.Same = append(v.Same, equivalentCommand{op.Name, commandLine(program, commands[op], request), restCall})
@@ -197,14 +197,14 @@ func commandLine(program, spelling string, request any) string {
 		for _, value := range fieldArgs(reflect.ValueOf(request).Elem().FieldByName(m[2])) {
 			switch flag, piped := strings.CutSuffix(m[1], "<"); {
 			case piped:
-				if input = "printf %s " + shellQuote(value) + " | "; flag != "" {
+				if input = "printf %s " + text.ShellWord(value) + " | "; flag != "" {
 					flags.WriteString(" " + flag + "-")
 				}
 			case flag == "":
-				arguments.WriteString(" " + shellQuote(value))
+				arguments.WriteString(" " + text.ShellWord(value))
 				dashed = dashed || strings.HasPrefix(value, "-")
 			default:
-				flags.WriteString(" " + flag + shellQuote(value))
+				flags.WriteString(" " + flag + text.ShellWord(value))
 			}
 		}
 		return flags.String()
@@ -268,7 +268,7 @@ func (v *visit) curlCall(curl string, route wire.Route, request any) string {
 			}
 		}
 	}
-	address = " " + shellQuote(v.origin()+link(address, query...))
+	address = " " + text.ShellWord(v.origin()+link(address, query...))
 	if route.Method == http.MethodGet {
 		return curl + address
 	}
@@ -276,25 +276,8 @@ func (v *visit) curlCall(curl string, route wire.Route, request any) string {
 	if put, ok := request.(*kms.PutSecretRequest); ok {
 		rest, _ := json.Marshal(kms.PutSecretRequest{KeyID: put.KeyID, CAS: put.CAS})
 		format := strings.NewReplacer("%", "%%", `\`, `\\`, `"value":null`, `"value":"%s"`).Replace(string(rest))
-		return "printf " + shellQuote(format) + ` "$(base64 <` + valueFile + ` | tr -d '\n')" | ` + curl + " -d @-"
+		return "printf " + text.ShellWord(format) + ` "$(base64 <` + valueFile + ` | tr -d '\n')" | ` + curl + " -d @-"
 	}
 	body, _ := json.Marshal(request) // Every request type can be marshaled.
-	return curl + " -d " + shellQuote(string(body))
-}
-
-var shellSafeWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
-
-// shellQuote quotes text as one word of a POSIX shell. It replaces control characters, because when pasted into a
-// terminal they would act as key presses.
-func shellQuote(text string) string {
-	if shellSafeWord.MatchString(text) {
-		return text
-	}
-	text = strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return curl + " -d " + text.ShellWord(string(body))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -60,7 +61,7 @@ func saveStore(v *visit, page string) error {
 	}
 	v.showEquivalent(op, request)
 	if same := &v.Same[len(v.Same)-1]; credential != nil && same.Command != "" {
-		flags := " --xks-access-key-id " + shellQuote(v.Field("access")) + " --xks-secret-file secret.txt"
+		flags := " --xks-access-key-id " + text.ShellWord(v.Field("access")) + " --xks-secret-file secret.txt"
 		verb := "custom-key-store " + v.Field("do")
 		same.Command = strings.Replace(same.Command, verb, verb+flags, 1)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -153,8 +154,9 @@ type trailPage struct {
 
 func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, error) {
 	found := &trailPage{}
-	for range maxTrailPages {
-		a, err := call[kms.LookupEventsAnswer](v, kms.OpLookupEvents, r)
+	lookUp := func() (*kms.LookupEventsAnswer, error) { return call[kms.LookupEventsAnswer](v, kms.OpLookupEvents, r) }
+	count := 0
+	for a, err := range listing.Pages(&r.Marker, lookUp) {
 		if err != nil {
 			return nil, err
 		}
@@ -170,9 +172,11 @@ func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, er
 				found.Records = append(found.Records, e)
 			}
 		}
-		found.SilentNodes, found.NextMarker, r.Marker = max(found.SilentNodes, a.SilentNodes), a.NextMarker, a.NextMarker
+		found.SilentNodes = max(found.SilentNodes, a.SilentNodes)
+		found.NextMarker = a.NextMarker
+		count++
 		// The page's script needs only one call, because it already has the older records.
-		if r.Marker == "" || a.SilentNodes > 0 || len(found.Records) >= trailRows/2 || v.isRefresh() {
+		if count == maxTrailPages || a.SilentNodes > 0 || len(found.Records) >= trailRows/2 || v.isRefresh() {
 			break
 		}
 	}

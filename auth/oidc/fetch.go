@@ -23,7 +23,7 @@ const (
 
 func (v *Verifier) newTransport(roots *x509.CertPool) http.RoundTripper {
 	return &http.Transport{
-		DialContext:            v.reach.dial,
+		DialContext:            v.dial,
 		TLSClientConfig:        &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 		MaxResponseHeaderBytes: maxHeader,
 		DisableCompression:     true,

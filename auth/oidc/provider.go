@@ -1,9 +1,7 @@
 package oidc
 
 import (
-	"bytes"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net/url"
@@ -137,25 +135,17 @@ func parseRoots(ca string) (*x509.CertPool, error) {
 	if len(ca) > maxCA {
 		return nil, fmt.Errorf("must be at most %d bytes", maxCA)
 	}
-	pool, found := x509.NewCertPool(), false
-	rest, err := text.PEM([]byte(ca))
+	blocks, err := text.PEM([]byte(ca))
 	if err != nil {
 		return nil, err
 	}
-	for len(bytes.TrimSpace(rest)) > 0 {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil || block.Type != "CERTIFICATE" {
-			return nil, errors.New("must be PEM certificates and nothing else")
-		}
-		certificate, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, errors.New("holds a certificate that cannot be read")
-		}
-		pool.AddCert(certificate)
-		found = true
+	all, err := text.Certificates(blocks)
+	if err != nil {
+		return nil, err
 	}
-	if !found {
-		return nil, errors.New("holds no certificate")
+	pool := x509.NewCertPool()
+	for _, c := range all {
+		pool.AddCert(c)
 	}
 	return pool, nil
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/lockstep-kms/lockstep/internal/egress"
 )
 
 const (
@@ -30,7 +32,7 @@ type Config struct {
 
 	// Reach restricts the addresses that the default transport may dial. A custom Transport must enforce its own
 	// restrictions.
-	Reach Reach
+	Reach egress.Reach
 
 	// AllowLoopbackHTTP allows http to 127.0.0.1, ::1 and localhost.
 	AllowLoopbackHTTP bool
@@ -44,7 +46,7 @@ type Config struct {
 type Verifier struct {
 	now        func() time.Time
 	transport  func(*x509.CertPool) http.RoundTripper
-	reach      Reach
+	reach      egress.Reach
 	keyLimiter fetchLimiter
 	// signInLimiter limits the fetches for browser sign-ins. It is separate from keyLimiter, because anyone can start a
 	// sign-in, and a flood of them must not delay the fetching of keys.

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -13,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -100,28 +98,24 @@ func renew(ca *transport.CA, file string, hosts []string, v transport.Validity) 
 
 // readCertificate returns the first certificate in a file, which is the leaf. It rejects a file that also contains a
 // private key. Renewal replaces the whole file, so the key would survive only in FILE.old.
-func readCertificate(file string) (first *x509.Certificate, err error) {
+func readCertificate(file string) (*x509.Certificate, error) {
 	content, err := text.ReadPEM(file)
 	if err != nil {
 		return nil, err
 	}
-	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
-		if !bytes.Contains(content, []byte("CERTIFICATE-----")) {
-			return nil, fmt.Errorf("it holds a %s and no certificate: name the certificate's file instead", block.Type)
-		}
-		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("it holds a %s, too: renew a copy that has the certificate alone", block.Type)
-		}
-		if first == nil {
-			if first, err = x509.ParseCertificate(block.Bytes); err != nil {
-				return nil, err
-			}
-		}
-	}
-	if first == nil {
+	all, err := text.Certificates(content)
+	other, ok := errors.AsType[*text.OtherBlockError](err)
+	switch {
+	case ok && other.Type != "" && len(all) == 0:
+		return nil, fmt.Errorf("it holds a %s and no certificate: name the certificate's file instead", other.Type)
+	case ok && other.Type != "":
+		return nil, fmt.Errorf("it holds a %s, too: renew a copy that has the certificate alone", other.Type)
+	case errors.Is(err, text.ErrDamagedCertificate):
+		return nil, fmt.Errorf("it %w", err)
+	case len(all) == 0:
 		return nil, errors.New("it holds no certificate")
 	}
-	return first, nil
+	return all[0], nil
 }
 
 // replaceFile replaces a file's content and keeps the previous content in FILE.old.
@@ -130,8 +124,8 @@ func replaceFile(file string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := cli.WriteFile(file+".old", old, 0o644); err != nil {
+	if err := platform.ReplaceFile(file+".old", old, 0o644); err != nil {
 		return err
 	}
-	return cli.WriteFile(file, content, 0o644)
+	return platform.ReplaceFile(file, content, 0o644)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
@@ -117,15 +118,15 @@ func (u *users) finalUse(ctx context.Context, r *right) error {
 
 func (u *users) countKeys(ctx context.Context, n *node) error {
 	begin, found := u.now(), map[string]int{}
-	for q, more := (&kms.SearchKeysRequest{Limit: 100}), true; more; more = q.Marker != "" {
-		a, err := u.root.clientFor(n).SearchKeys(ctx, q)
+	q := &kms.SearchKeysRequest{Limit: 100}
+	search := func() (*kms.SearchKeysAnswer, error) { return u.root.clientFor(n).SearchKeys(ctx, q) }
+	for a, err := range listing.Pages(&q.Marker, search) {
 		if err != nil {
 			return err
 		}
 		for _, key := range a.Keys {
 			found[key.Description]++
 		}
-		q.Marker = a.NextMarker
 	}
 	u.withLock(func(h *check.History) {
 		for _, o := range h.Ops {

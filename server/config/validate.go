@@ -15,7 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/sink"
-	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
@@ -100,7 +100,7 @@ func (c *Node) Validate() error {
 			bad("trusted_proxies: %q is neither an address nor a CIDR such as 10.0.0.0/8", p)
 		}
 	}
-	if _, err := oidc.ParseReach(c.IssuerHosts); err != nil {
+	if _, err := egress.ParseReach(c.IssuerHosts); err != nil {
 		bad("issuer_hosts: %w", err)
 	}
 	if _, err := keystore.ParseReach(c.KeyStoreHosts); err != nil {

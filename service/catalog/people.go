@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"crypto/x509"
-	"encoding/pem"
 	"sync"
 
 	"github.com/tidwall/btree"
@@ -185,20 +184,13 @@ func parseAuthorities(pems string) (*x509.CertPool, map[string]struct{}) {
 	if err != nil {
 		return nil, nil
 	}
-	for rest := blocks; ; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			break
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, nil
-		}
+	all, err := text.Certificates(blocks)
+	if err != nil {
+		return nil, nil
+	}
+	for _, cert := range all {
 		pool.AddCert(cert)
 		names[string(cert.RawSubject)] = struct{}{}
-	}
-	if len(names) == 0 {
-		return nil, nil
 	}
 	return pool, names
 }

@@ -2,8 +2,6 @@ package iam
 
 import (
 	"cmp"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"reflect"
 	"regexp"
@@ -439,23 +437,18 @@ func parseCACertificates(_ *gate.Request, _, pems string) error {
 	if err != nil {
 		return bad
 	}
-	n := 0
+	all, err := text.Certificates(blocks)
+	if err != nil {
+		return bad
+	}
 	seen := map[string]int{}
-	for rest := blocks; ; n++ {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			if strings.TrimSpace(string(rest)) != "" || n == 0 {
-				return bad
-			}
-			return validateCABundle(pems)
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil || block.Type != "CERTIFICATE" || !cert.IsCA || !cert.BasicConstraintsValid ||
-			seen[string(cert.RawSubject)] == maxCertsPerSubject {
+	for _, cert := range all {
+		if !cert.IsCA || !cert.BasicConstraintsValid || seen[string(cert.RawSubject)] == maxCertsPerSubject {
 			return bad
 		}
 		seen[string(cert.RawSubject)]++
 	}
+	return validateCABundle(pems)
 }
 
 func createAnchor(r *gate.Request, q *kms.CreateTrustAnchorRequest) (*gate.Change, error) {

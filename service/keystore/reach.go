@@ -10,9 +10,8 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"syscall"
 
-	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/internal/egress"
 )
 
 // Reach says where proxies may be contacted. Tenants choose the endpoints, so addresses are judged as those of OpenID
@@ -25,7 +24,7 @@ type Reach struct {
 }
 
 type place struct {
-	hosts oidc.Reach
+	hosts egress.Reach
 	port  uint16 // 0 means any
 }
 
@@ -40,7 +39,7 @@ func ParseReach(entries []string) (r Reach, err error) {
 			}
 			entry, p.port = host, uint16(n)
 		}
-		if p.hosts, err = oidc.ParseReach([]string{entry}); err != nil {
+		if p.hosts, err = egress.ParseReach([]string{entry}); err != nil {
 			return Reach{}, err
 		}
 		r.places = append(r.places, p)
@@ -51,7 +50,7 @@ func ParseReach(entries []string) (r Reach, err error) {
 func (r Reach) allows(ctx context.Context, host string, at netip.AddrPort) bool {
 	return slices.ContainsFunc(r.places, func(p place) bool {
 		p.hosts.Node = r.Node
-		return (p.port == 0 || p.port == at.Port()) && p.hosts.Allows(ctx, host, at)
+		return (p.port == 0 || p.port == at.Port()) && p.hosts.Check(ctx, host, at) == nil
 	})
 }
 
@@ -68,13 +67,12 @@ func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*Timeout)
 	defer cancel()
-	d := net.Dialer{ControlContext: func(ctx context.Context, _, address string, _ syscall.RawConn) error {
-		if at, err := netip.ParseAddrPort(address); err != nil || !c.config.Reach.allows(ctx, host, at) {
+	plain, err := egress.Dial(ctx, network, address, func(ctx context.Context, host string, at netip.AddrPort) error {
+		if !c.config.Reach.allows(ctx, host, at) {
 			return errNotAllowed()
 		}
 		return nil
-	}}
-	plain, err := d.DialContext(ctx, network, address)
+	})
 	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
 		return nil, errNotAllowed() // Another error would tell tenants which names exist in the nodes' network.
 	}

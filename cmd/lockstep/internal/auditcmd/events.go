@@ -157,18 +157,17 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 // The result silent counts the nodes that did not respond or could not read all their records. It is the highest such
 // count of any page.
 func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, take func(*kms.LookupEventsAnswer) (bool, error), opts ...client.Option) (silent int, err error) {
-	for {
-		answer, err := c.LookupEvents(ctx, &q, opts...)
+	for answer, err := range cli.Pages(ctx, c, (*client.Client).LookupEvents, &q, &q.Marker, opts...) {
 		if err != nil {
 			return silent, err
 		}
 		silent = max(silent, answer.SilentNodes)
 		more, err := take(answer)
-		if err != nil || !more || answer.NextMarker == "" {
+		if err != nil || !more {
 			return silent, err
 		}
-		q.Marker = answer.NextMarker
 	}
+	return silent, nil
 }
 
 // warnSilentNodes warns on w that records may be missing, if any nodes did not respond.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/offline"
@@ -24,14 +24,14 @@ func suggestBackupSources(at string, files []store.File) string {
 	var choices []string
 	for _, f := range files {
 		if strings.HasSuffix(f.Name, archive.Suffix) {
-			choices = append(choices, cli.QuoteForShell(store.Join(at, f.Name)))
+			choices = append(choices, text.ShellWord(store.Join(at, f.Name)))
 		}
 	}
 	if len(choices) > 0 {
 		return "name the file: " + joinFirstFew(choices)
 	}
 	for _, dir := range dataDirsNear(at) {
-		choices = append(choices, "'lockstep operator snapshot merge "+cli.QuoteForShell(dir)+"'")
+		choices = append(choices, "'lockstep operator snapshot merge "+text.ShellWord(dir)+"'")
 	}
 	if len(choices) > 0 {
 		return "name the file, or merge the data directory of a stopped node: " + joinFirstFew(choices)

@@ -128,7 +128,7 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 		"it to undo everything, or merge it to get its keys and secrets back:\n"+
 		"  lockstep operator snapshot merge %s\n",
 		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly),
-		cli.QuoteForShell(answer.PreviousState))
+		text.ShellWord(answer.PreviousState))
 	if len(answer.Lost) == 0 {
 		fmt.Fprint(w, "\nThis restore lost nothing. What an earlier one lost is in the state that it\n"+
 			"saved; 'lockstep operator destruction status' lists them all.\n")

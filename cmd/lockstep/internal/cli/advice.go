@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // This file makes advice lead to the cluster that it is about. A pasted command that lacked --profile or --addr would
@@ -82,7 +84,7 @@ func (a *App) aimingFlags(cmd *cobra.Command, words []string) (flags string) {
 	}
 	for _, f := range all {
 		if f[1] != "" && (cmd == nil || cmd.Flag(f[0]) != nil) && !slices.Contains(words, "--"+f[0]) {
-			flags += " --" + f[0] + " " + QuoteForShell(f[1])
+			flags += " --" + f[0] + " " + text.ShellWord(f[1])
 		}
 	}
 	return flags

@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,14 +29,6 @@ func Between(least, most int, names ...string) cobra.PositionalArgs {
 		}
 		return nil
 	}
-}
-
-// QuoteForShell returns a word as it must be typed in a shell, for a command line that a message suggests.
-func QuoteForShell(word string) string {
-	if word != "" && !strings.ContainsAny(word, " \t\n\\'\"$&;|<>()*?[]#~`!{}") {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // AtLeast requires one argument for each name, and accepts more for the last name.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -75,8 +76,8 @@ func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	for q := (&kms.ListAliasesRequest{Limit: 100}); ; {
-		page, err := c.ListAliases(ctx, q)
+	q := &kms.ListAliasesRequest{Limit: 100}
+	for page, err := range Pages(ctx, c, (*client.Client).ListAliases, q, &q.Marker) {
 		if err != nil {
 			break
 		}
@@ -85,15 +86,12 @@ func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found
 				found = append(found, cobra.CompletionWithDesc(one.AliasName, one.TargetKeyID))
 			}
 		}
-		if q.Marker = page.NextMarker; q.Marker == "" {
-			break
-		}
 	}
 	if !ids || strings.HasPrefix(typed, "al") { // No key id begins with "al".
 		return found
 	}
-	for q := (&kms.ListRequest{Limit: 1000}); ; {
-		page, err := c.ListKeys(ctx, q)
+	keys := &kms.ListRequest{Limit: 1000}
+	for page, err := range Pages(ctx, c, (*client.Client).ListKeys, keys, &keys.Marker) {
 		if err != nil {
 			break
 		}
@@ -101,9 +99,6 @@ func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found
 			if strings.HasPrefix(one.KeyID, typed) {
 				found = append(found, one.KeyID)
 			}
-		}
-		if q.Marker = page.NextMarker; q.Marker == "" {
-			break
 		}
 	}
 	return found

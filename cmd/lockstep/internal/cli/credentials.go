@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -66,7 +67,7 @@ func (c Credentials) exports(prefixes ...string) []byte {
 		for _, v := range [][2]string{{"ACCESS_KEY_ID", c.AccessKeyID},
 			{"SECRET_ACCESS_KEY", string(c.SecretAccessKey)}, {"SESSION_TOKEN", string(c.SessionToken)}} {
 			// The value is quoted, so that eval cannot execute any part of a node's response.
-			fmt.Fprintf(&b, "export %s%s='%s'\n", prefix, v[0], strings.ReplaceAll(v[1], "'", `'\''`))
+			fmt.Fprintf(&b, "export %s%s=%s\n", prefix, v[0], text.ShellQuoted(v[1]))
 		}
 	}
 	return b.Bytes()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"reflect"
 	"strings"
 	"unicode/utf8"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -130,23 +132,30 @@ func List[Request, Answer, Entry any](ctx context.Context, a *App, method Method
 	if err != nil {
 		return err
 	}
-	var all *Answer
-	entries, once := []Entry{}, *p.Limit > 0
-	for {
-		if all, err = method(c, ctx, r); err != nil {
+	var last *Answer
+	entries := []Entry{}
+	for last, err = range Pages(ctx, c, method, r, p.Marker) {
+		if err != nil {
 			return err
 		}
-		list, next := parts(all)
+		list, _ := parts(last)
 		entries = append(entries, *list...)
-		if *next == "" || once {
-			*list = entries
-			return a.Print(all, func(w io.Writer) {
-				table(w, entries)
-				if *next != "" {
-					fmt.Fprintf(w, "There is more: --marker %s\n", *next)
-				}
-			})
+		if *p.Limit > 0 {
+			break
 		}
-		*p.Marker = *next
 	}
+	list, next := parts(last)
+	*list = entries
+	return a.Print(last, func(w io.Writer) {
+		table(w, entries)
+		if *next != "" {
+			fmt.Fprintf(w, "There is more: --marker %s\n", *next)
+		}
+	})
+}
+
+// Pages yields the pages of a list operation. marker points to the marker of the request r.
+func Pages[Request, Answer any](ctx context.Context, c *client.Client, method Method[Request, Answer], r *Request,
+	marker *string, opts ...client.Option) iter.Seq2[*Answer, error] {
+	return listing.Pages(marker, func() (*Answer, error) { return method(c, ctx, r, opts...) })
 }

@@ -18,7 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/api/client"
@@ -158,7 +157,7 @@ func (d *cluster) saveSecrets(s secrets) error {
 		return err
 	}
 	d.secrets.Store(&s)
-	return cli.WriteFile(filepath.Join(d.dir, "dev.json"), append(raw, '\n'), 0o600)
+	return platform.ReplaceFile(filepath.Join(d.dir, "dev.json"), append(raw, '\n'), 0o600)
 }
 
 func (d *cluster) startAll() error {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -61,7 +61,7 @@ dev: true
 		if i >= d.opts.nodes-d.opts.replicas {
 			text += "replica: true\n"
 		}
-		if err := cli.WriteFile(n.configPath, []byte(text), 0o600); err != nil {
+		if err := platform.ReplaceFile(n.configPath, []byte(text), 0o600); err != nil {
 			return err
 		}
 		d.nodes = append(d.nodes, n)
@@ -131,7 +131,7 @@ func (d *cluster) writeEnv() error {
 		fmt.Fprintf(&b, "%s=%s\n", kv[0], kv[1])
 	}
 	d.wroteEnv.Store(true)
-	return cli.WriteFile(d.opts.envFile, []byte(b.String()), 0o600)
+	return platform.ReplaceFile(d.opts.envFile, []byte(b.String()), 0o600)
 }
 
 // printWelcome prints example commands that can be pasted into another terminal.
@@ -145,7 +145,7 @@ func (d *cluster) printWelcome(out io.Writer, took time.Duration) {
 	}
 	fmt.Fprintf(out, "\n%s\n\nIn another terminal, first:\n\n", d.readyLine(took))
 	for _, kv := range d.environment()[:3] {
-		fmt.Fprintf(out, "  export %s=%s\n", kv[0], cli.QuoteForShell(kv[1]))
+		fmt.Fprintf(out, "  export %s=%s\n", kv[0], text.ShellWord(kv[1]))
 	}
 	fmt.Fprintf(out, `
 Create a key, encrypt, decrypt:

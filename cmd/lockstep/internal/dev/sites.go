@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -71,7 +72,7 @@ func (d *cluster) saveLayout() error {
 	if err != nil {
 		return err
 	}
-	return cli.WriteFile(filepath.Join(d.dir, layoutFile), append(raw, '\n'), 0o600)
+	return platform.ReplaceFile(filepath.Join(d.dir, layoutFile), append(raw, '\n'), 0o600)
 }
 
 func siteName(number int) string { return string(rune('a' + number)) }

@@ -99,18 +99,16 @@ func (d *keyDetails) read(ctx context.Context, c *client.Client, keys []kms.KeyE
 
 func (d *keyDetails) readAliases(ctx context.Context, c *client.Client) error {
 	d.aliases = map[string][]string{}
-	for r := (&kms.ListAliasesRequest{Limit: 100}); ; {
-		answer, err := c.ListAliases(ctx, r)
+	q := &kms.ListAliasesRequest{Limit: 100}
+	for answer, err := range cli.Pages(ctx, c, (*client.Client).ListAliases, q, &q.Marker) {
 		if err != nil {
 			return err
 		}
 		for _, alias := range answer.Aliases {
 			d.aliases[alias.TargetKeyID] = append(d.aliases[alias.TargetKeyID], alias.AliasName)
 		}
-		if r.Marker = answer.NextMarker; r.Marker == "" {
-			return nil
-		}
 	}
+	return nil
 }
 
 // printFailures prints which details are missing, with one line for each reason.

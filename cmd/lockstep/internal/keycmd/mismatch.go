@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -25,10 +26,10 @@ func adviseConversion(cmd *cobra.Command, key, file string, err error) error {
 	if !ok {
 		return err
 	}
-	words := []string{cmd.CommandPath(), cli.QuoteForShell(key)}
+	words := []string{cmd.CommandPath(), text.ShellWord(key)}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "material" {
-			words = append(words, "--"+f.Name+"="+cli.QuoteForShell(f.Value.String()))
+			words = append(words, "--"+f.Name+"="+text.ShellWord(f.Value.String()))
 		}
 	})
 	switch {
@@ -37,7 +38,7 @@ func adviseConversion(cmd *cobra.Command, key, file string, err error) error {
 	case strings.HasPrefix(file, "-"):
 		file = "./" + file
 	}
-	return errors.New(c.advise(cli.QuoteForShell(file), strings.Join(append(words, "--material"), " ")))
+	return errors.New(c.advise(text.ShellWord(file), strings.Join(append(words, "--material"), " ")))
 }
 
 // explainMismatch adds to the cluster's refusal what the file holds, which the cluster does not tell. It adds nothing

@@ -220,5 +220,5 @@ func (e *awsReEncryption) reEncryptFile(ctx context.Context, name, newName strin
 	if !raw {
 		moved = append(base64.StdEncoding.AppendEncode(nil, moved), '\n')
 	}
-	return key, cli.WriteFile(newName, moved, info.Mode().Perm())
+	return key, platform.ReplaceFile(newName, moved, info.Mode().Perm())
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -121,20 +122,22 @@ type awsKey struct {
 
 func (s *awsSource) list(ctx context.Context, operation, key string, take func(*awsPage)) error {
 	request := awsRequest{KeyID: key}
-	for range awsMaxPages {
-		var page awsPage
-		if err := s.call(ctx, operation, request, &page); err != nil {
+	call := func() (*awsPage, error) {
+		page := new(awsPage)
+		return page, s.call(ctx, operation, request, page)
+	}
+	count := 0
+	for page, err := range listing.Pages(&request.Marker, call) {
+		if err != nil {
 			return err
 		}
-		if take(&page); page.NextMarker == "" {
-			return nil
+		take(page)
+		count++
+		if page.NextMarker != "" && (page.NextMarker == request.Marker || count == awsMaxPages) {
+			return fmt.Errorf("the pages of %s do not end", operation)
 		}
-		if page.NextMarker == request.Marker {
-			break
-		}
-		request.Marker = page.NextMarker
 	}
-	return fmt.Errorf("the pages of %s do not end", operation)
+	return nil
 }
 
 func (s *awsSource) keys(ctx context.Context) (arns []string, err error) {

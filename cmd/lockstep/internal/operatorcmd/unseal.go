@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -138,7 +139,7 @@ func (a commands) checkSharesArrived(ctx context.Context, sealed []kms.Member) e
 	for i, s := range askEach(ctx, a, addrs, (*client.Client).SealStatus) {
 		if s != nil && s.Initialized && s.Sealed && !s.Opening {
 			return fmt.Errorf("%s is still sealed: give it the shares with 'lockstep operator unseal --addr %s'",
-				sealed[i].Name, cli.QuoteForShell(addrs[i]))
+				sealed[i].Name, text.ShellWord(addrs[i]))
 		}
 	}
 	return nil

@@ -181,7 +181,7 @@ func (p *plan) addHosts(hosts []string) error {
 			file := p.path(n.name, apiCertFile)
 			if exists(file) && !isValidFor(file, p.path(n.name, apiKeyFile), host) {
 				return fmt.Errorf("%s is not overwritten; add the name with 'lockstep cert renew %s --host %s --ca %s'",
-					file, quote(file), host, quote(p.path(operatorFolder)))
+					file, text.ShellWord(file), host, text.ShellWord(p.path(operatorFolder)))
 			}
 		}
 		p.hosts, p.newHosts = append(p.hosts, host), append(p.newHosts, host)
@@ -223,7 +223,7 @@ func (p *plan) loadCA() (err error) {
 	}
 	if time.Now().After(p.ca.Cert.NotAfter) {
 		return fmt.Errorf("the CA has expired: 'lockstep cert renew %s --ca %s' renews it",
-			quote(filepath.Join(operator, transport.CACertFile)), quote(operator))
+			text.ShellWord(filepath.Join(operator, transport.CACertFile)), text.ShellWord(operator))
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package setupcmd
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,7 +19,7 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 	for _, f := range r.Nodes {
 		fmt.Fprintf(&b, "%s %s (%s)\n", verb[f.Written], f.Path, f.APIAddr)
 	}
-	flag := "--profile " + quote(r.Operator.Path)
+	flag := "--profile " + text.ShellWord(r.Operator.Path)
 	var added []node
 	for _, n := range p.asked {
 		if !slices.Contains(p.founders, n) {
@@ -42,7 +41,7 @@ func (p *plan) printSteps(app *cli.App, r *result) error {
 		}
 		fmt.Fprintf(&b, "\nThen update your profile, and unseal with a threshold of the shares:\n"+
 			"  lockstep profile set %s --addr \\\n    %s\n  lockstep operator unseal --cluster %s\n",
-			quote(r.Operator.Path), quote(strings.Join(addrs, ",")), flag)
+			text.ShellWord(r.Operator.Path), text.ShellWord(strings.Join(addrs, ",")), flag)
 	} else {
 		p.printStart(&b, p.asked)
 		fmt.Fprintf(&b, `
@@ -81,7 +80,8 @@ func (p *plan) warnOfMissingHosts(w io.Writer) {
 		for _, host := range p.missingHosts(n) {
 			fmt.Fprintf(w, "lockstep: other nodes have the name %s; if %s needs it too:\n"+
 				"  lockstep cert renew %s --host %s --ca %s\n", cli.Cell(host), n.name,
-				quote(p.path(n.name, apiCertFile)), quote(cli.Cell(host)), quote(p.path(operatorFolder)))
+				text.ShellWord(p.path(n.name, apiCertFile)), text.ShellWord(cli.Cell(host)),
+				text.ShellWord(p.path(operatorFolder)))
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (p *plan) printStart(w io.Writer, nodes []node) {
 			if strings.Contains(host, ":") {
 				host = "[" + host + "]"
 			}
-			fmt.Fprintf(w, "  scp -r lockstep_*.deb %s %s\n", quote(p.path(n.name)), quote(host+":"))
+			fmt.Fprintf(w, "  scp -r lockstep_*.deb %s %s\n", text.ShellWord(p.path(n.name)), text.ShellWord(host+":"))
 		}
 		fmt.Fprintf(w, `
 Start each node, as here for %s:
@@ -116,17 +116,7 @@ Start each node, as here for %s:
 	if len(shared) > 0 {
 		fmt.Fprintln(w, "\nStart each node on its machine, in a terminal of its own:")
 		for _, n := range shared {
-			fmt.Fprintf(w, "  lockstep server --config %s\n", quote(p.path(n.name, configFile)))
+			fmt.Fprintf(w, "  lockstep server --config %s\n", text.ShellWord(p.path(n.name, configFile)))
 		}
 	}
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)
-
-// quote returns a word as it has to be typed in a shell.
-func quote(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

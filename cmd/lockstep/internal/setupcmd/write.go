@@ -16,7 +16,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -132,7 +131,7 @@ func writeList[T any](file, comment string, entries []T) error {
 	for _, entry := range entries {
 		fmt.Fprintln(b, entry)
 	}
-	return cli.WriteFile(file, b.Bytes(), 0o644)
+	return platform.ReplaceFile(file, b.Bytes(), 0o644)
 }
 
 func (p *plan) fillNode(dir string, n node) error {
@@ -154,8 +153,8 @@ func (p *plan) fillNode(dir string, n node) error {
 	}
 	return cmp.Or(peer.Save(filepath.Join(dir, peerCertFile), filepath.Join(dir, peerKeyFile)),
 		api.Save(filepath.Join(dir, apiCertFile), filepath.Join(dir, apiKeyFile)),
-		cli.WriteFile(filepath.Join(dir, transport.CACertFile), p.ca.CertPEM(), 0o644),
-		cli.WriteFile(filepath.Join(dir, configFile), config, 0o600))
+		platform.ReplaceFile(filepath.Join(dir, transport.CACertFile), p.ca.CertPEM(), 0o644),
+		platform.ReplaceFile(filepath.Join(dir, configFile), config, 0o600))
 }
 
 // config returns a node's config.yaml.

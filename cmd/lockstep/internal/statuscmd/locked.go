@@ -19,16 +19,14 @@ const (
 // LockedKeys lists all keys whose policy lets nobody manage them. On error it also returns the keys found so far.
 func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) {
 	all := []kms.LockedKey{}
-	for q := new(kms.ListLockedKeysRequest); ; {
-		page, err := c.ListLockedKeys(ctx, q)
+	q := new(kms.ListLockedKeysRequest)
+	for page, err := range cli.Pages(ctx, c, (*client.Client).ListLockedKeys, q, &q.Marker) {
 		if err != nil {
 			return all, err
 		}
 		all = append(all, page.Keys...)
-		if q.Marker = page.NextMarker; q.Marker == "" {
-			return all, nil
-		}
 	}
+	return all, nil
 }
 
 // judgeLockedKeys warns about keys that nobody can manage, and returns the checks that it could not run.

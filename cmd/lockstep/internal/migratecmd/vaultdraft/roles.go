@@ -2,12 +2,13 @@ package vaultdraft
 
 import (
 	"cmp"
-	"crypto/x509"
 	"encoding/csv"
 	"encoding/pem"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // The types of auth methods that have an equivalent.
@@ -212,9 +213,10 @@ func certificateRules(role string, c RoleConfig) (rules []string) {
 }
 
 // authorities returns the CA certificates among some PEM blocks, and nothing else of the text.
-func authorities(text string) (all string) {
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil && c.IsCA {
+func authorities(blocks string) (all string) {
+	readable, _ := text.Certificates([]byte(blocks))
+	for _, c := range readable {
+		if c.IsCA {
 			all += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
 		}
 	}

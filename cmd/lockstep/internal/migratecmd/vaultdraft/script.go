@@ -59,17 +59,9 @@ func (s *script) section(title string, reviews []string) {
 }
 
 var (
-	plainWord   = regexp.MustCompile(`^[\w@+=:,./-]+$`)
 	notInName   = regexp.MustCompile(`[^\w+=,.@-]`)
 	notInSymbol = regexp.MustCompile(`\W`)
 )
-
-func quote(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
 
 // identityName returns a name that IAM takes. Names that had to change stay different from each other.
 func identityName(name string) string {
@@ -151,7 +143,7 @@ func (s *script) findIssuer(m *Method) issuer {
 	}
 	c := m.Config
 	url := cmp.Or(c.BoundIssuer, c.DiscoveryURL)
-	i := issuer{word: quote(url), name: strings.TrimPrefix(url, "https://")}
+	i := issuer{word: text.ShellWord(url), name: strings.TrimPrefix(url, "https://")}
 	if !strings.HasPrefix(url, "https://") {
 		i = issuer{word: ask("ISSUER", askIssuer), name: issuerMark,
 			filter: fmt.Sprintf(`sed "s|%s|${ISSUER_%s#https://}|g"`, issuerMark, suffix)}
@@ -184,7 +176,7 @@ func (d *Draft) writeMethod(s *script, m *Method) {
 	}
 	prefix := d.rolePrefix(m)
 	var i issuer
-	s.printf("lockstep auth-mount put %s", quote(m.Path))
+	s.printf("lockstep auth-mount put %s", text.ShellWord(m.Path))
 	if m.Type != appRole && m.Type != cert {
 		i = s.findIssuer(m)
 		s.printf(" --issuer %s", i.word)
@@ -193,7 +185,7 @@ func (d *Draft) writeMethod(s *script, m *Method) {
 		s.printf(" --role-prefix %s", prefix)
 	}
 	if m.Config.DefaultRole != "" {
-		s.printf(" --default-role %s", quote(m.Config.DefaultRole))
+		s.printf(" --default-role %s", text.ShellWord(m.Config.DefaultRole))
 	}
 	s.printf(" || failed=1\n")
 	for _, r := range m.Roles {
@@ -219,7 +211,7 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 		session = fmt.Sprintf(" --max-session %dm", int(min(ttl, 12*time.Hour).Minutes()))
 	}
 	kind, last := "role", ""
-	create := fmt.Sprintf("lockstep role create %s%s --trust -", quote(name), session)
+	create := fmt.Sprintf("lockstep role create %s%s --trust -", text.ShellWord(name), session)
 	switch {
 	case m.Type == appRole:
 		kind, last = "user", " &&\n  lockstep access-key create "+name
@@ -227,7 +219,7 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	case m.Type == cert:
 		last = " &&\n  lockstep trust-anchor create " + name + " --ca-file -"
 		for _, rule := range certificateRules(name, r.Config) {
-			last += " --map " + quote(rule)
+			last += " --map " + text.ShellWord(rule)
 		}
 		last += " <<'END'"
 		s.printf("%s <<'END' &&\n%s", create, hereDocument(certificateTrust))
@@ -236,7 +228,7 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 		if own := r.audiences(m); len(own) > 0 {
 			audiences = nil
 			for _, audience := range own {
-				audiences = append(audiences, quote(audience))
+				audiences = append(audiences, text.ShellWord(audience))
 			}
 		}
 		for _, audience := range audiences {
@@ -252,7 +244,7 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	if arns := d.policyARNs(r); arns != nil {
 		attach = nil
 		for _, arn := range arns {
-			attach = append(attach, fmt.Sprintf("  lockstep %s policy attach %s %s", kind, name, quote(arn)))
+			attach = append(attach, fmt.Sprintf("  lockstep %s policy attach %s %s", kind, name, text.ShellWord(arn)))
 		}
 	}
 	s.printf("%s%s || failed=1\n", strings.Join(attach, " &&\n"), last)

@@ -1,0 +1,29 @@
+package text
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+func TestShellReadsWordsBack(t *testing.T) {
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip(err)
+	}
+	words := []string{"", "a b", "it's", "$HOME", "ä", "a\nb\tc"}
+	for c := ' '; c <= '~'; c++ {
+		words = append(words, string(c), "a"+string(c)+"b")
+	}
+	line := `printf '%s\0'`
+	for _, word := range words {
+		line += " " + ShellWord(word)
+	}
+	sh := exec.Command("sh", "-c", line)
+	sh.Dir = t.TempDir()
+	if out, err := sh.Output(); err != nil || string(out) != strings.Join(words, "\x00")+"\x00" {
+		t.Errorf("%q, %v", out, err)
+	}
+	if got := ShellWord("alias/a") + ShellWord("\x03"); got != "alias/a'\ufffd'" {
+		t.Errorf("%q", got)
+	}
+}
