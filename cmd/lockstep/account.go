@@ -35,7 +35,8 @@ func (a commands) accountAlias() *cobra.Command {
 					cli.Row(w, alias)
 				}
 			}),
-		cli.Command(a.App, &cobra.Command{Use: "delete ALIAS", Short: "Remove your account's alias", Example: "  lockstep account alias delete shop-production"},
+		cli.Command(a.App, cli.Grave(&cobra.Command{Use: "delete ALIAS", Short: "Remove your account's alias",
+			Example: "  lockstep account alias delete shop-production"}),
 			cli.NewEmptyOperation(kms.OpDeleteAccountAlias, (*client.Client).DeleteAccountAlias), drop,
 			cli.ArgsInto(&drop.AccountAlias),
 			cli.PrintSentence(func() string { return "The account has no alias any more." })))
@@ -74,8 +75,8 @@ func (a commands) accountList() *cobra.Command {
 
 func (a commands) accountDisable() *cobra.Command {
 	r := &kms.AccountRequest{}
-	cmd := &cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account and all of its access keys",
-		Example: "  lockstep account disable 111122223333 --wait all"}
+	cmd := cli.Grave(&cobra.Command{Use: "disable ACCOUNT", Short: "Disable an account and all of its access keys",
+		Example: "  lockstep account disable 111122223333 --wait all"})
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableAccount, (*client.Client).DisableAccount), r,
 		cli.ArgsInto(&r.AccountID), func(w io.Writer, answer *kms.AccountAnswer) {
 			cli.Pairs(w, "ACCOUNT", answer.Account.AccountID, "NAME", answer.Account.Name, "DISABLED", answer.Account.Disabled)

@@ -49,7 +49,7 @@ func TestGraveCommandsRefuseTwoClusters(t *testing.T) {
 	env := serve(t, n)
 	saveFile(t, dir+"/profile.yaml", "addr: "+named["LOCKSTEP_ADDR"])
 	for _, line := range []string{"operator unseal", "operator snapshot release --yes", "key schedule-deletion k",
-		"secret destroy-all s"} {
+		"secret destroy-all s", "custom-key-store disconnect s"} {
 		var said strings.Builder
 		code := run(t.Context(), append(strings.Fields(line), "--profile", dir), cli.Streams{Out: &said, Err: &said,
 			In: strings.NewReader("share"), Env: func(name string) string { return env[name] }})

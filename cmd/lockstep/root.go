@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -101,7 +100,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 func wrapRunErrors(cmd *cobra.Command, a *cli.App) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			if isGrave(cmd) {
+			if cli.IsGrave(cmd) {
 				if err := a.CheckOneCluster(); err != nil {
 					return runError{err}
 				}
@@ -115,17 +114,4 @@ func wrapRunErrors(cmd *cobra.Command, a *cli.App) {
 	for _, child := range cmd.Commands() {
 		wrapRunErrors(child, a)
 	}
-}
-
-var (
-	gravePattern = regexp.MustCompile(`^lockstep (operator|volume|migrate) |` +
-		` (schedule-deletion|delete|destroy|disable|deactivate|remove|revoke|retire|detach)\S*$`)
-	harmlessPattern = regexp.MustCompile(` (status|members|report|open|close)$`)
-)
-
-// isGrave reports whether a client command may take key shares, change the cluster itself, entrust it with a disk or
-// with another system's keys, or take something away.
-func isGrave(cmd *cobra.Command) bool {
-	path := cmd.CommandPath()
-	return cmd.Flag("profile") != nil && gravePattern.MatchString(path) && !harmlessPattern.MatchString(path)
 }

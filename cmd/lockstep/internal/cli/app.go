@@ -57,8 +57,7 @@ const OperationKey = "operations"
 // Calls records in cmd's annotations which API operations the command calls, and returns cmd. Tests read the
 // annotation.
 func Calls(cmd *cobra.Command, operations ...string) *cobra.Command {
-	cmd.Annotations = map[string]string{OperationKey: strings.Join(operations, " ")}
-	return cmd
+	return annotate(cmd, OperationKey, strings.Join(operations, " "))
 }
 
 // ClusterFlags adds the flags that choose a cluster and an account. They are part of ClientFlags.

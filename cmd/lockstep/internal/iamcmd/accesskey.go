@@ -17,7 +17,8 @@ create the second, switch to it, then deactivate and delete the first. Use --roo
 manage the access keys of the account's root.`,
 		a.accessKeyCreate(), a.accessKeyList(),
 		a.accessKeyStatus("activate", "Make an access key usable again", kms.AccessKeyActive),
-		a.accessKeyStatus("deactivate", "Make an access key unusable until it is activated", kms.AccessKeyInactive),
+		cli.Grave(a.accessKeyStatus("deactivate", "Make an access key unusable until it is activated",
+			kms.AccessKeyInactive)),
 		a.accessKeyDelete(), a.accessKeyLastUsed())
 }
 
@@ -87,8 +88,8 @@ func (a commands) accessKeyStatus(use, short string, status kms.AccessKeyStatus)
 
 func (a commands) accessKeyDelete() *cobra.Command {
 	r := &kms.DeleteAccessKeyRequest{}
-	cmd := &cobra.Command{Use: "delete USER ACCESS-KEY-ID", Short: "Delete an access key",
-		Example: "  lockstep access-key delete ann AKIAIOSFODNN7EXAMPLE --wait all"}
+	cmd := cli.Grave(&cobra.Command{Use: "delete USER ACCESS-KEY-ID", Short: "Delete an access key",
+		Example: "  lockstep access-key delete ann AKIAIOSFODNN7EXAMPLE --wait all"})
 	userOrRootArgs(cmd, "ACCESS-KEY-ID")
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAccessKey, (*client.Client).DeleteAccessKey), r,
 		userOrRootInto(cmd, &r.Name, &r.AccessKeyID),

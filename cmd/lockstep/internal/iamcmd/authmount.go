@@ -70,10 +70,10 @@ func (a commands) authMountList() *cobra.Command {
 
 func (a commands) authMountDelete() *cobra.Command {
 	r := &kms.AuthMountRequest{}
-	cmd := &cobra.Command{Use: "delete PATH", Short: "Delete the definition of an auth mount",
+	cmd := cli.Grave(&cobra.Command{Use: "delete PATH", Short: "Delete the definition of an auth mount",
 		Long: `Logins at PATH then mean the operator account again, and sessions go on. To stop
 logins, change the roles' trust policies or delete the issuer.`,
-		Example: "  lockstep auth-mount delete k8s-test"}
+		Example: "  lockstep auth-mount delete k8s-test"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAuthMount, (*client.Client).DeleteAuthMount), r,
 		func(args []string) error {
 			r.Path = authMountPath(args[0])

@@ -27,10 +27,10 @@ policies name the issuer: 'lockstep assume-role --web-identity-token-file'. PROV
 		a.clientIDCommand("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
 			cli.NewEmptyOperation(kms.OpAddClientIDToOIDCProvider,
 				(*client.Client).AddClientIDToOpenIDConnectProvider)),
-		a.clientIDCommand("remove-client-id", "Stop accepting an audience in an issuer's tokens",
+		cli.Grave(a.clientIDCommand("remove-client-id", "Stop accepting an audience in an issuer's tokens",
 			" is not accepted by ",
 			cli.NewEmptyOperation(kms.OpRemoveClientIDFromOIDCProvider,
-				(*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
+				(*client.Client).RemoveClientIDFromOpenIDConnectProvider))),
 		a.oidcThumbprints(), a.oidcTag(), a.oidcUntag())
 }
 
@@ -189,7 +189,8 @@ func (a commands) readFlagFile(cmd *cobra.Command, flag, file string) (*string, 
 
 func (a commands) oidcDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
-	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer", Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
+	cmd := cli.Grave(&cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer",
+		Example: "  lockstep oidc-provider delete token.actions.example --wait all"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteOIDCProvider,
 		(*client.Client).DeleteOpenIDConnectProvider), r, cli.ArgsInto(&r.Provider),
 		cli.PrintSentence(func() string { return r.Provider + " is deleted." }))
@@ -390,10 +391,10 @@ func (a commands) anchorList() *cobra.Command {
 
 func (a commands) anchorDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
-	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
+	cmd := cli.Grave(&cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
 		Long: `Stops accepting the anchor's certificates. Credentials already issued by AssumeRole stay valid until you run
 'role revoke-sessions' on the mapped roles, or they expire.`,
-		Example: "  lockstep trust-anchor delete office --wait all"}
+		Example: "  lockstep trust-anchor delete office --wait all"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor),
 		r, cli.ArgsInto(&r.Provider),
 		cli.PrintSentence(func() string { return r.Provider + " is deleted." }))

@@ -32,7 +32,8 @@ func (a commands) aliasUpdate() *cobra.Command {
 
 func (a commands) aliasDelete() *cobra.Command {
 	r := &kms.DeleteAliasRequest{}
-	cmd := &cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias; its key stays", Example: "  lockstep alias delete alias/app"}
+	cmd := cli.Grave(&cobra.Command{Use: "delete alias/NAME", Short: "Delete an alias; its key stays",
+		Example: "  lockstep alias delete alias/app"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAlias, (*client.Client).DeleteAlias), r,
 		cli.ArgsInto(&r.AliasName),
 		cli.PrintSentence(func() string { return r.AliasName + " is deleted." }))

@@ -105,7 +105,7 @@ func (a commands) grantListRetirable() *cobra.Command {
 
 func (a commands) grantRetire() *cobra.Command {
 	r := &kms.RetireGrantRequest{}
-	cmd := &cobra.Command{
+	cmd := cli.Grave(&cobra.Command{
 		Use: "retire", Short: "End a grant that you hold or may retire", Args: cobra.NoArgs,
 		Long: "Ends a grant, named by its token or by the key's ARN and the grant's id. The principal that was named to retire it may do so, and its grantee if it allows RetireGrant.",
 		Example: `  lockstep grant retire --token AQpAM2RhZ...
@@ -117,7 +117,7 @@ func (a commands) grantRetire() *cobra.Command {
 			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).RetireGrant), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintln(w, "The grant is retired.") })
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringVar(&r.GrantToken, "token", "", "the grant's token")
 	f.StringVar(&r.KeyID, "key", "", "ARN of the key, with --id")
@@ -128,9 +128,9 @@ func (a commands) grantRetire() *cobra.Command {
 
 func (a commands) grantRevoke() *cobra.Command {
 	r := &kms.RevokeGrantRequest{}
-	cmd := &cobra.Command{Use: "revoke KEY GRANT-ID", Short: "End a grant of a key",
+	cmd := cli.Grave(&cobra.Command{Use: "revoke KEY GRANT-ID", Short: "End a grant of a key",
 		Long:    "Ends a grant of a key. Requires kms:RevokeGrant. Grantees and retiring principals use 'lockstep grant retire'.\n\n" + cli.KeyHelp,
-		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"}
+		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"})
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r,
 		cli.ArgsInto(&r.KeyID, &r.GrantID),

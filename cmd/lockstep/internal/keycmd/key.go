@@ -33,8 +33,8 @@ func (a commands) key() *cobra.Command {
 		a.singleKeyCommand("describe", "Describe a key", cli.NewOperation(kms.OpDescribeKey, callDescribeKey)),
 		a.lastUsage(), a.updateDescription(),
 		a.singleKeyCommand("enable", "Enable a key", cli.NewOperation(kms.OpEnableKey, (*client.Client).EnableKey)),
-		a.singleKeyCommand("disable", "Disable a key: it does no cryptography until it is enabled",
-			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey)),
+		cli.Grave(a.singleKeyCommand("disable", "Disable a key: it does no cryptography until it is enabled",
+			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey))),
 		a.scheduleDeletion(),
 		a.singleKeyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
 			cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
@@ -207,7 +207,7 @@ func (a commands) updateDescription() *cobra.Command {
 
 func (a commands) scheduleDeletion() *cobra.Command {
 	var window int
-	cmd := &cobra.Command{
+	cmd := cli.Grave(&cobra.Command{
 		Use: "schedule-deletion KEY", Short: "Schedule a key's deletion after a waiting period", Args: cli.Exactly("KEY"),
 		Long: `Schedules a key's deletion in 7 to 30 days. After that, its ciphertexts can never be decrypted. Until then the
 key is unusable, and 'lockstep key cancel-deletion' can still save it. The output lists its recent users.
@@ -221,7 +221,7 @@ key is unusable, and 'lockstep key cancel-deletion' can still save it. The outpu
 			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).ScheduleKeyDeletion, r, describeKey)
 		},
-	}
+	})
 	cmd.Flags().IntVar(&window, "days", 30, "days to wait, 7 to 30")
 	return cli.Calls(a.WriteFlags(cmd), "ScheduleKeyDeletion")
 }

@@ -224,9 +224,10 @@ func (a commands) importWrapped() *cobra.Command {
 
 func (a commands) deleteMaterial() *cobra.Command {
 	r := &kms.DeleteImportedKeyMaterialRequest{}
-	cmd := &cobra.Command{Use: "delete-material KEY", Short: "Delete imported material; the key waits for another import",
+	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
+		Short:   "Delete imported material; the key waits for another import",
 		Long:    "Deletes imported material at once. The key does no cryptography until the same material is imported again.\n\n" + cli.KeyHelp,
-		Example: "  lockstep key delete-material alias/ours --wait all"}
+		Example: "  lockstep key delete-material alias/ours --wait all"})
 	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "id of the material (default: the current one)")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeleteImportedKeyMaterial,
 		(*client.Client).DeleteImportedKeyMaterial), r, cli.ArgsInto(&r.KeyID), describeMaterial)

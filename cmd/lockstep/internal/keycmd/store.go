@@ -25,12 +25,13 @@ supported.`
 func (a commands) store() *cobra.Command {
 	return cli.Group("custom-key-store", "Keep keys under an HSM, in external key stores", storeHelp,
 		a.storeCreate(), a.storeUpdate(), a.storeList(),
-		a.singleStoreCommand("delete", "Delete a disconnected key store that has no keys", "deleted",
-			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore"),
+		cli.Grave(a.singleStoreCommand("delete", "Delete a disconnected key store that has no keys", "deleted",
+			(*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore")),
 		a.singleStoreCommand("connect", "Check a key store's proxy, and make its keys available", "connected",
 			connectStore, "ConnectCustomKeyStore"),
-		a.singleStoreCommand("disconnect", "Make a key store's keys unavailable; nothing is lost", "disconnected",
-			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore"))
+		cli.Grave(a.singleStoreCommand("disconnect", "Make a key store's keys unavailable; nothing is lost",
+			"disconnected",
+			(*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore")))
 }
 
 // connectStore reads the state back, because the operation succeeds even if the connection fails.

@@ -16,8 +16,8 @@ type commands struct{ *cli.App }
 // Command returns the 'lockstep migrate' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	cmd := cli.Group("migrate", "Move keys here from another service",
+	cmd := cli.Grave(cli.Group("migrate", "Move keys here from another service",
 		`Moves keys from another service into this cluster, and reports what could not
-come along. The keys at the source keep working.`, a.aws(), a.vault())
+come along. The keys at the source keep working.`, a.aws(), a.vault()))
 	return a.ClientFlags(cmd)
 }

@@ -133,10 +133,10 @@ func (a commands) list() *cobra.Command {
 
 func (a commands) disable() *cobra.Command {
 	r := &kms.MountRequest{}
-	cmd := &cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
+	cmd := cli.Grave(&cobra.Command{Use: "disable PATH", Short: "Disable a mount that holds no keys or secrets",
 		Long: `Removes a mount and its settings. It is refused while the mount holds a key or
 a secret. A mount that needs no enabling only loses its settings.`,
-		Example: "  lockstep mount disable team/transit"}
+		Example: "  lockstep mount disable team/transit"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteMount, (*client.Client).DeleteMount), r,
 		pathInto(&r.Path), cli.PrintSentence(func() string { return r.Path + " is disabled." }))
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func (a commands) operatorDestruction() *cobra.Command {
-	status := &cobra.Command{
+	status := cli.Harmless(&cobra.Command{
 		Use: "status [KEY]", Short: "Show, node by node, where sealed material of deleted keys may be left", Args: cli.AtMost("KEY"),
 		Long: `A deleted key is gone from every node's memory, but its encrypted material remains in the Raft log and in
 older snapshots and backups. Anyone with one of these and a threshold of key shares can decrypt it while the
@@ -48,7 +48,7 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 				}
 			})
 		},
-	}
+	})
 	return cli.Group("destruction", "See what is left of deleted keys",
 		"Shows where encrypted copies of deleted keys may remain.", cli.Calls(status, kms.OpDestructionStatus.Name))
 }

@@ -22,7 +22,7 @@ import (
 )
 
 func (a commands) operatorMembers() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := cli.Harmless(&cobra.Command{
 		Use: "members", Short: "List the nodes of the cluster", Args: cobra.NoArgs,
 		Long: `Lists the nodes of the cluster. On a sealed node it needs an operator's client certificate
 (--client-cert, --client-key) instead of an access key.`,
@@ -61,7 +61,7 @@ func (a commands) operatorMembers() *cobra.Command {
 				}
 			})
 		},
-	}
+	})
 	return cli.Calls(cmd, "ReadMembers")
 }
 

@@ -26,7 +26,7 @@ type commands struct{ *cli.App }
 // Command returns 'lockstep operator'.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
-	return a.ClientFlags(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
+	return a.ClientFlags(cli.Grave(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
 		`Commands for cluster operators. init, unseal and seal act on the first address; with --cluster, unseal and
 seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
@@ -34,7 +34,7 @@ seal act on every node.`,
 		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
 		statuscmd.ReportCommand(a.App), backupcmd.Snapshot(app), a.operatorRootKey(),
 		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
-		backupcmd.Fsck(app), backupcmd.Recover(app)))
+		backupcmd.Fsck(app), backupcmd.Recover(app))))
 }
 
 // askEach asks all addresses at once, without credentials. An address that fails to answer soon has a nil result.
@@ -126,7 +126,7 @@ func (a commands) operatorSeal() *cobra.Command {
 }
 
 func (a commands) operatorStatus() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show each node's health and unseal progress", Args: cobra.NoArgs,
 		Long:    "Asks every address for its health and seal status. It needs no identity. Exit status 1 when no node answers.",
 		Example: "  lockstep operator status\n  lockstep operator status -o json",
@@ -146,7 +146,7 @@ func (a commands) operatorStatus() *cobra.Command {
 			}
 			return errors.New("no node answers")
 		},
-	}
+	})
 	return cli.Calls(cmd, "Health", "SealStatus")
 }
 

@@ -117,7 +117,7 @@ func printRekeyStatus(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 
 func (a commands) rekeyStatus() *cobra.Command {
 	var share int
-	cmd := &cobra.Command{
+	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show the current and pending key shares, and which are proven", Args: cobra.NoArgs,
 		Long: `Shows the current and pending sets of key shares, and the numbers of the shares that have been proven.
 With --share it prints one share again that was encrypted to a recipient.`,
@@ -141,7 +141,7 @@ With --share it prints one share again that was encrypted to a recipient.`,
 			_, err = io.WriteString(a.Out, s.Pending.EncryptedShares[share-1])
 			return err
 		},
-	}
+	})
 	cmd.Flags().IntVar(&share, "share", 0, "print the encrypted share of this number")
 	return cli.Calls(cmd, "RekeyStatus")
 }

@@ -217,8 +217,9 @@ func versionArgs(r *kms.SecretVersionsRequest) func([]string) error {
 
 func (a commands) delete() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
-	cmd := &cobra.Command{Use: "delete NAME [VERSION...]", Short: "Hide versions of a secret, by default the newest", Args: cli.AtLeast("NAME"),
-		Example: "  lockstep secret delete kv/shop/db 1 2"}
+	cmd := cli.Grave(&cobra.Command{Use: "delete NAME [VERSION...]",
+		Short: "Hide versions of a secret, by default the newest", Args: cli.AtLeast("NAME"),
+		Example: "  lockstep secret delete kv/shop/db 1 2"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
 		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
 		cli.PrintSentence(func() string { return "Deleted; 'lockstep secret undelete' undoes it." }))
@@ -257,9 +258,10 @@ func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error
 
 func (a commands) destroy() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
-	cmd := &cobra.Command{Use: "destroy NAME VERSION...", Short: "Destroy versions of a secret for good", Args: cli.AtLeast("NAME", "VERSION"),
+	cmd := cli.Grave(&cobra.Command{Use: "destroy NAME VERSION...", Short: "Destroy versions of a secret for good",
+		Args:    cli.AtLeast("NAME", "VERSION"),
 		Long:    "Destroys versions of a secret.\n\n" + destroyWarning,
-		Example: "  lockstep secret destroy kv/shop/db 1 2"}
+		Example: "  lockstep secret destroy kv/shop/db 1 2"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecretVersions,
 		(*client.Client).DestroySecretVersions), r, a.withConfirmation(cmd, versionArgs(r)),
 		cli.PrintSentence(func() string { return "Destroyed." }))
@@ -267,9 +269,9 @@ func (a commands) destroy() *cobra.Command {
 
 func (a commands) destroyAll() *cobra.Command {
 	r := &kms.SecretRequest{}
-	cmd := &cobra.Command{Use: "destroy-all NAME", Short: "Destroy a secret with all its versions for good",
+	cmd := cli.Grave(&cobra.Command{Use: "destroy-all NAME", Short: "Destroy a secret with all its versions for good",
 		Long:    "Destroys a secret with all its versions.\n\n" + destroyWarning,
-		Example: "  lockstep secret destroy-all kv/shop/db"}
+		Example: "  lockstep secret destroy-all kv/shop/db"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecret, (*client.Client).DestroySecret), r,
 		a.withConfirmation(cmd, cli.ArgsInto(&r.Name)),
 		cli.PrintSentence(func() string { return r.Name + " is destroyed." }))

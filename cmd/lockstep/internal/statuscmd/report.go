@@ -15,10 +15,11 @@ import (
 
 // ReportCommand returns the 'operator report' command, in which one node collects the status of all nodes.
 func ReportCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "report", Short: "Show all nodes and the last hour, as one node collects them",
+	cmd := cli.Harmless(&cobra.Command{Use: "report",
+		Short: "Show all nodes and the last hour, as one node collects them",
 		Long: `Has one node ask all others, and judges them as 'lockstep status' does. It needs an identity of the operator account
 and an unsealed node, but neither every address nor the metrics_token. With -o json it has the last hour by the minute.`,
-		Example: "  lockstep operator report\n  lockstep operator report -o json"}
+		Example: "  lockstep operator report\n  lockstep operator report -o json"})
 	return cli.Command(a, cmd, cli.NewOperation(kms.OpGetClusterStatus,
 		cli.NoRequest((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.ArgsInto(), printClusterStatus)
 }

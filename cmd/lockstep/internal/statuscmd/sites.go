@@ -21,7 +21,7 @@ const siteHealthTimeout = 3 * time.Second
 
 // SitesCommand returns the 'operator site status' command.
 func SitesCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := cli.Harmless(&cobra.Command{
 		Use: "status", Short: "Show the sites, and how far each is behind", Args: cobra.NoArgs,
 		Long: `Shows each site's nodes and votes, how far it is behind the leader, and its bound: how long it serves
 while it is cut off. It says which site the majority depends on, and what needs doing.
@@ -48,7 +48,7 @@ It also works at a site that is cut off, until the bound ends. After that, use '
 			r.JudgeVoters(nil)
 			return a.Print(r.Sites, func(w io.Writer) { printSiteStatus(w, r) })
 		},
-	}
+	})
 	return cli.Calls(cmd, "Health", "SealStatus", "ListSites")
 }
 

@@ -45,11 +45,11 @@ var validName = regexp.MustCompile(`^[A-Za-z0-9][\w-]{0,37}$`)
 // Command returns 'lockstep volume'.
 func Command(app *cli.App) *cobra.Command {
 	a := &commands{App: app}
-	cmd := cli.Group("volume", "Encrypt disks with LUKS2 under a key of the cluster",
+	cmd := cli.Grave(cli.Group("volume", "Encrypt disks with LUKS2 under a key of the cluster",
 		`A volume is a LUKS2 device or image file whose passphrase is a data key. The data
 key is stored in the volume's header, encrypted under a key of the cluster, so
 the volume opens only while that key may be used. Requires Linux and cryptsetup.`,
-		a.format(), a.bind(), a.open(), a.close(), a.rotate())
+		a.format(), a.bind(), a.open(), a.close(), a.rotate()))
 	cmd.PersistentFlags().StringVar(&a.key, "key", "", "id, ARN or alias of the key that protects the volume")
 	cli.CredentialsVar(cmd, &a.credentials)
 	return a.ClientFlags(cmd)
@@ -121,10 +121,10 @@ first line of standard input, or as the whole content of --key-file.`,
 }
 
 func (a *commands) open() *cobra.Command {
-	cmd := &cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
+	cmd := cli.Harmless(&cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
 		Long: `Has the cluster decrypt the volume's data key, and opens the volume with it. The
 header names the key; with --key, a volume under any other key is refused.`,
-		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"}
+		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"})
 	var o openOptions
 	cmd.Flags().StringVar(&a.name, "name", "", "open as /dev/mapper/NAME (default: the name given to format)")
 	cmd.Flags().BoolVar(&o.readOnly, "read-only", false, "refuse writes to the volume")
@@ -155,10 +155,10 @@ func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*
 }
 
 func (a *commands) close() *cobra.Command {
-	return a.onVolume(&cobra.Command{Use: "close DEVICE", Short: "Lock a volume again",
+	return a.onVolume(cli.Harmless(&cobra.Command{Use: "close DEVICE", Short: "Lock a volume again",
 		Long: `Removes the decrypted device and its key from the kernel. Unmount it first.
 DEVICE is the one that was given to open. This needs neither cluster nor key.`,
-		Example: "  lockstep volume close /dev/sdb"},
+		Example: "  lockstep volume close /dev/sdb"}),
 		func(_ context.Context, v *volume) (*report, error) { return v.close() })
 }
 
