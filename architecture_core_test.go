@@ -207,3 +207,21 @@ func TestSecurityPageNamesWhatExists(t *testing.T) {
 		}
 	}
 }
+
+// cmp.Or evaluates all of its arguments, so a step among them would run although an earlier one has failed.
+func TestNoStepRunsAfterAnError(t *testing.T) {
+	makesAnError := regexp.MustCompile(`(^|\.)([eE]rr|New$)`)
+	isStep := func(e ast.Expr) bool {
+		call, ok := e.(*ast.CallExpr)
+		return ok && !makesAnError.MatchString(types.ExprString(call.Fun))
+	}
+	for _, pkg := range product(t) {
+		for e, of := range pkg.TypesInfo.Types {
+			call, ok := e.(*ast.CallExpr)
+			if ok && of.Type.String() == "error" && strings.HasPrefix(types.ExprString(call.Fun), "cmp.Or") &&
+				slices.ContainsFunc(call.Args[1:], isStep) {
+				t.Errorf("%s: write an if for each step; cmp.Or is for values", pkg.Fset.Position(e.Pos()))
+			}
+		}
+	}
+}

@@ -66,11 +66,20 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(authorize(SealConfigOf(v)), n.CheckQuarantine(), checkSite(v, q.Site)); err != nil {
+	if err := authorize(SealConfigOf(v)); err != nil {
+		return nil, err
+	}
+	if err := n.CheckQuarantine(); err != nil {
+		return nil, err
+	}
+	if err := checkSite(v, q.Site); err != nil {
 		return nil, err
 	}
 	all, refusal := n.surveyUntilQuiet(ctx, v)
-	if refusal = cmp.Or(refusal, checkMajorityLost(survivorsOf(all))); refusal != nil {
+	if refusal == nil {
+		refusal = checkMajorityLost(survivorsOf(all))
+	}
+	if refusal != nil {
 		refusal = cmp.Or(n.checkNotTakenOver(q.Site), refusal)
 		if !q.Drill || rpc.KindOf(refusal) != rpc.KindRefused {
 			return nil, refusal

@@ -58,7 +58,8 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 	r := surveyReport{NodeID: n.nodeID, Site: n.id.cfg.Site, Leader: n.raft.LeaderName(),
 		Silence: n.raft.LeaderSilence(), Log: n.raft.Position(), Servers: n.raft.Servers(), Doubt: n.raft.Doubt(),
 		Sealed: n.cfg.Opened.Sealed(), Replaying: isContextError(err)}
-	if err = cmp.Or(n.checkCanPropose(), n.Removed(), err); err != nil {
+	removed := n.Removed()
+	if err = cmp.Or(n.checkCanPropose(), removed, err); err != nil {
 		r.Unfit = err.Error()
 		return r
 	}

@@ -2,7 +2,6 @@ package peerunseal
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/ecdh"
 	"crypto/rand"
@@ -255,7 +254,10 @@ func (s *Sponsor) approveRelease(ctx context.Context, barrier *seal.Barrier, now
 	s.mu.Lock() // Hold mu while auditing, so that two applications from the same boot cannot both pass.
 	defer s.mu.Unlock()
 	// Check ctx too, so that a request that the applicant has given up does not count toward maxBoots.
-	if err := cmp.Or(ctx.Err(), s.checkApplicant(now.peer, now.bootID)); err != nil {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := s.checkApplicant(now.peer, now.bootID); err != nil {
 		return err
 	}
 	if err := s.node.Record(ctx, now.peer, nil); err != nil {

@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"cmp"
 	"reflect"
 	"strings"
 	"time"
@@ -112,7 +111,10 @@ func CheckSupportedValue(word string) error {
 }
 
 func parseSupportedValue(r *Request, m *validate.Field, v reflect.Value) error {
-	return cmp.Or(CheckSupportedValue(v.String()), ParseShape(r, m, v))
+	if err := CheckSupportedValue(v.String()); err != nil {
+		return err
+	}
+	return ParseShape(r, m, v)
 }
 
 func refuseRecipient(*Request, *validate.Field, reflect.Value) error {

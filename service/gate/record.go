@@ -76,7 +76,8 @@ func (r *Request) audit(answer any, err error) error {
 		if err == nil {
 			rec.Response = audit.Texts("keyId", r.ResolvedKeyARN())
 		}
-		blocked = cmp.Or(blocked, r.appendRecord(&rec, changed))
+		err := r.appendRecord(&rec, changed)
+		blocked = cmp.Or(blocked, err)
 	}
 	return blocked
 }

@@ -203,8 +203,14 @@ func issuerName(url string) string {
 func parseIssuer(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.CreateOIDCProviderRequest)
 	r.Note("url", kms.Printable(q.URL))
-	return cmp.Or(checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS}),
-		validateCABundle(q.CACertificate), checkSignInSettings(r, q.ClientSecret, q.Scope))
+	if err := checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate,
+		Keys: q.JWKS}); err != nil {
+		return err
+	}
+	if err := validateCABundle(q.CACertificate); err != nil {
+		return err
+	}
+	return checkSignInSettings(r, q.ClientSecret, q.Scope)
 }
 
 // These patterns follow RFC 6749, A.2 and A.4. A comma is no part of any known scope, but a likely slip.
@@ -330,7 +336,10 @@ func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change
 			p.ClientSecret = kms.Sensitive(*q.ClientSecret)
 		}
 		p.Scope = *cmp.Or(q.Scope, &p.Scope)
-		return cmp.Or(checkOIDC(r, p), allowSignInSettings(r, p))
+		if err := checkOIDC(r, p); err != nil {
+			return err
+		}
+		return allowSignInSettings(r, p)
 	})
 }
 

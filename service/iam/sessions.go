@@ -1,7 +1,6 @@
 package iam
 
 import (
-	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -462,7 +461,10 @@ func checkWebTags(t *oidc.SessionTags) error {
 	if t.Malformed != "" {
 		return kms.Errorf(kms.CodeInvalidTag, "%s is not one text", kms.Printable(t.Malformed))
 	}
-	return cmp.Or(gate.CheckTags(t.Tags), checkTransitive(t.Tags, t.Transitive))
+	if err := gate.CheckTags(t.Tags); err != nil {
+		return err
+	}
+	return checkTransitive(t.Tags, t.Transitive)
 }
 
 // verify verifies a token against the account's provider for the token's issuer.

@@ -108,7 +108,8 @@ func Activate(r *gate.Request, k *catalog.Key, sites []gate.Arrival) error {
 			r.Logger.WarnContext(r.Ctx, "a key version is now in use although a site may lack it",
 				"key", k.ARN, "version", m.Version, "sites", lacking)
 		}
-		err = cmp.Or(err, r.AuditEvent(kms.EventActivateKeyMaterial, k.Scope, k.ARN, outcome, details...))
+		blocked := r.AuditEvent(kms.EventActivateKeyMaterial, k.Scope, k.ARN, outcome, details...)
+		err = cmp.Or(err, blocked)
 	}
 	return err
 }

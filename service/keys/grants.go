@@ -113,8 +113,10 @@ func checkConstraints(c *kms.GrantConstraints) error {
 			return err
 		}
 		for key, value := range context {
-			if err := cmp.Or(validate.Named("ConstraintKey").CheckText("constraints", key),
-				validate.Named("ConstraintValue").CheckText("constraints", value)); err != nil {
+			if err := validate.Named("ConstraintKey").CheckText("constraints", key); err != nil {
+				return err
+			}
+			if err := validate.Named("ConstraintValue").CheckText("constraints", value); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"encoding/hex"
 	"errors"
 	"slices"
@@ -100,8 +99,13 @@ func getImportParameters(r *gate.Request, q *kms.GetParametersForImportRequest) 
 		return nil, err
 	}
 	// Reject unusable algorithms, including those that FIPS mode forbids, before the caller wraps any material.
-	if err := cmp.Or(checkWrapping(q.WrappingAlgorithm, q.WrappingKeySpec, k.Spec),
-		material.CheckWrappingAlgorithm(q.WrappingAlgorithm), material.CheckSupported(k.Spec)); err != nil {
+	if err := checkWrapping(q.WrappingAlgorithm, q.WrappingKeySpec, k.Spec); err != nil {
+		return nil, err
+	}
+	if err := material.CheckWrappingAlgorithm(q.WrappingAlgorithm); err != nil {
+		return nil, err
+	}
+	if err := material.CheckSupported(k.Spec); err != nil {
 		return nil, err
 	}
 	leave, err := r.WaitForKeygenSlot(q.WrappingKeySpec)

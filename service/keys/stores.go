@@ -96,7 +96,10 @@ func checkStoreSettings(_ *gate.Request, q *kms.UpdateCustomKeyStoreRequest) (er
 
 func createStore(r *gate.Request, q *kms.CreateCustomKeyStoreRequest) (*gate.Change, error) {
 	c, ids := &gate.Change{Event: "key_store.created"}, r.View.IDs()
-	if err := cmp.Or(r.AllowOperation(), r.View.RequireLevel(level.KeyStores)); err != nil {
+	if err := r.AllowOperation(); err != nil {
+		return nil, err
+	}
+	if err := r.View.RequireLevel(level.KeyStores); err != nil {
 		return nil, err
 	}
 	err := r.RequireBelow(ids.KeyStoresOf(r.Scope), maxStores, "The account", "key stores in this region")

@@ -26,7 +26,13 @@ func ActivateArrived(ctx context.Context, g *gate.Gate) error {
 	}
 	var first error
 	for k := range r.View.Waiting() {
-		err := cmp.Or(ctx.Err(), r.CheckSealing(), keys.Activate(r, k, sites))
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := r.CheckSealing(); err != nil {
+			return err
+		}
+		err := keys.Activate(r, k, sites)
 		if ctx.Err() != nil || affectsAllKeys(err) {
 			return err
 		}

@@ -83,7 +83,10 @@ func (a commands) runLogin(ctx context.Context, o loginOptions) error {
 		return err
 	}
 	o.role, o.console = cmp.Or(o.role, p.Role), cmp.Or(o.console, p.Console)
-	if err := cmp.Or(o.check(), a.Store().Check()); err != nil {
+	if err := o.check(); err != nil {
+		return err
+	}
+	if err := a.Store().Check(); err != nil {
 		return err
 	}
 	c, err := a.Connect()

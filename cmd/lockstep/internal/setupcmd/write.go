@@ -2,7 +2,6 @@ package setupcmd
 
 import (
 	"bytes"
-	"cmp"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -67,7 +66,10 @@ func (p *plan) write() (*result, error) {
 	}
 	for _, n := range p.unknown {
 		err := writeList(p.path(operatorFolder, addedPrefix+n.name+".txt"), "A node that was added later.", []node{n})
-		if err := cmp.Or(err, platform.SyncDir(r.Operator.Path)); err != nil {
+		if err != nil {
+			return nil, err
+		}
+		if err := platform.SyncDir(r.Operator.Path); err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +89,10 @@ func (p *plan) write() (*result, error) {
 func (p *plan) rememberHosts() error {
 	for n := 2; ; n++ {
 		if file := p.path(operatorFolder, hostsPrefix+strconv.Itoa(n)+".txt"); !exists(file) {
-			return cmp.Or(writeList(file, hostsComment, p.newHosts), platform.SyncDir(filepath.Dir(file)))
+			if err := writeList(file, hostsComment, p.newHosts); err != nil {
+				return err
+			}
+			return platform.SyncDir(filepath.Dir(file))
 		}
 	}
 }
@@ -111,7 +116,10 @@ func (p *plan) writeFolder(name string, fill func(dir string) error) error {
 		return err
 	}
 	defer os.RemoveAll(draft)
-	if err := cmp.Or(fill(draft), platform.SyncDir(draft)); err != nil {
+	if err := fill(draft); err != nil {
+		return fmt.Errorf("writing %s: %w", p.path(name), err)
+	}
+	if err := platform.SyncDir(draft); err != nil {
 		return fmt.Errorf("writing %s: %w", p.path(name), err)
 	}
 	if err := os.Rename(draft, p.path(name)); err != nil { // A folder replaces neither a file nor a folder with files.
@@ -121,9 +129,17 @@ func (p *plan) writeFolder(name string, fill func(dir string) error) error {
 }
 
 func (p *plan) fillOperator(dir string) error {
-	return cmp.Or(p.ca.Save(dir), p.profile.Write(filepath.Join(dir, profile.FileName)),
-		writeList(filepath.Join(dir, foundersFile), "The nodes that formed the cluster.", p.founders),
-		writeList(filepath.Join(dir, hostsFile), hostsComment, p.hosts))
+	if err := p.ca.Save(dir); err != nil {
+		return err
+	}
+	if err := p.profile.Write(filepath.Join(dir, profile.FileName)); err != nil {
+		return err
+	}
+	if err := writeList(filepath.Join(dir, foundersFile), "The nodes that formed the cluster.",
+		p.founders); err != nil {
+		return err
+	}
+	return writeList(filepath.Join(dir, hostsFile), hostsComment, p.hosts)
 }
 
 func writeList[T any](file, comment string, entries []T) error {
@@ -151,10 +167,16 @@ func (p *plan) fillNode(dir string, n node) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(peer.Save(filepath.Join(dir, peerCertFile), filepath.Join(dir, peerKeyFile)),
-		api.Save(filepath.Join(dir, apiCertFile), filepath.Join(dir, apiKeyFile)),
-		platform.ReplaceFile(filepath.Join(dir, transport.CACertFile), p.ca.CertPEM(), 0o644),
-		platform.ReplaceFile(filepath.Join(dir, configFile), config, 0o600))
+	if err := peer.Save(filepath.Join(dir, peerCertFile), filepath.Join(dir, peerKeyFile)); err != nil {
+		return err
+	}
+	if err := api.Save(filepath.Join(dir, apiCertFile), filepath.Join(dir, apiKeyFile)); err != nil {
+		return err
+	}
+	if err := platform.ReplaceFile(filepath.Join(dir, transport.CACertFile), p.ca.CertPEM(), 0o644); err != nil {
+		return err
+	}
+	return platform.ReplaceFile(filepath.Join(dir, configFile), config, 0o600)
 }
 
 // config returns a node's config.yaml.

@@ -87,7 +87,8 @@ func (v *volume) replaceDataKey(ctx context.Context, old, next *dataKey) error {
 	var failed error
 	for _, t := range h.tokens {
 		if t.id != next.id { // Continue after an error, so that one token does not keep the others from being removed.
-			failed = cmp.Or(failed, v.removeToken(ctx, h, t, next))
+			err := v.removeToken(ctx, h, t, next)
+			failed = cmp.Or(failed, err)
 		}
 	}
 	return failed
