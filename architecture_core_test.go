@@ -2,6 +2,7 @@ package lockstep_test
 
 import (
 	"go/ast"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"maps"
@@ -24,8 +25,23 @@ import (
 type program map[string]*packages.Package
 
 var loadProduct = sync.OnceValues(func() ([]*packages.Package, error) {
+	// Reading the dependencies' declarations is faster than compiling them, which the go command may be doing already.
+	root, _ := os.Getwd()
+	parse := func(set *token.FileSet, name string, source []byte) (*ast.File, error) {
+		file, err := parser.ParseFile(set, name, source, parser.SkipObjectResolution)
+		if err == nil && !strings.HasPrefix(name, root+string(filepath.Separator)) {
+			for _, decl := range file.Decls {
+				if f, ok := decl.(*ast.FuncDecl); ok {
+					f.Body = nil
+				}
+			}
+		}
+		return file, err
+	}
+	config := &packages.Config{Mode: packages.LoadAllSyntax, ParseFile: parse,
+		Env: append(os.Environ(), "CGO_ENABLED=0")}
 	// The import rules keep all other packages away from the privileges.
-	return packages.Load(&packages.Config{Mode: packages.LoadSyntax}, "./cmd/...", "./server/...", "./api/...",
+	return packages.Load(config, "./cmd/...", "./server/...", "./api/...",
 		"./service/...", "./fsm/...", "./auth/...", "./seal/...", "./storage", "./audit")
 })
 

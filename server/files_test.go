@@ -108,8 +108,7 @@ func TestCheckIsTheStart(t *testing.T) {
 		"another name": {func(ca *transport.CA, cfg *config.Node) {
 			issueNode(t, ca, cfg.PeerTLS, "node-1", transport.Validity{})
 		}, `peer_tls: this node's certificate names node "node-1", but the node is "node-0"`},
-		"expired": {func(ca *transport.CA,
-			cfg *config.Node) {
+		"expired": {func(ca *transport.CA, cfg *config.Node) {
 			issueNode(t, ca, cfg.PeerTLS, "node-0", past)
 		}, "expired"},
 		"another key": {func(ca *transport.CA, cfg *config.Node) { cfg.APITLS.KeyFile = cfg.PeerTLS.KeyFile },
@@ -119,8 +118,7 @@ func TestCheckIsTheStart(t *testing.T) {
 		"a KMS without URL": {func(_ *transport.CA, cfg *config.Node) { cfg.AutoUnseal = "aws-kms:k" },
 			"auto_unseal: AWS_ENDPOINT_URL_KMS"},
 		"a bucket's CA": {func(_ *transport.CA, cfg *config.Node) {
-			cfg.Backup.To, cfg.Backup.Schedule = "s3://b",
-				time.Hour
+			cfg.Backup.To, cfg.Backup.Schedule = "s3://b", time.Hour
 		}, "backup.to: "},
 		"a key store's CA": {func(_ *transport.CA, cfg *config.Node) {
 			cfg.KeyStoreCAFile = cfg.APITLS.KeyFile

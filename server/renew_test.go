@@ -27,13 +27,11 @@ func TestRefusedRenewals(t *testing.T) {
 		says   string
 	}{
 		"another key": {func(_ *transport.CA, cfg config.Node) {
-			copyFile(t, cfg.PeerTLS.KeyFile,
-				cfg.APITLS.KeyFile)
+			copyFile(t, cfg.PeerTLS.KeyFile, cfg.APITLS.KeyFile)
 		}, "api_tls: the files have changed and are not used: certificate"},
 		"expired": {func(ca *transport.CA, cfg config.Node) { issueServer(t, ca, cfg.APITLS, "127.0.0.1", past) },
 			"expired"},
-		"of tomorrow": {func(ca *transport.CA,
-			cfg config.Node) {
+		"of tomorrow": {func(ca *transport.CA, cfg config.Node) {
 			issueServer(t, ca, cfg.APITLS, "127.0.0.1", tomorrow)
 		}, "valid from"},
 		"another host": {func(ca *transport.CA, cfg config.Node) {
@@ -74,26 +72,21 @@ func TestRefusedPeerRenewals(t *testing.T) {
 		says   string
 	}{
 		"nothing": {func(*transport.CA, config.TLSFiles) {}, ""},
-		"another key": {func(ca *transport.CA,
-			f config.TLSFiles) {
+		"another key": {func(ca *transport.CA, f config.TLSFiles) {
 			writeFile(t, f.KeyFile, issued(t, ca).KeyPEM)
 		}, "private key does not match"},
 		"expired": {func(ca *transport.CA, f config.TLSFiles) { issueNode(t, ca, f, "node-0", past) },
 			"expired"},
-		"of tomorrow": {func(ca *transport.CA,
-			f config.TLSFiles) {
+		"of tomorrow": {func(ca *transport.CA, f config.TLSFiles) {
 			issueNode(t, ca, f, "node-0", tomorrow)
 		}, "not yet valid"},
-		"another node's": {func(ca *transport.CA,
-			f config.TLSFiles) {
+		"another node's": {func(ca *transport.CA, f config.TLSFiles) {
 			issueNode(t, ca, f, "node-1", transport.Validity{})
 		}, `names node "node-1"`},
-		"another CA's": {func(_ *transport.CA,
-			f config.TLSFiles) {
+		"another CA's": {func(_ *transport.CA, f config.TLSFiles) {
 			issueNode(t, foreign, f, "node-0", transport.Validity{})
 		}, "unknown authority"},
-		"a CA that is not its own": {func(_ *transport.CA,
-			f config.TLSFiles) {
+		"a CA that is not its own": {func(_ *transport.CA, f config.TLSFiles) {
 			writeFile(t, f.CAFile, foreign.CertPEM())
 		}, "unknown authority"},
 		"half a file": {func(_ *transport.CA, f config.TLSFiles) { cutFile(t, f.CertFile) }, "peer_tls: "},

@@ -240,7 +240,8 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 	if err != nil || len(files) < 50 {
 		t.Fatal(len(files), err)
 	}
-	for _, file := range files {
+	nested, _ := filepath.Glob("*/*/*.go")
+	for _, file := range append(files, nested...) {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -156,7 +156,8 @@ func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, er
 	found := &trailPage{}
 	lookUp := func() (*kms.LookupEventsAnswer, error) { return call[kms.LookupEventsAnswer](v, kms.OpLookupEvents, r) }
 	count := 0
-	for a, err := range listing.Pages(&r.Marker, lookUp) {
+	next := func(page *kms.LookupEventsAnswer) string { return page.NextMarker }
+	for a, err := range listing.Pages(&r.Marker, next, lookUp) {
 		if err != nil {
 			return nil, err
 		}

@@ -86,7 +86,8 @@ func newJudge(ctx context.Context, out io.Writer, dir string, mutants []mutant) 
 	overlay := filepath.Join(dir, "overlay.json")
 	j := &judge{out: out, dir: dir, links: map[string][]string{}, tests: map[string][]test{}}
 	// GOFLAGS also reaches the programs that tests build. Failing tests must leave no files behind.
-	j.env = []string{"GOFLAGS=-buildvcs=false -overlay=" + overlay, "TMPDIR=" + dir, "RAPID_NOFAILFILE=true",
+	j.env = []string{"GOFLAGS=" + os.Getenv("GOFLAGS") + " -buildvcs=false -overlay=" + overlay, "TMPDIR=" + dir,
+		"RAPID_NOFAILFILE=true",
 		"RAPID_SHRINKTIME=0s"}
 	for _, line := range lines {
 		words := strings.Fields(line)

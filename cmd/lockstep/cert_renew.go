@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -106,11 +107,11 @@ func readCertificate(file string) (*x509.Certificate, error) {
 	all, err := text.Certificates(content)
 	other, ok := errors.AsType[*text.OtherBlockError](err)
 	switch {
-	case ok && other.Type != "" && len(all) == 0:
+	case ok && other.Type != "" && !bytes.Contains(content, []byte("CERTIFICATE-----")):
 		return nil, fmt.Errorf("it holds a %s and no certificate: name the certificate's file instead", other.Type)
 	case ok && other.Type != "":
 		return nil, fmt.Errorf("it holds a %s, too: renew a copy that has the certificate alone", other.Type)
-	case errors.Is(err, text.ErrDamagedCertificate):
+	case errors.Is(err, text.ErrDamagedCertificate) && (len(all) == 0 || all[0].IsCA): // The leaf is the damaged one.
 		return nil, fmt.Errorf("it %w", err)
 	case len(all) == 0:
 		return nil, errors.New("it holds no certificate")

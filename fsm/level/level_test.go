@@ -142,6 +142,8 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 	if err != nil || len(files) < 50 {
 		t.Fatal(len(files), err)
 	}
+	nested, _ := filepath.Glob("../../service/*/*/*.go")
+	files = append(files, nested...)
 	files = append(files, "../../server/cluster/members.go") // This file writes the node records.
 	var writers []byte
 	for _, file := range files {
@@ -154,7 +156,8 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 		}
 	}
 	for _, feature := range regexp.MustCompile(`(\w+) += &Feature\{.*(?:Fields|Values): `).FindAllSubmatch(table, -1) {
-		if !regexp.MustCompile(`(\.Require\(|level\.Taken\(v, )level\.` + string(feature[1])).Match(writers) {
+		asks := regexp.MustCompile(`(\.Require(Level)?\(|Taken\(v, |defineSetting\(\S+ )level\.` + string(feature[1]))
+		if !asks.Match(writers) {
 			t.Errorf("nobody asks View.RequireLevel(level.%s) before writing it", feature[1])
 		}
 	}

@@ -120,7 +120,8 @@ func (u *users) countKeys(ctx context.Context, n *node) error {
 	begin, found := u.now(), map[string]int{}
 	q := &kms.SearchKeysRequest{Limit: 100}
 	search := func() (*kms.SearchKeysAnswer, error) { return u.root.clientFor(n).SearchKeys(ctx, q) }
-	for a, err := range listing.Pages(&q.Marker, search) {
+	next := func(page *kms.SearchKeysAnswer) string { return page.NextMarker }
+	for a, err := range listing.Pages(&q.Marker, next, search) {
 		if err != nil {
 			return err
 		}

@@ -3,12 +3,11 @@ package listing
 
 import (
 	"iter"
-	"reflect"
 )
 
 // Pages yields the responses of call, up to the last page or the first error. Between calls it copies the response's
-// field NextMarker to marker, which must point into the request. A page may be empty although more follow.
-func Pages[Page any](marker *string, call func() (*Page, error)) iter.Seq2[*Page, error] {
+// marker, which next returns, to marker, which must point into the request. A page may be empty although more follow.
+func Pages[Page any](marker *string, next func(*Page) string, call func() (*Page, error)) iter.Seq2[*Page, error] {
 	return func(yield func(*Page, error) bool) {
 		for {
 			page, err := call()
@@ -16,11 +15,10 @@ func Pages[Page any](marker *string, call func() (*Page, error)) iter.Seq2[*Page
 				yield(nil, err)
 				return
 			}
-			next := reflect.ValueOf(page).Elem().FieldByName("NextMarker").Interface().(string)
-			if !yield(page, nil) || next == "" {
+			if !yield(page, nil) || next(page) == "" {
 				return
 			}
-			*marker = next
+			*marker = next(page)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestPages(t *testing.T) {
 			return following[marker], nil
 		}
 		got := ""
-		for p, err := range Pages(&marker, call) {
+		for p, err := range Pages(&marker, func(p *page) string { return p.NextMarker }, call) {
 			got += fmt.Sprintf("%v %v;", p, err)
 		}
 		if got != want {

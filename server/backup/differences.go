@@ -10,10 +10,24 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
+// An operator agrees to a hash of the report, so nodes of all releases must list it in one order. These lists never
+// change: a later kind follows them.
+var (
+	lostOrder = []fsm.Kind{
+		fsm.KindKey, fsm.KindSecret, fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy,
+		fsm.KindProvider, fsm.KindAlias, fsm.KindGrant, fsm.KindMount, fsm.KindAuthMount,
+	}
+	revivedOrder = []fsm.Kind{
+		fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindAlias, fsm.KindIdentity,
+		fsm.KindCredential,
+		fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret, fsm.KindSetting, fsm.KindMount, fsm.KindAuthMount,
+	}
+)
+
 // findLost reports to the callback everything that a restore would lose, the irreplaceable first. It compares the
 // current state (now) with the earlier state (then).
 func findLost(then, now *catalog.View, found func(ceremony.Difference)) {
-	for _, kind := range catalog.Reported(fsm.KindKey, fsm.KindSecret) {
+	for _, kind := range catalog.Reported(lostOrder) {
 		eachChanged(now, then, kind.ID, func(is, was any) {
 			if d := kind.Lost(is, was); d.How != "" {
 				d.How += aliasNote(is, then, now)
@@ -26,7 +40,7 @@ func findLost(then, now *catalog.View, found func(ceremony.Difference)) {
 // findRevived reports to the callback everything that a restore would bring back. These are the keys, access keys and
 // permissions that are in the earlier state (then) but not in the current state (now).
 func findRevived(then, now *catalog.View, found func(ceremony.Difference)) {
-	for _, kind := range catalog.Reported(fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindAlias) {
+	for _, kind := range catalog.Reported(revivedOrder) {
 		eachChanged(then, now, kind.ID, func(was, is any) {
 			if d := kind.Revived(was, is); d.How != "" {
 				d.How += aliasNote(was, then, now)

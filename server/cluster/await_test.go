@@ -333,3 +333,24 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 		}
 	})
 }
+
+// After a member reports a lower bound, the leader still waits for any lease that the member may hold.
+func TestLoweredBound(t *testing.T) {
+	const long, short, contactTime = time.Minute, time.Second, 5 * time.Second
+	g := &leadership{members: map[string]*contact{}}
+	ms := func(d time.Duration) int64 { return d.Milliseconds() }
+	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 1}, 0, contactTime)
+	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 3}, time.Second, contactTime)
+	if until := g.members["a"].lease.End(); until != time.Second+short+membership.MaxClockDrift(short) {
+		t.Errorf("a report shortened the lease to %v", until)
+	}
+	// an older poll that arrives late
+	g.recordPoll("a", pollRequest{Bound: ms(long), Sent: 2}, 2*time.Second, contactTime)
+	if until := g.members["a"].lease.End(); until < 2*time.Second+long {
+		t.Errorf("an overtaken report counts to %v only", until)
+	}
+	g.recordPoll("a", pollRequest{Bound: ms(short), Sent: 2}, 2*time.Second, contactTime)
+	if until := g.members["a"].lease.End(); until < 2*time.Second+long {
+		t.Errorf("an overtaken shorter report shortened the lease to %v", until)
+	}
+}

@@ -31,12 +31,12 @@ func TestPollOfAnEarlierTermGivesNoLease(t *testing.T) {
 		c.run()
 		r := c.settled().r
 		for age, renews := range []bool{true, false} {
-			time.Sleep(time.Millisecond)
-			r.lease.Drop()
 			p, err := r.polls.Ask(c.t.Context())
 			if err != nil {
 				c.t.Fatal(err)
 			}
+			r.lease.Drop()
+			p.request = r.lease.Ask(r.Bound)
 			p.term -= uint64(age)
 			if r.renewLate([]pollResult{p}); (r.Lease() == nil) != renews {
 				t.Errorf("after a poll that is %d terms old, the lease says %v", age, r.Lease())

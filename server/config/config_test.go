@@ -299,8 +299,8 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 		}
 	}
 	link(filepath.Join(root, "data"), "linked")      // a directory
-	link("../../data", "log/data")                   // relative, below another directory
-	link("../../data/new.jsonl", "log/later.jsonl")  // to a file that does not exist yet
+	link("../data", "log/data")                      // relative, below another directory
+	link("../data/new.jsonl", "log/later.jsonl")     // to a file that does not exist yet
 	link("later.jsonl", "log/twice.jsonl")           // in two steps
 	link(filepath.Join(root, "log"), "data/outward") // leads out of the data directory again
 	link("loop", "log/loop")

@@ -36,7 +36,7 @@ type Kind struct {
 
 // Merge says what a merge does with the records of a kind.
 type Merge struct {
-	Adds string // when it adds a record that the cluster lacks
+	Adds string // when the code of package merge adds a record that the cluster lacks
 	// Uncompared says why the kind needs no search for revocations. If it is "", package merge must have a rule.
 	Uncompared string
 }
@@ -109,7 +109,7 @@ func init() {
 func KindOf(id fsm.Kind) *Kind { return &kindsByID[id] }
 
 // Reported returns all kinds whose differences a restore reports, beginning with the given ones.
-func Reported(first ...fsm.Kind) (all []*Kind) {
+func Reported(first []fsm.Kind) (all []*Kind) {
 	for _, id := range first {
 		all = append(all, KindOf(id))
 	}

@@ -36,7 +36,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindCredential,
-		Merge: Merge{Adds: "those of an added root"},
+		Merge: Merge{Adds: "the active ones of an added root"},
 		Limit: Limit{Cap: "access keys of a user"},
 	}, body[kms.Credential]{
 		put:     (*builder).putCredential,
@@ -80,7 +80,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindKey,
-		Merge: Merge{Adds: "unless it was deleted here"},
+		Merge: Merge{Adds: "unless it was deleted here and is not named"},
 		Limit: Limit{CountedIn: kms.OpCreateKey, FewTombstones: "a key counts for the week that it waits"},
 	}, body[kms.Key]{
 		check:   checkKey,
@@ -104,7 +104,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindGrant,
-		Merge: Merge{Adds: "with its key"},
+		Merge: Merge{Adds: "with its key, only in a rejoin"},
 		Limit: Limit{CountedIn: kms.OpCreateGrant},
 	}, body[kms.Grant]{
 		check:   checkGrant,
@@ -115,8 +115,9 @@ var kinds = []*Kind{
 		revived: revivedAs[kms.Grant](""),
 	}),
 	encrypted(Kind{
-		ID:    fsm.KindSecret,
-		Merge: Merge{Adds: "unless it was deleted here", Uncompared: "the step of each secret compares it"},
+		ID: fsm.KindSecret,
+		Merge: Merge{Adds: "unless it was deleted here and is not named",
+			Uncompared: "the step of each secret compares it"},
 		Limit: Limit{CountedIn: kms.OpPutSecret},
 	}, body[kms.Secret]{
 		foundByName: true,
@@ -138,7 +139,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindMount,
-		Merge: Merge{Adds: "unless it was deleted here"},
+		Merge: Merge{Adds: "unless it was deleted here and is not named"},
 		Limit: Limit{Cap: "mounts of an account"},
 	}, body[kms.Mount]{
 		foundByName: true,
@@ -184,7 +185,7 @@ var kinds = []*Kind{
 	}, body[kms.SecretValue]{}),
 	encrypted(Kind{
 		ID:         fsm.KindRevocations,
-		Unreported: "the manual has operators revoke the roles' sessions afterwards",
+		Unreported: "a restore ends all sessions",
 		Merge:      Merge{Adds: "by repeating them"},
 		Limit:      Limit{Cap: "revoked sessions of an account"},
 	}, body[kms.Revocations]{
@@ -206,7 +207,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:         fsm.KindRekey,
-		Unreported: "the operator chooses the backup's shares by giving them",
+		Unreported: "a restore drops it",
 		Merge:      Merge{Adds: never, Uncompared: "a finished rekey shows in the seal configuration"},
 		Limit:      Limit{Few: "one", FewTombstones: "one"},
 	}, body[kms.Rekey]{}),
@@ -214,7 +215,7 @@ var kinds = []*Kind{
 	// These are in clear text, and other packages read them.
 	{
 		ID:         fsm.KindSealConfig,
-		Unreported: "the operator chooses the backup's shares by giving them",
+		Unreported: "package backup compares the sets of shares",
 		Merge:      Merge{Adds: never},
 		Limit:      Limit{Few: "one", FewTombstones: "one"},
 	},

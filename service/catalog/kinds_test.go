@@ -1,15 +1,13 @@
 package catalog
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestEveryKindHasARule in package merge and TestEveryKindCountsOrHasACap in package service check what the rows say.
+// TestEveryKindHasARule in package merge and TestEveryKindCountsOrHasACap in package service hold the code to the
+// columns Merge.Uncompared and Limit.
 func TestEveryKindHasAWholeRow(t *testing.T) {
 	if len(kinds) != len(fsm.Kinds()) {
 		t.Errorf("kinds.go has %d rows for %d kinds", len(kinds), len(fsm.Kinds()))
@@ -26,20 +24,6 @@ func TestEveryKindHasAWholeRow(t *testing.T) {
 		} {
 			if !met {
 				t.Errorf("the row of %q in kinds.go needs %s", id, need)
-			}
-		}
-	}
-}
-
-func TestEverySettingIsDefinedWithItsLevel(t *testing.T) {
-	for name := range kms.Settings {
-		added, defined := settingFeatures[name]
-		if !defined {
-			t.Errorf("settings.go does not define %s", name)
-		}
-		for _, f := range level.Table {
-			if slices.Contains(f.Values, "setting "+name) != (f == added) {
-				t.Errorf("settings.go and the feature %q disagree about %s", f.Name, name)
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"crypto/x509"
+	"errors"
 	"sync"
 
 	"github.com/tidwall/btree"
@@ -185,7 +186,7 @@ func parseAuthorities(pems string) (*x509.CertPool, map[string]struct{}) {
 		return nil, nil
 	}
 	all, err := text.Certificates(blocks)
-	if err != nil {
+	if len(all) == 0 || errors.Is(err, text.ErrDamagedCertificate) {
 		return nil, nil
 	}
 	for _, cert := range all {

@@ -12,7 +12,7 @@ import (
 const maxProxyWait = 3 * keystore.Timeout
 
 // CallProxy runs a function that makes one call to the proxy of a key store. The request gives up its turn on a CPU
-// core meanwhile. It keeps its hold on the catalog, but no call begins once the node is being sealed, so sealing waits
+// core meanwhile. It keeps its pin on the catalog, but no call begins once the node is being sealed, so sealing waits
 // for keystore.Timeout at most.
 func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystore.Call) error) error {
 	if r.handler.Change != nil && !r.confirmed {

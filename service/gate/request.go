@@ -64,7 +64,7 @@ type parsed struct {
 // newer view, it runs the request again.
 type decision struct {
 	pin        catalog.Pin // keeps the catalog from being wiped while the request reads it
-	isPinned   bool        // whether hold has been acquired and not yet released
+	isPinned   bool        // whether pin has been acquired and not yet released
 	confirmed  bool        // The view includes everything that was committed when the request arrived.
 	confirmErr error       // error from the failed attempt to confirm the view
 	leased     bool        // The request is served under the lease, without asking the leader.

@@ -14,7 +14,7 @@ import (
 func TestEveryKindHasARule(t *testing.T) {
 	for _, kind := range fsm.Kinds() {
 		if (rules[kind].plan == nil) == (catalog.KindOf(kind).Merge.Uncompared == "") {
-			t.Errorf("say in the table rules how a merge finds the revocations in a record of kind %v", kind)
+			t.Errorf("the kind %v needs either a rule, or Merge.Uncompared in catalog/kinds.go", kind)
 		}
 	}
 }

@@ -65,7 +65,8 @@ func TestUnknownShapes(t *testing.T) {
 // Every shape must be used by some field. An unused limit would have no effect.
 func TestEveryShapeIsOfAMember(t *testing.T) {
 	of, taken := regexp.MustCompile(`(?:is:"|,|Each: +"|Named\(")(\w+)"`), map[string]bool{}
-	for _, pattern := range []string{"../../kms/*.go", "../../kms/*/*.go", "../*/*.go", "../../api/*/*.go"} {
+	for _, pattern := range []string{"../../kms/*.go", "../../kms/*/*.go", "../*/*.go", "../*/*/*.go",
+		"../../api/*/*.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatal(pattern, err)

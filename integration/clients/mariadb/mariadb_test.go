@@ -153,7 +153,7 @@ func newSite(t *testing.T, o cluster.Options, balancerPage string) *site {
 	}
 	c := cluster.Start(t, o)
 	s := &site{T: t, cluster: c}
-	printed := strings.Fields(s.shell(s.block("integrations/storage.md", "user create")))
+	printed := strings.Fields(s.shell(s.block("integrations/storage.md", "user create mariadb")))
 	s.token = printed[len(printed)-1]
 	s.configure(balancerPage, c.Vault)
 	return s

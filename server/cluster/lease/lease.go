@@ -53,7 +53,7 @@ func (l *Lease) Left() time.Duration {
 	return max(0, p.Start+min(p.Bound, l.bound())-l.now())
 }
 
-// Period returns the period of the lease, even if it has expired. It is zero before the first lease and after Drop.
+// Period returns the period of the lease, even if it has expired. It is zero if there is no lease.
 func (l *Lease) Period() Period {
 	if p := l.current.Load(); p != nil {
 		return *p

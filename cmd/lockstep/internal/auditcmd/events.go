@@ -157,7 +157,8 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 // The result silent counts the nodes that did not respond or could not read all their records. It is the highest such
 // count of any page.
 func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, take func(*kms.LookupEventsAnswer) (bool, error), opts ...client.Option) (silent int, err error) {
-	for answer, err := range cli.Pages(ctx, c, (*client.Client).LookupEvents, &q, &q.Marker, opts...) {
+	next := func(page *kms.LookupEventsAnswer) string { return page.NextMarker }
+	for answer, err := range cli.Pages(ctx, c, (*client.Client).LookupEvents, &q, &q.Marker, next, opts...) {
 		if err != nil {
 			return silent, err
 		}

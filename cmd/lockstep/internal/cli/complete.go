@@ -77,7 +77,8 @@ func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	q := &kms.ListAliasesRequest{Limit: 100}
-	for page, err := range Pages(ctx, c, (*client.Client).ListAliases, q, &q.Marker) {
+	next := func(page *kms.ListAliasesAnswer) string { return page.NextMarker }
+	for page, err := range Pages(ctx, c, (*client.Client).ListAliases, q, &q.Marker, next) {
 		if err != nil {
 			break
 		}
@@ -91,7 +92,8 @@ func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found
 		return found
 	}
 	keys := &kms.ListRequest{Limit: 1000}
-	for page, err := range Pages(ctx, c, (*client.Client).ListKeys, keys, &keys.Marker) {
+	nextKeys := func(page *kms.ListKeysAnswer) string { return page.NextMarker }
+	for page, err := range Pages(ctx, c, (*client.Client).ListKeys, keys, &keys.Marker, nextKeys) {
 		if err != nil {
 			break
 		}

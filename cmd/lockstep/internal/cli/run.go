@@ -134,7 +134,11 @@ func List[Request, Answer, Entry any](ctx context.Context, a *App, method Method
 	}
 	var last *Answer
 	entries := []Entry{}
-	for last, err = range Pages(ctx, c, method, r, p.Marker) {
+	markerOf := func(page *Answer) string {
+		_, next := parts(page)
+		return *next
+	}
+	for last, err = range Pages(ctx, c, method, r, p.Marker, markerOf) {
 		if err != nil {
 			return err
 		}
@@ -156,6 +160,6 @@ func List[Request, Answer, Entry any](ctx context.Context, a *App, method Method
 
 // Pages yields the pages of a list operation. marker points to the marker of the request r.
 func Pages[Request, Answer any](ctx context.Context, c *client.Client, method Method[Request, Answer], r *Request,
-	marker *string, opts ...client.Option) iter.Seq2[*Answer, error] {
-	return listing.Pages(marker, func() (*Answer, error) { return method(c, ctx, r, opts...) })
+	marker *string, next func(*Answer) string, opts ...client.Option) iter.Seq2[*Answer, error] {
+	return listing.Pages(marker, next, func() (*Answer, error) { return method(c, ctx, r, opts...) })
 }

@@ -100,7 +100,8 @@ func (d *keyDetails) read(ctx context.Context, c *client.Client, keys []kms.KeyE
 func (d *keyDetails) readAliases(ctx context.Context, c *client.Client) error {
 	d.aliases = map[string][]string{}
 	q := &kms.ListAliasesRequest{Limit: 100}
-	for answer, err := range cli.Pages(ctx, c, (*client.Client).ListAliases, q, &q.Marker) {
+	next := func(page *kms.ListAliasesAnswer) string { return page.NextMarker }
+	for answer, err := range cli.Pages(ctx, c, (*client.Client).ListAliases, q, &q.Marker, next) {
 		if err != nil {
 			return err
 		}

@@ -127,7 +127,8 @@ func (s *awsSource) list(ctx context.Context, operation, key string, take func(*
 		return page, s.call(ctx, operation, request, page)
 	}
 	count := 0
-	for page, err := range listing.Pages(&request.Marker, call) {
+	next := func(page *awsPage) string { return page.NextMarker }
+	for page, err := range listing.Pages(&request.Marker, next, call) {
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,8 @@ const (
 func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) {
 	all := []kms.LockedKey{}
 	q := new(kms.ListLockedKeysRequest)
-	for page, err := range cli.Pages(ctx, c, (*client.Client).ListLockedKeys, q, &q.Marker) {
+	next := func(page *kms.ListLockedKeysAnswer) string { return page.NextMarker }
+	for page, err := range cli.Pages(ctx, c, (*client.Client).ListLockedKeys, q, &q.Marker, next) {
 		if err != nil {
 			return all, err
 		}
