@@ -1,0 +1,19 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+)
+
+func TestEveryLimitOfTheGateHasASetting(t *testing.T) {
+	var set Limits
+	for _, field := range reflect.ValueOf(&set).Elem().Fields() {
+		field.SetInt(7)
+	}
+	for field, value := range reflect.ValueOf(set.OfAccounts()).Fields() {
+		if fmt.Sprint(value) != "7" {
+			t.Errorf("OfAccounts passes no setting on to gate.Limits.%s", field.Name)
+		}
+	}
+}
