@@ -294,7 +294,8 @@ func TestEveryReadIsRecorded(t *testing.T) {
 		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten ` +
 			// Every change guards the keyring, the level and what it writes.
 			`RestoreEpoch Barrier Term Keyring SealConfig SealToken OpenToken SealSession Session HasRetiredTerm
-			Allow Taken Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering`)
+			RequireLevel RequireLevelOfSetting Taken
+			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering`)
 	w, _ := st.NewestWorld(t, st.Options{})
 	raw, _ := kms.KeyIDBytes(w.CreateKey(w.Alice))
 	view := w.Catalog.View()

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 
-	"github.com/tidwall/btree"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 )
 
 // treeDegree gives nodes of at most 31 pairs. A commit copies one node per level for every path that it touches, so
@@ -18,7 +18,7 @@ const treeDegree = 16
 // goroutines may read a snapshot concurrently, as long as none changes it. Keys and values are shared between a tree
 // and its snapshots, and must not be modified in place.
 type Tree[K, V any] struct {
-	pairs *btree.BTreeG[pair[K, V]]
+	pairs ordered.Set[pair[K, V]]
 	rank  func(K) uint64 // returns a sort prefix of a key; nil gives all keys the same rank
 	// snapshot caches the last result of Snapshot, and is reset to nil by any change. Taking another snapshot of an
 	// unchanged tree is therefore free.
@@ -38,9 +38,9 @@ func NewTree[K cmp.Ordered, V any]() *Tree[K, V] {
 
 // NewTreeFunc returns an empty tree ordered by less, a strict order that never changes.
 func NewTreeFunc[K, V any](less func(a, b K) bool) *Tree[K, V] {
-	return &Tree[K, V]{pairs: btree.NewBTreeGOptions(
+	return &Tree[K, V]{pairs: ordered.New(
 		func(a, b pair[K, V]) bool { return a.rank < b.rank || a.rank == b.rank && less(a.key, b.key) },
-		btree.Options{Degree: treeDegree, NoLocks: true},
+		treeDegree,
 	)}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -32,8 +33,8 @@ type builder struct {
 	mounts         *btree.Map[string, *mountEntry]
 	stores         *btree.Map[string, *storeEntry]
 	unreadable     *btree.Map[string, struct{}]
-	due            *btree.BTreeG[dueItem]
-	waiting        *btree.BTreeG[dueItem]
+	due            ordered.Set[dueItem]
+	waiting        ordered.Set[dueItem]
 	classes        map[keyClass]*keyClass
 	kinds          map[countedKind]int // number of keys of each kind
 	publishedKinds map[countedKind]int // the copy of kinds shared by views; nil once kinds has changed
@@ -67,8 +68,8 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		mounts:      btree.NewMap[string, *mountEntry](treeDegree),
 		stores:      btree.NewMap[string, *storeEntry](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),
-		due:         btree.NewBTreeGOptions(dueLess, treeOptions),
-		waiting:     btree.NewBTreeGOptions(dueLess, treeOptions),
+		due:         ordered.New(dueLess, treeDegree),
+		waiting:     ordered.New(dueLess, treeDegree),
 		classes:     map[keyClass]*keyClass{},
 		kinds:       map[countedKind]int{},
 		grants:      map[fsm.ID]*Grant{},

@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -162,16 +163,16 @@ func retirableLess(a, b grantItem) bool {
 
 // grants indexes the grants of a region. It is not allocated until the region has a grant.
 type grants struct {
-	all       *btree.BTreeG[grantItem] // by key and id
-	byGrantee *btree.BTreeG[grantItem] // by key, grantee and id
-	retirable *btree.BTreeG[grantItem] // by retiring principal, key and id
+	all       ordered.Set[grantItem] // by key and id
+	byGrantee ordered.Set[grantItem] // by key, grantee and id
+	retirable ordered.Set[grantItem] // by retiring principal, key and id
 }
 
 func newGrants() *grants {
 	return &grants{
-		all:       btree.NewBTreeGOptions(grantLess, treeOptions),
-		byGrantee: btree.NewBTreeGOptions(grantLess, treeOptions),
-		retirable: btree.NewBTreeGOptions(retirableLess, treeOptions),
+		all:       ordered.New(grantLess, treeDegree),
+		byGrantee: ordered.New(grantLess, treeDegree),
+		retirable: ordered.New(retirableLess, treeDegree),
 	}
 }
 
@@ -202,14 +203,12 @@ func (g *grants) delete(one *Grant) {
 	g.retirable.Delete(item)
 }
 
-var treeOptions = btree.Options{Degree: treeDegree, NoLocks: true}
-
 // region holds the keys, aliases and grants of one account in one region.
 type region struct {
 	scope    kms.Scope
-	keys     *btree.BTreeG[keyItem]
+	keys     ordered.Set[keyItem]
 	aliases  *btree.Map[string, *Alias]
-	byTarget *btree.BTreeG[targetItem]
+	byTarget ordered.Set[targetItem]
 	grants   *grants // nil until the first grant is added
 	keyBytes int64   // see View.KeyBytes
 }
@@ -217,9 +216,9 @@ type region struct {
 func newRegion(s kms.Scope) *region {
 	return &region{
 		scope:    s,
-		keys:     btree.NewBTreeGOptions(keyLess, treeOptions),
+		keys:     ordered.New(keyLess, treeDegree),
 		aliases:  btree.NewMap[string, *Alias](treeDegree),
-		byTarget: btree.NewBTreeGOptions(targetLess, treeOptions),
+		byTarget: ordered.New(targetLess, treeDegree),
 	}
 }
 

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -81,7 +80,7 @@ func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, 
 
 // grantPage returns up to limit grants that follow pivot in the tree. It stops at the first grant that the function
 // belongs rejects.
-func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belongs func(item, pivot grantItem) bool) []*Grant {
+func grantPage(tree ordered.Set[grantItem], pivot grantItem, limit int, belongs func(item, pivot grantItem) bool) []*Grant {
 	var page []*Grant
 	tree.Ascend(pivot, func(item grantItem) bool {
 		if !belongs(item, pivot) || len(page) >= limit {

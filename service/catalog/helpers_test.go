@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
-	"github.com/tidwall/btree"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -180,8 +180,8 @@ func (l *lab) writeAccount(id string) []fsm.Write {
 	}
 }
 
-func (g *grants) trees() iter.Seq2[string, *btree.BTreeG[grantItem]] {
-	return func(yield func(string, *btree.BTreeG[grantItem]) bool) {
+func (g *grants) trees() iter.Seq2[string, ordered.Set[grantItem]] {
+	return func(yield func(string, ordered.Set[grantItem]) bool) {
 		_ = yield("grant", g.all) && yield("grantee", g.byGrantee) && yield("retirable", g.retirable)
 	}
 }

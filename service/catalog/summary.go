@@ -54,8 +54,7 @@ func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*Ke
 		if r == nil {
 			return
 		}
-		aliases := r.byTarget.Iter()
-		defer aliases.Release()
+		aliases := r.byTarget.Cursor()
 		more := aliases.Seek(targetPivot(after, ""))
 		var g KeySummary
 		pivot := keyPivot(after)

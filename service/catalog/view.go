@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog/compact"
 )
@@ -38,8 +39,8 @@ type snapshot struct {
 	stores          *btree.Map[string, *storeEntry]
 	secrets         *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
 	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
-	due             *btree.BTreeG[dueItem]       // keys on which the scheduler must act
-	waiting         *btree.BTreeG[dueItem]       // keys with versions that wait for sites, all at time 0
+	due             ordered.Set[dueItem]         // keys on which the scheduler must act
+	waiting         ordered.Set[dueItem]         // keys with versions that wait for sites, all at time 0
 	kinds           map[countedKind]int          // number of keys of each kind
 	keyBytes        int64                        // see AllKeyBytes
 	revocationBound time.Duration
