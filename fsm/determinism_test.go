@@ -20,6 +20,7 @@ var allowedImports = []string{
 	"bytes", "cmp", "container/heap", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors",
 	"fmt", "io", "log/slog", "math", "math/bits", "slices", "strconv", "strings", "sync", "sync/atomic",
 	"github.com/hashicorp/raft", "github.com/tidwall/btree", "github.com/lockstep-kms/lockstep/storage",
+	"github.com/lockstep-kms/lockstep/internal/ordered",
 	"github.com/lockstep-kms/lockstep/internal/parallel", // It uses goroutines, but yields results in order.
 }
 
@@ -80,7 +81,7 @@ func lint(fset *token.FileSet, file *ast.File, info *types.Info) (found []string
 func TestDeterminism(t *testing.T) {
 	pkgs, err := packages.Load(&packages.Config{
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
-	}, ".", "github.com/lockstep-kms/lockstep/storage")
+	}, ".", "../storage", "../internal/ordered")
 	if err != nil {
 		t.Fatal(err)
 	}
