@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -272,14 +273,18 @@ func TestRepeatOnCutOffNode(t *testing.T) {
 		}
 		return nil
 	})
+	var repeats sync.WaitGroup // Each waits for a leader until it gives up.
 	for _, description := range []string{"one", "two"} {
-		again, err := tenant.CreateKey(ctx, &kms.CreateKeyRequest{Description: description}, client.IdempotencyKey("k"))
-		if err == nil {
-			t.Errorf("the repeat of %q was answered with %s", description, again.Key.KeyID)
-		} else if code := kms.CodeOf(err); code.Class() != kms.ClassUnavailable && code != kms.CodeIdempotencyMismatch {
-			t.Errorf("the repeat of %q: %v", description, err)
-		}
+		repeats.Go(func() {
+			again, err := tenant.CreateKey(ctx, &kms.CreateKeyRequest{Description: description}, client.IdempotencyKey("k"))
+			if err == nil {
+				t.Errorf("the repeat of %q was answered with %s", description, again.Key.KeyID)
+			} else if code := kms.CodeOf(err); code.Class() != kms.ClassUnavailable && code != kms.CodeIdempotencyMismatch {
+				t.Errorf("the repeat of %q: %v", description, err)
+			}
+		})
 	}
+	repeats.Wait()
 	c.Net.Heal()
 	n.WaitServing()
 	_, err = tenant.CreateKey(ctx, &kms.CreateKeyRequest{Description: "one"}, client.IdempotencyKey("k"))

@@ -45,6 +45,11 @@ func TestNothingSecretIsShown(t *testing.T) {
 	}
 	looked := 0
 	for _, op := range kms.Operations {
+		g := newFront(t)
+		typed := servicetest.ValidRequests[op].Request(g.NewSubject(t, g.Root, op, "alias/a"))
+		// Call the service directly to get the typed response that the doors encode.
+		answer, err := g.Do(g.Root, op, typed)
+		servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 		for _, w := range ways(op) {
 			f := newFront(t)
 			request := f.requestOf(t, w, op)
@@ -71,11 +76,6 @@ func TestNothingSecretIsShown(t *testing.T) {
 					refusals = append(refusals, a.body...)
 				}
 			}
-			g := newFront(t)
-			typed := servicetest.ValidRequests[op].Request(g.NewSubject(t, g.Root, op, "alias/a"))
-			// Call the service directly to get the typed response that the doors encode.
-			answer, err := g.Do(g.Root, op, typed)
-			servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 			secrets := append(append(f.secrets(request), g.secrets(typed, answer)...), stranger.Secret,
 				servicetest.Message)
 			slices.Sort(secrets)

@@ -28,14 +28,14 @@ func loadPrincipals(v *visit) {
 }
 
 var (
-	principalName = regexp.MustCompile(`^[\w+=,.@:/-]{1,700}$`)
+	principalName = regexp.MustCompile(`^[\w+=,.@:/-]+$`)
 	accountID     = regexp.MustCompile(`^\d{12}$`)
 )
 
 // principalARN expands root, user/NAME, role/NAME, a user's bare name or an account's id, without looking anything up.
 func (v *visit) principalARN(typed string) (string, error) {
 	switch {
-	case !principalName.MatchString(typed):
+	case len(typed) > 700 || !principalName.MatchString(typed):
 		return "", kms.Errorf(kms.CodeValidation, "Write user/NAME, role/NAME or an ARN; %.60q is not that.", typed)
 	case accountID.MatchString(typed):
 		return v.arn(typed, "", "root"), nil

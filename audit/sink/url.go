@@ -60,7 +60,9 @@ func (u URL) String() string {
 	}
 }
 
-var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
+var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
+
+func isHostName(s string) bool { return len(s) <= 253 && hostNamePattern.MatchString(s) }
 
 // Parse parses the URL of a sink. It rejects commas, because sink names appear in comma-separated lists.
 func Parse(text string) (URL, error) {
@@ -101,7 +103,7 @@ func (u *URL) parseSyslog(text string) error {
 	n, err := strconv.ParseUint(port, 10, 16)
 	ip, ipErr := netip.ParseAddr(host)
 	switch {
-	case ipErr != nil && !hostNamePattern.MatchString(host), ip.Zone() != "" && !hostNamePattern.MatchString(ip.Zone()):
+	case ipErr != nil && !isHostName(host), ip.Zone() != "" && !isHostName(ip.Zone()):
 		return fmt.Errorf("name the collector: %s://host:port", u.Kind)
 	case err != nil || n == 0 || port[0] == '0':
 		return fmt.Errorf("name the port of the collector: %s://host:port", u.Kind)

@@ -21,7 +21,7 @@ import (
 // variables with those of release 1.
 func TestReleased(t *testing.T) {
 	var now []string
-	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(newRootCommand(cli.SystemStreams(), cobra.ShellCompRequestCmd), func(cmd *cobra.Command) {
 		var arguments, flags, required []string
 		for n := range 6 {
 			if cmd.Args == nil || cmd.Args(cmd, strings.Fields(strings.Repeat("x ", n))) == nil {

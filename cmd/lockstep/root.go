@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -37,8 +38,7 @@ func (e runError) Unwrap() error { return e.error }
 // run runs one command line and returns the exit status: 0 for success, 1 for a refusal or failure, and 2 for a usage
 // error.
 func run(ctx context.Context, args []string, s cli.Streams) int {
-	root := newRootCommand(s)
-	root.SetArgs(args)
+	root := newRootCommand(s, args...)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
@@ -55,8 +55,8 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 // commands has the methods that build this package's commands.
 type commands struct{ *cli.App }
 
-// newRootCommand returns the command tree.
-func newRootCommand(s cli.Streams) *cobra.Command {
+// newRootCommand returns the command tree, ready to run with the given arguments.
+func newRootCommand(s cli.Streams, args ...string) *cobra.Command {
 	root := cli.Group("lockstep", "A key management cluster", `Lockstep is a key management cluster: AWS KMS on your own machines.
 
 Client commands read LOCKSTEP_ADDR (comma-separated URLs of the nodes), LOCKSTEP_ACCESS_KEY_ID and
@@ -72,6 +72,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.Version = version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetArgs(args)
 	root.SetIn(s.In)
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
@@ -90,7 +91,9 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(newManCommand())
 	explainRemovals(root)
 	cli.SetHelp(root, s, helpSections)
-	c.CompleteKeys(root)
+	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
+		c.AddCompletion(root)
+	}
 	wrapRunErrors(root, c.App)
 	return root
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/effort"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
@@ -104,6 +105,10 @@ func (c *simCluster) saysLeftBehind(names ...string) {
 	}
 }
 
+// severalElections is how long a test watches that nobody is elected. Refused nodes dial all the while, which is
+// costly.
+var severalElections = time.Duration(effort.Pick(3, 10)) * time.Second
+
 // Two nodes start with their directories from before the cluster was restored onto empty nodes. They would form a
 // majority of the old cluster.
 func TestDirectoriesOfBeforeARestore(t *testing.T) {
@@ -114,7 +119,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 			c.swap(".since", ".before", "node2", "node3")
 			time.Sleep(time.Second) // Wait until the leader notices that it is alone.
 			c.run("node2", "node3")
-			c.mustNotElect(10*time.Second, "two nodes had their directories of before")
+			c.mustNotElect(severalElections, "two nodes had their directories of before")
 			c.saysLeftBehind("node2", "node3")
 			if why := c.nodes["node1"].r.Status().Reason; !strings.Contains(why, "directories of node2, node3") {
 				t.Errorf("the restored node says %q", why)
@@ -122,7 +127,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 
 			c.kill(names(3)...)
 			c.run("node2", "node3")
-			c.mustNotElect(10*time.Second, "they remembered what they were told")
+			c.mustNotElect(severalElections, "they remembered what they were told")
 			c.saysLeftBehind("node2", "node3")
 
 			c.swap(".before", ".since", "node2", "node3")
@@ -140,7 +145,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 			c.until("nobody tells them", func() bool { return len(c.leaders()) == 1 })
 			c.run("node1")
 			time.Sleep(10 * time.Second)
-			c.mustNotElect(10*time.Second, "the restored node was up")
+			c.mustNotElect(severalElections, "the restored node was up")
 			c.saysLeftBehind("node2", "node3")
 		})
 	})
@@ -179,7 +184,7 @@ func TestDirectoriesOfBeforeARecovery(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.saysLeftBehind("node2", "node3")
 		c.kill("node1")
-		c.mustNotElect(10*time.Second, "the recovered node was away")
+		c.mustNotElect(severalElections, "the recovered node was away")
 
 		c.kill("node2", "node3")
 		for _, name := range []string{"node2", "node3"} {

@@ -3,6 +3,7 @@ package gate
 import (
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -49,6 +50,9 @@ func ParseAs(name string) FieldParser {
 	}
 }
 
+// parsedTags has the immutable []validate.Field of each message type. Tests and the simulator make thousands of gates.
+var parsedTags sync.Map
+
 // fieldsOf returns the fields of a message type, as described by its struct tags. The fields get AWS's names, such as
 // keyId. parserFor returns the FieldParser for a shape, or nil if the shape has none.
 func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []messageField) {
@@ -60,7 +64,13 @@ func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []m
 		}
 		return f.Name
 	}
-	for _, m := range validate.FieldsOf(t, spelled, func(shape string) bool { return parserFor(shape) != nil }) {
+	fields, known := parsedTags.Load(t)
+	if !known {
+		fields = validate.FieldsOf(t, spelled, func(shape string) bool { return parserFor(shape) != nil })
+		parsedTags.Store(t, fields)
+	}
+	all = make([]messageField, 0, len(fields.([]validate.Field)))
+	for _, m := range fields.([]validate.Field) {
 		take := parserFor(m.ShapeName)
 		if take == nil {
 			take = ParseShape

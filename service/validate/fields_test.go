@@ -125,3 +125,11 @@ func TestRefuse(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryPatternCompiles(t *testing.T) {
+	for name, shape := range shapes {
+		if shape.Pattern != nil && shape.Pattern.expression() == nil {
+			t.Error(name)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -30,17 +31,22 @@ type Shape struct {
 // Pattern is a regular expression from an AWS service model. The whole value must match it.
 type Pattern struct {
 	source     string
-	expression *regexp.Regexp
+	expression func() *regexp.Regexp
 }
 
 // codePoint matches the \uXXXX escapes of the service models, which package regexp does not support.
 var codePoint = regexp.MustCompile(`\\u([0-9A-F]{4,6})`)
 
-func pattern(model string) *Pattern {
-	return &Pattern{model, regexp.MustCompile(`\A(?:` + codePoint.ReplaceAllString(model, `\x{$1}`) + `)\z`)}
+// onFirstUse puts off compiling, for which every start of the program would otherwise pay.
+func onFirstUse(expression string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
 }
 
-func (p *Pattern) matches(text string) bool { return p == nil || p.expression.MatchString(text) }
+func pattern(model string) *Pattern {
+	return &Pattern{model, onFirstUse(`\A(?:` + codePoint.ReplaceAllString(model, `\x{$1}`) + `)\z`)}
+}
+
+func (p *Pattern) matches(text string) bool { return p == nil || p.expression().MatchString(text) }
 
 // Named returns the shape with the given name. It panics if there is no such shape, which only a mistake in a tag can
 // cause.
@@ -64,11 +70,11 @@ var (
 // accountAliasPattern is the pattern for an account alias. Error messages show AWS's expression. Matching uses an
 // equivalent expression without the look-ahead, which package regexp does not support.
 var accountAliasPattern = &Pattern{`^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$`,
-	regexp.MustCompile(`\A[a-z0-9](-?[a-z0-9])*\z`)}
+	onFirstUse(`\A[a-z0-9](-?[a-z0-9])*\z`)}
 
 // endpointPattern is the pattern for a proxy's endpoint. Error messages show AWS's expression, which allows no port.
 var endpointPattern = &Pattern{`^https://[a-zA-Z0-9.-]+$`,
-	regexp.MustCompile(`\Ahttps://[a-zA-Z0-9.-]+(:[1-9][0-9]{0,4})?\z`)}
+	onFirstUse(`\Ahttps://[a-zA-Z0-9.-]+(:[1-9][0-9]{0,4})?\z`)}
 
 const constraintText = "Keys and values of a grant constraint have at most 384 characters, keys at least one."
 

@@ -65,7 +65,7 @@ func (a *App) ClusterFlags(cmd *cobra.Command) *cobra.Command {
 	a.stored, a.tree = cmp.Or(a.stored, new(stored)), cmd
 	f := cmd.PersistentFlags()
 	f.StringVar(&a.profile, "profile", "", "name of a profile, or the path of one (LOCKSTEP_PROFILE)")
-	_ = cmd.RegisterFlagCompletionFunc("profile", a.CompleteProfiles)
+	annotateFlag(cmd, "profile", profileAnnotation, nil)
 	f.StringVar(&a.addr, "addr", "", "comma-separated URLs of the nodes (LOCKSTEP_ADDR, default "+defaultAddr+")")
 	f.StringVar(&a.account, "account", "",
 		"account of a client certificate or a login (LOCKSTEP_ACCOUNT, default the operator account)")

@@ -22,19 +22,39 @@ const aliasPlaceholder = "alias/NAME"
 // KeyFlagAnnotation marks the flags that KeyVar defined.
 const KeyFlagAnnotation = "names a key"
 
-// KeyVar defines a flag whose value names a key. CompleteKeys adds shell completion for such flags.
-func KeyVar(cmd *cobra.Command, p *string, flag, usage string) {
-	cmd.Flags().StringVar(p, flag, "", usage)
-	_ = cmd.Flags().SetAnnotation(flag, KeyFlagAnnotation, nil)
+// These mark the flags that take the name of a profile, and those that take one of a list of words.
+const (
+	profileAnnotation = "names a profile"
+	wordsAnnotation   = "is one of"
+)
+
+func annotateFlag(cmd *cobra.Command, flag, key string, values []string) {
+	_ = cmd.Flags().SetAnnotation(flag, key, values) // The flag is in only one of the two sets.
+	_ = cmd.PersistentFlags().SetAnnotation(flag, key, values)
 }
 
-// CompleteKeys adds shell completion to cmd and its subcommands. It offers the existing keys and aliases for an
+// KeyVar defines a flag whose value names a key. AddCompletion adds shell completion for such flags.
+func KeyVar(cmd *cobra.Command, p *string, flag, usage string) {
+	cmd.Flags().StringVar(p, flag, "", usage)
+	annotateFlag(cmd, flag, KeyFlagAnnotation, nil)
+}
+
+// AddCompletion adds shell completion to cmd and its subcommands. It offers the existing keys and aliases for an
 // argument called KEY, and the aliases for an argument that must name an existing alias.
-func (a *App) CompleteKeys(cmd *cobra.Command) {
+//
+// Only a run that completes calls it, because cobra keeps the functions, and with them the whole tree, for ever.
+func (a *App) AddCompletion(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
-		a.CompleteKeys(child)
+		a.AddCompletion(child)
 	}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if words, ok := f.Annotations[wordsAnnotation]; ok {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name,
+				cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
+		}
+		if _, ok := f.Annotations[profileAnnotation]; ok {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, a.CompleteProfiles)
+		}
 		if _, ok := f.Annotations[KeyFlagAnnotation]; ok {
 			_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 				return a.keyCompletions(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp

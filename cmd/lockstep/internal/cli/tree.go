@@ -79,13 +79,13 @@ func findSubcommandPaths(cmd *cobra.Command, name string) (quoted []string) {
 	return quoted
 }
 
-// Complete registers shell completions for the values of a flag.
+// Complete names the values that shell completion offers for a flag.
 func Complete[T ~string](cmd *cobra.Command, flag string, words []T) {
 	list := make([]string, 0, len(words))
 	for _, w := range words {
 		list = append(list, string(w))
 	}
-	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(list, cobra.ShellCompDirectiveNoFileComp))
+	annotateFlag(cmd, flag, wordsAnnotation, list)
 }
 
 // EnumVar defines a flag whose value is one of the given words, with shell completion. Validation is left to the

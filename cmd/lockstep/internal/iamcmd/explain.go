@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +43,7 @@ Statements that have no Sid are counted from 0.`,
 	f.StringArrayVar(&context, "context", nil, "condition key as NAME=VALUE; repeatable, also for another value of the same key")
 	_ = cmd.MarkFlagRequired("principal")
 	_ = cmd.MarkFlagRequired("action")
-	cli.Complete(cmd, "action", vocabulary.Actions())
+	cli.Complete(cmd, "action", actions())
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSimulatePrincipalPolicy,
 		(*client.Client).SimulatePrincipalPolicy), r, func([]string) (err error) {
 		r.Context, err = parseConditions(context)
@@ -136,3 +137,5 @@ accounts that the key policy names come last: they also need permission from the
 			}
 		})
 }
+
+var actions = sync.OnceValue(vocabulary.Actions)

@@ -100,6 +100,7 @@ func (r *rig) fails(want codes.Code) {
 }
 
 func TestLaggingNodeDoesNotTurnTheKeyIDBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	both, before := r.addrs, r.status()
 	check(t, r.members[1].CatchUp(r.ctx))
@@ -155,6 +156,7 @@ func TestSilentNodesArePassedOver(t *testing.T) {
 }
 
 func TestFailuresAreErrors(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.members[0].SetFaults(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "Cut off.") }})
 	r.encrypt()
