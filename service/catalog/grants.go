@@ -80,7 +80,8 @@ func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, 
 
 // grantPage returns up to limit grants that follow pivot in the tree. It stops at the first grant that the function
 // belongs rejects.
-func grantPage(tree ordered.Set[grantItem], pivot grantItem, limit int, belongs func(item, pivot grantItem) bool) []*Grant {
+func grantPage(tree ordered.Set[grantItem], pivot grantItem, limit int,
+	belongs func(item, pivot grantItem) bool) []*Grant {
 	var page []*Grant
 	tree.Ascend(pivot, func(item grantItem) bool {
 		if !belongs(item, pivot) || len(page) >= limit {
