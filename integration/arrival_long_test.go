@@ -166,5 +166,11 @@ func TestArrivalThroughAFailover(t *testing.T) {
 	}
 	refused(w.b) // Site b never heard that the setting was lowered.
 	w.set(kms.SettingAcknowledgeSites, "1")
-	w.rotate(3)
+	_, err = w.api.RotateKeyOnDemand(t.Context(), &kms.KeyRequest{KeyID: w.key})
+	check(t, err)
+	last, err := w.api.Encrypt(t.Context(), &kms.EncryptRequest{KeyID: w.key, Plaintext: []byte("x")})
+	check(t, err)
+	if h, _ := material.ParseHeader(last.CiphertextBlob); h.KeyVersion <= 3 {
+		t.Errorf("version %d encrypts, want a new one above those that site a has numbered", h.KeyVersion)
+	}
 }
