@@ -89,3 +89,13 @@ func TestImportIntoAGapIsRefused(t *testing.T) {
 		t.Errorf("a value was dropped with %v", err)
 	}
 }
+
+// The alias now names a key that the other side never had, so it did not just go with its key.
+func TestAliasThatWasDeletedThereAndMovedHereIsNamed(t *testing.T) {
+	w := newWorld(t)
+	w.do(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: w.key})
+	lost := w.leaveBehind()
+	lost.do(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
+	w.do(kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: w.tenants().CreateKey(w.Root)})
+	lists(t, w.mergeRepeating(lost.save()).Missing, "alias/a was deleted there")
+}

@@ -312,3 +312,23 @@ func TestWhoIsHeededAboutALaterEpoch(t *testing.T) {
 		}
 	})
 }
+
+// The directories of release 1 name their cluster, but no epoch.
+func TestOnlyADirectoryOfAClusterGetsItsEpochAtTheStart(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, 1, func(c *simCluster) {
+		c.run()
+		dir := c.leader().data
+		if began, _ := dir.Epochs(); began != 0 {
+			c.t.Errorf("a directory that may yet join a restored cluster has epoch %d", began)
+		}
+		if err := dir.SetClusterID("00ff"); err != nil {
+			c.t.Fatal(err)
+		}
+		c.killAll()
+		c.run()
+		if began, _ := c.leader().data.Epochs(); began != 1 {
+			c.t.Errorf("the directory has epoch %d", began)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -13,8 +14,8 @@ func TestLeaseFollowsUnsealingAtOnce(t *testing.T) {
 		n := c.leader()
 		n.opened.sealed.Store(true)
 		time.Sleep(tick.Until(time.Minute) + minPoll/4) // just after a poll
-		if n.r.Lease() == nil {
-			c.t.Fatal("a sealed node has a lease")
+		if err := n.r.Lease(); err == nil || !strings.Contains(err.Error(), "has not yet learned") {
+			c.t.Fatal("the lease of a sealed node:", err)
 		}
 		n.opened.sealed.Store(false)
 		n.r.Unsealed()

@@ -218,3 +218,19 @@ func TestOwnSnapshotWithTheEndOfALeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A recovery warns of lost changes by this index, so it must not be older than the last write.
+func TestStoppingSavesTheAppliedIndex(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir(), func(c *Config) { c.ReportInterval = time.Hour })
+	index := a.write()
+	a.stop()
+	log, err := storage.OpenLog(a.cfg.Dir.RaftDir(), storage.LogOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if saved, err := highestApplied(log); saved != index || err != nil {
+		t.Errorf("saved %d, applied %d: %v", saved, index, err)
+	}
+}
