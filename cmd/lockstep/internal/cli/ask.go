@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -30,6 +31,10 @@ func (a *App) Ask(question string) (string, error) {
 // Confirm shows a text on the terminal, and asks the user to type yes to do an action.
 func (a *App) Confirm(text, action string) (bool, error) {
 	typed, err := a.Ask(text + "Type yes to " + action + ": ")
+	if errors.Is(err, io.EOF) { // Ctrl-D means no, and does not end the line.
+		fmt.Fprintln(a.Err)
+		return false, nil
+	}
 	return typed == "yes", err
 }
 

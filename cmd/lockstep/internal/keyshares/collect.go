@@ -125,7 +125,7 @@ func (g *Collector) confirmTerms(ctx context.Context, c *client.Client, q ceremo
 	}
 	g.showTerms(answer)
 	agreed, err := g.Confirm("", "have your share count for this")
-	if err != nil && err != io.EOF {
+	if err != nil {
 		return nil, err
 	}
 	if !agreed {

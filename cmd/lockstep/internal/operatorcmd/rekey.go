@@ -172,7 +172,7 @@ func (a commands) rekeyFinish() *cobra.Command {
 		Args: keyshares.Args,
 		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
 same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. An unreachable node seals itself when
-it learns of the change.
+it learns of the change. On a terminal, the command asks first if a share is unproven.
 
 The old shares will always open older backups and copies of data directories. Destroy them once you no longer
 keep such copies.`,
