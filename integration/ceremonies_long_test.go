@@ -158,10 +158,14 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Wipe()
 			n.Start()
 		}
-		if said, err := o.run(nil, docCommands(t, "recovery.md", "When all disks are lost")[0]...); err == nil ||
-			!strings.Contains(said, "missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
-			t.Errorf("with a node in 'peers' that is gone it says: %s, %v", said, err)
-		}
+		c.Eventually(30*time.Second, "the nodes listen", func(context.Context) error {
+			if said, err := o.run(nil, docCommands(t, "recovery.md", "When all disks are lost")[0]...); err == nil ||
+				!strings.Contains(said,
+					"missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
+				return notYet("with a node in 'peers' that is gone it says: %s, %v", said, err)
+			}
+			return nil
+		})
 		for _, n := range c.Nodes {
 			check(t, n.Stop())
 			cfg := n.Config
