@@ -389,3 +389,22 @@ func asFile(path string) verify.File {
 		}{io.NewSectionReader(f, 0, size), f}, err
 	}}
 }
+
+// The plain file is removed after the comparison, so that must reach its last byte.
+func TestComparisonReadsToTheEnd(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	text := strings.Repeat("x\n", 200<<10)
+	var packed bytes.Buffer
+	must(t, seekgzip.Write(&packed, strings.NewReader(text+"a\n"), int64(len(text)+2), func() error { return nil }))
+	must(t, os.WriteFile(path+".packed", packed.Bytes(), 0o600))
+	must(t, os.WriteFile(path+".plain", []byte(text+"b\n"), 0o600))
+	s, err := OpenFile(path, FileOptions{})
+	must(t, err)
+	defer s.Close()
+	plain, err := s.options.files.read(path + ".plain")
+	must(t, err)
+	defer plain.Close()
+	if err := s.compare(plain, int64(len(text)+2), path+".packed"); !errors.Is(err, errContentDiffers) {
+		t.Error(err)
+	}
+}

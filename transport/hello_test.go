@@ -193,3 +193,14 @@ func FuzzFault(f *testing.F) {
 		}
 	})
 }
+
+func TestHelloWithTooMuchAfterItIsRefused(t *testing.T) {
+	hello, _ := encodeHello(Hello{Name: "a"})
+	padded := append(hello, make([]byte, maxHandshake)...)
+	if _, err := decodeHello(padded[:maxHandshake]); err != nil {
+		t.Error(err)
+	}
+	if _, err := decodeHello(padded[:maxHandshake+1]); err == nil {
+		t.Error("the limit does not hold")
+	}
+}

@@ -411,3 +411,14 @@ func TestSimulationsKnowWhatTheyAreGiven(t *testing.T) {
 		}
 	}
 }
+
+func TestSimulatingAMissingRole(t *testing.T) {
+	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	w.NewUser(t, "u", "")
+	q := &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/u"),
+		Action: "sts:AssumeRole", Resource: servicetest.IAMARN(servicetest.AliceID, "role/missing")}
+	v := w.Must(t, w.Alice, kms.OpSimulatePrincipalPolicy, q).(*kms.SimulateAnswer).Verdict
+	if v.Decision != "implicitDeny" {
+		t.Errorf("%+v", v)
+	}
+}

@@ -2,6 +2,7 @@ package material
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/hkdf"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -19,5 +20,16 @@ func TestHMACKeyOfRSAComesFromTheSmallerFactor(t *testing.T) {
 		if got, err := k.deriveHMACKey(nil); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("the factors %v give another key: %v", primes, err)
 		}
+	}
+}
+
+func TestNewRSASignatureNeedsAStrongHash(t *testing.T) {
+	plain, err := Generate(kms.RSA2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, hash := range []crypto.Hash{0, crypto.SHA1} {
+		_, err := opened(t, kms.RSA2048, plain).SignRSA(RSAScheme{Hash: hash, PKCS1: true}, make([]byte, 20))
+		wantCode(t, hash.String(), err, kms.CodeValidation)
 	}
 }
