@@ -17,6 +17,7 @@ func FuzzParseHeader(f *testing.F) {
 	f.Add([]byte{1, 1})
 	f.Add(bytes.Repeat([]byte{1}, Overhead-1))
 	f.Add(bytes.Repeat([]byte{1}, Overhead))
+	f.Add(append([]byte{version1, algorithmExternal}, make([]byte, Overhead)...))
 	f.Fuzz(func(t *testing.T, ct []byte) {
 		h, err := ParseHeader(ct)
 		if err != nil {
@@ -25,7 +26,11 @@ func FuzzParseHeader(f *testing.F) {
 			}
 			return
 		}
-		if !bytes.Equal(h.appendTo(nil), ct[:HeaderSize]) {
+		encoded := h.appendTo(nil)
+		if ct[1] == algorithmExternal { // Header leaves the algorithm out.
+			encoded[1] = algorithmExternal
+		}
+		if !bytes.Equal(encoded, ct[:HeaderSize]) {
 			t.Fatalf("%v was read from %x", h, ct)
 		}
 	})
