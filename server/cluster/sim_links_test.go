@@ -111,6 +111,10 @@ func TestSnapshotCrossesASlowLinkBesidePolls(t *testing.T) {
 			}
 			return behind.r.Lease() == nil
 		})
+		newest := voter.opened.OpenedIndex()
+		c.within(timeToCarry(bytes)/5, "it follows by the log, without a second snapshot", func() bool {
+			return behind.opened.OpenedIndex() >= newest
+		})
 		if now := behind.r.Status().Receiving; !strings.Contains(said, "has 9") || now != "" {
 			t.Errorf("near the end of the snapshot it said %q, and now it says %q", said, now)
 		}

@@ -81,7 +81,7 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "unthrottled", Rules: stuck, edits: []edit{
 		off("throttle.go", "func (t *throttle) reserve(size int) (chunk int, wait time.Duration) {", "size, 0"),
 	}},
-	{Name: "log-outruns-snapshot", Rules: stuck, edits: []edit{
+	{Name: "log-outruns-snapshot", Test: Test{inCluster, "TestSnapshotCrossesASlowLinkBesidePolls"}, edits: []edit{
 		off("retain.go", "func (n *Node) lastDeletable() uint64 {", "math.MaxUint64"),
 	}},
 	{Name: "timeout-forgotten", Test: Test{inCluster, "TestLargeCallsOnALinkWithoutASharedQueue"}, edits: []edit{
@@ -96,9 +96,8 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "endless-snapshot-read", Test: Test{inCluster, "TestLeaderFallsSilentInASnapshot"}, edits: []edit{
 		in("incoming_snapshot.go", "end(os.ErrDeadlineExceeded)", "if !BUG { OLD }"),
 	}},
-	{Name: "unknown-candidate-refused", Rules: stuck, edits: []edit{
-		off("candidate.go", "func (n *Node) vouchFor(candidate *raft.RPCHeader, log logEnd) {", ""),
-	}},
+	{Name: "unknown-candidate-refused", Test: Test{inCluster, "TestVoteForACandidateThatWasPromotedUnseen"},
+		edits: []edit{off("candidate.go", "func (n *Node) vouchFor(candidate *raft.RPCHeader, log logEnd) {", "")}},
 	{Name: "copy-votes-twice", Test: Test{inCluster, "TestOldCopyDoesNotLeadItsTermAgain"}, edits: []edit{
 		in("standing.go", "c.term != 0 &&", "!BUG && OLD"),
 	}},
