@@ -13,8 +13,8 @@ var (
 		Mutates: true, Revokes: true})
 )
 
-// OpRevokeOwnSession ends the caller's session. It is Vault's revoke-self, and has no REST route and no command. It
-// needs no permission, because it only takes the caller's own permissions away.
+// OpRevokeOwnSession ends the caller's session. It is not in Operations, and has no action: it needs no
+// permission, because it only takes the caller's own permissions away.
 var OpRevokeOwnSession = op[Empty, Empty](Operation{
 	Name: "RevokeOwnSession", Source: sourceLockstep, Resource: ResourceNone, Mutates: true, Revokes: true})
 

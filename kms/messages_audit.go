@@ -20,6 +20,9 @@ type (
 		EndTime string `json:"-" query:"end_time" is:"Filter"`
 		// the caller's ARN, principal id or access key id, or the ARN of its session's role
 		Principal string `json:"-" query:"principal" is:"Filter"`
+		// the name of the calling user, or of the caller's session, as which a person appears; unlike the other
+		// filters it has no index
+		UserName string `json:"-" query:"user_name" is:"Filter"`
 		// a key that the record must have among its resources: a key id, key ARN, alias name or alias ARN; or the id of
 		// a key store that its request or response must name
 		KeyID           string `json:"-" query:"key" is:"Filter"`

@@ -14,7 +14,11 @@ import (
 )
 
 // Health implements sys.Node.
-func (n *node) Health() sys.Health { return n.health(n.cluster.Status()) }
+func (n *node) Health() sys.Health {
+	h := n.health(n.cluster.Status())
+	h.Members, h.Voters, h.Votes = n.cluster.Census()
+	return h
+}
 
 // health computes the result of Health from the given cluster status.
 func (n *node) health(st cluster.Status) sys.Health {

@@ -137,8 +137,8 @@ func listedPolicy(e *kms.PolicyEntry) policyShape {
 		AttachmentCount: e.AttachmentCount, PermissionsBoundaryUsageCount: e.BoundaryCount, IsAttachable: true, CreateDate: e.CreatedAt, UpdateDate: e.UpdatedAt}
 }
 
-// matches reports whether a policy passes the filters of the listing. The scope AWS matches nothing, because there are
-// no AWS-managed policies.
+// matches reports whether a policy passes the filters of the listing. The scope AWS matches nothing, because the
+// built-in policies are not listed: tools that clear an account would try to delete them.
 func (s *listPolicies) matches(e *kms.PolicyEntry) bool {
 	uses := e.AttachmentCount
 	if s.PolicyUsageFilter == "PermissionsBoundary" {

@@ -604,6 +604,11 @@ func (c *Client) RedeemLogin(ctx context.Context, r *kms.RedeemLoginRequest, opt
 	return do[kms.SessionAnswer](ctx, c, c.routes["RedeemLogin"][0], r, opts)
 }
 
+// RevokeOwnSession ends the session that makes the request. It needs no permission.
+func (c *Client) RevokeOwnSession(ctx context.Context, opts ...Option) error {
+	return c.call(ctx, c.routes["RevokeOwnSession"][0], nil, new(kms.Empty), opts)
+}
+
 // GetSessionToken returns temporary credentials for the calling user or root.
 func (c *Client) GetSessionToken(ctx context.Context, r *kms.GetSessionTokenRequest, opts ...Option) (*kms.SessionTokenAnswer, error) {
 	return do[kms.SessionTokenAnswer](ctx, c, c.routes["GetSessionToken"][0], r, opts)

@@ -19,6 +19,8 @@ func sessionRoutes() []Route {
 			"Exchanges an OpenID Connect token for temporary credentials of a role.",
 			"Exchanges an OpenID Connect token for a session. The client's credentials are not sent."),
 		redeemLoginRoute(),
+		opRoute(kms.OpRevokeOwnSession, "POST", "/v1/revoke-own-session",
+			"Ends the session that makes the request. It needs no permission."),
 		opRoute(kms.OpGetSessionToken, "POST", "/v1/get-session-token",
 			"Returns temporary credentials for the calling user or root. They are valid only as long as the access "+
 				"key that requested them.", "Returns temporary credentials for the calling user or root."),

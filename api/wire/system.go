@@ -35,6 +35,9 @@ type HealthAnswer struct {
 	Epoch uint64 `json:"epoch,omitzero"`
 	// MissesSite says whether this node or its leader is out of contact with another site, which may have taken over.
 	MissesSite bool `json:"misses_site,omitzero"`
+	Members    int  `json:"members,omitzero"` // the number of the cluster's members that this node knows
+	Voters     int  `json:"voters,omitzero"`  // the number of voters among them
+	Votes      bool `json:"votes,omitzero"`   // whether this node is a voter that is fit to vote and to lead
 
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`

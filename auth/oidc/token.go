@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -41,6 +42,10 @@ type Claims struct {
 	// Instead, a token is Malformed if it has more than 256 such claims, a name longer than 256 bytes, or two claims
 	// with the same joined name.
 	Strings map[string][]string
+
+	// Scalars is like Strings for the claims that are booleans or numbers, or lists with some. It holds their JSON
+	// text. Only the size of the token limits their number, and those with a longer name are left out.
+	Scalars map[string][]string
 
 	Tags *SessionTags // nil when the token has none
 
@@ -203,19 +208,19 @@ func (t *token) readStrings(c *Claims) error {
 		case "iss", "sub", "aud", "azp", "amr", "exp", "nbf", "iat":
 			continue
 		}
-		if !flatten(c.Strings, name, value) {
+		if !c.flatten(name, value) {
 			return fail(Malformed, nil, "The token has too many claims, a name that is too long, or two claims of one name.")
 		}
 	}
 	return nil
 }
 
-// flatten stores a claim's value in the map. If the value is an object, each field is stored as name/field. It returns
+// flatten stores a claim's value. If the value is an object, each field is stored as name/field. It returns
 // false if a limit is exceeded or a name is a duplicate.
-func flatten(to map[string][]string, name string, value any) bool {
+func (c *Claims) flatten(name string, value any) bool {
 	if object, ok := value.(map[string]any); ok {
 		for inner, value := range object {
-			if !flatten(to, name+"/"+inner, value) {
+			if !c.flatten(name+"/"+inner, value) {
 				return false
 			}
 		}
@@ -223,13 +228,30 @@ func flatten(to map[string][]string, name string, value any) bool {
 	}
 	list, ok := stringList(value)
 	if !ok || len(list) == 0 {
+		c.addScalars(name, value)
 		return true
 	}
-	if _, twice := to[name]; twice || len(to) == maxStringClaims || len(name) > maxClaimName {
+	if _, twice := c.Strings[name]; twice || len(c.Strings) == maxStringClaims || len(name) > maxClaimName {
 		return false
 	}
-	to[name] = list
+	c.Strings[name] = list
 	return true
+}
+
+func (c *Claims) addScalars(name string, value any) {
+	switch value := value.(type) {
+	case []any:
+		for _, element := range value {
+			c.addScalars(name, element)
+		}
+	case bool, json.Number, string:
+		if c.Scalars == nil {
+			c.Scalars = map[string][]string{}
+		}
+		if len(name) <= maxClaimName {
+			c.Scalars[name] = append(c.Scalars[name], fmt.Sprint(value))
+		}
+	}
 }
 
 // stringList returns value as a list of strings. A single string counts as a list of one element, as for aud (RFC 7519,

@@ -287,11 +287,11 @@ func TestVerifyClaimBounds(t *testing.T) {
 	}
 	to := make(map[string][]string)
 	for i := range maxStringClaims {
-		if !flatten(to, strings.Repeat("x", i+1), "v") {
+		if !(&Claims{Strings: to}).flatten(strings.Repeat("x", i+1), "v") {
 			t.Fatalf("claim %d was refused", i)
 		}
 	}
-	if flatten(to, "one more", "v") {
+	if (&Claims{Strings: to}).flatten("one more", "v") {
 		t.Errorf("more than %d claims were accepted", maxStringClaims)
 	}
 }

@@ -75,6 +75,7 @@ func (l *linter) checkStatement(n *node, index int) {
 			l.checkResources(m)
 		case "Condition":
 			l.checkConditions(m)
+			l.checkClaims(m, n.field("Principal"))
 		}
 	}
 	if actions, resources := n.field("Action"), n.field("Resource"); actions != nil && resources != nil {
@@ -211,8 +212,8 @@ const (
 	unknownKey
 )
 
-// keySupportOf classifies a condition key of aws: or kms:. Keys of other services and of identity providers count as
-// present.
+// keySupportOf classifies a condition key of a service in conditionKeys. Others are left to checkClaims, and count
+// as present.
 func keySupportOf(key string) keySupport {
 	name, sub := splitKey(key)
 	service, rest, _ := strings.Cut(name, ":")
@@ -231,6 +232,9 @@ func keySupportOf(key string) keySupport {
 // the Service Authorization Reference, by service and keySupport. The names are in lower case and separated by spaces.
 // Keys that end in a name of the author's choice, such as aws:PrincipalTag/Team, are left out.
 var conditionKeys = map[string][]string{
+	"iam": {" permissionsboundary policyarn ", ""},
+	"kv":  {" viasecret ", ""},
+	"sts": {" externalid rolesessionname transitivetagkeys ", " sourceidentity "},
 	"aws": {
 		" currenttime epochtime federatedprovider multifactorauthpresent principalaccount principalarn principalisawsservice principaltype" +
 			" requestedregion resourceaccount securetransport sourcearn sourceip tagkeys tokenissuetime useragent userid username viaawsservice ",

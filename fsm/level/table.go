@@ -43,6 +43,7 @@ var Table = []*Feature{
 	BoundedStorage,
 	Lineage,
 	RestoredBounds,
+	BuiltinPolicies,
 }
 
 // These are the features of level 2.
@@ -200,3 +201,7 @@ var Lineage = &Feature{Name: "Where histories parted", Level: fsm.LineageLevel, 
 // BoundedStorage makes the state drop the bodies of tombstones, and tombstones of any kind when there are many.
 var BoundedStorage = &Feature{Name: "Bounded tombstones of all kinds", Level: fsm.StorageLevel,
 	Schemas: []string{"fsm tombstones with an owner, without a body, or dropped early"}}
+
+// BuiltinPolicies are managed policies without a record. Release 3 would deny everything to whoever has one.
+var BuiltinPolicies = &Feature{Name: "Built-in policies", Level: 4,
+	Schemas: []string{"kms.Identity and auth.Session that name a built-in policy"}}

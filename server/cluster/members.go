@@ -50,6 +50,18 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return members, nil
 }
 
+// Census counts the members and the voters that this node knows, and reports whether it is a healthy voter itself.
+func (n *Node) Census() (members, voters int, votes bool) {
+	for _, s := range n.raft.Servers() {
+		members++
+		if s.Suffrage == raft.Voter {
+			voters++
+			votes = votes || string(s.ID) == n.nodeID && n.unhealthyReason() == ""
+		}
+	}
+	return members, voters, votes
+}
+
 func (n *Node) serveMembers(context.Context, empty) ([]Member, error) {
 	g, err := n.currentLeadership()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/builtin"
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -113,6 +114,9 @@ func (v *View) addPolicies(p *auth.Principal, t *tenant, of *Identity) {
 // is missing or cannot be decrypted, it might have contained a deny, so the result has no document and denies
 // everything.
 func (v *View) managedPolicyFor(p *auth.Principal, t *tenant, arn string) auth.Policy {
+	if one := builtin.WithARN(v.session.partition, arn); one != nil {
+		return auth.Policy{ID: arn, Document: BuiltinPolicy(one).Default.Policy()}
+	}
 	one, ok := v.policyOf(t, arn)
 	if !ok {
 		return auth.Policy{ID: arn}

@@ -76,7 +76,7 @@ type identityType struct {
 	prefix        string // prefix of unique ids
 	maxPerAccount uint64 // maximum number per account
 	nameShape     *validate.Shape
-	maxInlineSize int    // maximum total characters of an identity's inline policies
+	maxInlineSize int    // maximum characters of an inline policy
 	resource      string // resource type in audit records
 }
 

@@ -10,8 +10,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/builtin"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -55,8 +57,8 @@ func managedPolicyHandlers(all map[*kms.Operation]*gate.Handler) {
 	}
 }
 
-// parsePolicyARN checks that arn has the form of a managed policy's ARN in the caller's account, and adds it to the
-// audit record.
+// parsePolicyARN checks that arn has the form of a managed policy's ARN in the caller's account or names a built-in
+// policy, and adds it to the audit record.
 func parsePolicyARN(r *gate.Request, _, arn string) error {
 	r.Note("policyArn", kms.Printable(arn))
 	name := policyNameOf(arn)
@@ -65,7 +67,7 @@ func parsePolicyARN(r *gate.Request, _, arn string) error {
 		own = validate.Named("PolicyName").CheckText("policyArn", name) == nil &&
 			isPath(arn[len(head)-1:len(arn)-len(name)])
 	}
-	if !own {
+	if !own && builtin.WithARN(r.Partition, arn) == nil {
 		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a managed policy of this account.", kms.Printable(arn))
 	}
 	return nil
@@ -76,7 +78,7 @@ func policyNameOf(arn string) string { return arn[strings.LastIndexByte(arn, '/'
 // authorizePolicy looks up a managed policy by its ARN, and checks that the caller may perform the request's operation
 // on it.
 func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
-	p, err := policyByARN(r, arn)
+	p, err := r.View.PolicyByARN(r.Scope.Account, arn)
 	f := gate.Facts{}
 	if err == nil {
 		f.Tags = p.Tags
@@ -87,6 +89,10 @@ func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error
 	if denied := allowIdentity(r, arn, f); denied != nil {
 		return nil, denied
 	}
+	if err == nil && p.Account == builtin.Account && r.Op.Mutates {
+		return nil, kms.Errorf(kms.CodeValidation, "%s is built in and cannot be changed. Create a policy of your "+
+			"own from its text, which 'lockstep policy version get %s' prints.", p.Name, arn)
+	}
 	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
@@ -95,17 +101,20 @@ func requirePolicyExists(r *gate.Request, arn string) error {
 	if err := parsePolicyARN(r, "policyArn", arn); err != nil {
 		return err
 	}
-	_, err := policyByARN(r, arn)
+	if err := requireLevelOfPolicy(r, arn); err != nil {
+		return err
+	}
+	_, err := r.View.PolicyByARN(r.Scope.Account, arn)
 	return gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
-// policyByARN finds a managed policy of the caller's account.
-func policyByARN(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
-	p, err := r.View.ManagedPolicy(r.Scope.Account, policyNameOf(arn))
-	if err == nil && p.ARN(r.Partition) != arn {
-		err = catalog.ErrNotFound
+// requireLevelOfPolicy keeps a built-in policy from being named while a node might not know it. Such a node would deny
+// everything to whoever has the policy.
+func requireLevelOfPolicy(r *gate.Request, arn string) error {
+	if builtin.WithARN(r.Partition, arn) == nil {
+		return nil
 	}
-	return p, err
+	return r.View.RequireLevel(level.BuiltinPolicies)
 }
 
 func checkCreatePolicy(r *gate.Request, q *kms.CreatePolicyRequest) error {
@@ -399,14 +408,23 @@ func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest)
 			for _, text := range i.Inline {
 				all, bytes = all+documentSize(text), bytes+len(text)
 			}
-			if all > s.maxInlineSize || bytes > 4*s.maxInlineSize || len(i.Inline) > maxInlinePolicies {
+			if all > maxInlineTotal(s) || bytes > 4*maxInlineTotal(s) || len(i.Inline) > maxInlinePolicies {
 				return kms.Errorf(kms.CodeLimitExceeded,
 					"The inline policies of the %s %s may be %d, of %d characters without blanks together.", s.noun,
-					i.Name, maxInlinePolicies, s.maxInlineSize)
+					i.Name, maxInlinePolicies, maxInlineTotal(s))
 			}
 			return nil
 		})
 	}
+}
+
+// maxInlineTotal gives a user as much room as a role, which is more than at AWS, because 'lockstep key allow' writes one
+// policy for each key.
+func maxInlineTotal(s *identityType) int {
+	if s == user {
+		return role.maxInlineSize
+	}
+	return s.maxInlineSize
 }
 
 func errNoInline(s *identityType, name string) error {

@@ -250,13 +250,15 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the %d seconds that sessions of this role may last.", highest)
 	}
 	for _, arn := range w.policies {
+		if err := requireLevelOfPolicy(r, arn); err != nil {
+			return nil, err
+		}
 		if r.Principal.Account != i.Account || r.Principal.Type == auth.TypeWebIdentity {
 			// Skip the check for a caller from outside the account, who must not learn which policies exist. A session
 			// policy that does not exist grants no permissions.
-			break
+			continue
 		}
-		p, err := r.View.ManagedPolicy(i.Account, policyNameOf(arn))
-		if err != nil || p.ARN(r.Partition) != arn {
+		if _, err := r.View.PolicyByARN(i.Account, arn); err != nil {
 			return nil, kms.Errorf(kms.CodeMalformedPolicy, "There is no policy %s in the account of the role.", kms.Printable(arn))
 		}
 	}
@@ -505,13 +507,16 @@ func claimConditions(issuer string, c *oidc.Claims) gate.ConditionValues {
 	w := make(gate.ConditionValues, len(c.Strings)+4)
 	set := func(claim string, values []string) { w[strings.ToLower(issuer+":"+claim)] = values }
 	// Among claims that differ only in case, the first in sort order wins.
-	for _, claim := range slices.Backward(slices.Sorted(maps.Keys(c.Strings))) {
-		set(claim, c.Strings[claim])
+	for _, claims := range []map[string][]string{c.Scalars, c.Strings} {
+		for _, claim := range slices.Backward(slices.Sorted(maps.Keys(claims))) {
+			set(claim, claims[claim])
+		}
 	}
 	set("sub", []string{c.Subject})
 	set("aud", c.Audience)
 	if c.AuthorizedParty != "" {
 		set("aud", []string{c.AuthorizedParty})
+		set("azp", []string{c.AuthorizedParty})
 	}
 	set("oaud", c.Audience)
 	set("amr", c.AMR)

@@ -1,12 +1,13 @@
 package iam
 
 import (
+	"cmp"
 	"errors"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -124,15 +125,14 @@ func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*
 		RoleARN: q.RoleARN, RoleSessionName: name})
 }
 
-var sessionNamePattern = regexp.MustCompile(`^[\w+=,.@-]{2,64}$`)
-
 // consoleSessionName picks a session name that people recognize in the audit trail. The trail also records the token's
 // subject.
 func consoleSessionName(c *oidc.Claims) string {
-	for _, name := range slices.Concat(c.Strings["email"], c.Strings["preferred_username"], []string{c.Subject}) {
-		if sessionNamePattern.MatchString(name) {
+	names := slices.Concat(c.Strings["email"], c.Strings["preferred_username"], []string{c.Subject})
+	for _, name := range names {
+		if text.SessionName(name) == name {
 			return name
 		}
 	}
-	return kms.ConsoleDoor
+	return text.SessionName(cmp.Or(names...))
 }

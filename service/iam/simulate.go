@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/secrets"
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
@@ -55,7 +56,7 @@ func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	if p == nil {
 		return nil, kms.Errorf(kms.CodeValidation, "%s signs no requests: simulate for a user, role or root.", kms.Printable(q.PrincipalARN))
 	}
-	k, resource, err := simulatedResource(r, q.Resource)
+	k, resource, err := simulatedResource(r, q.Action, q.Resource)
 	if err != nil {
 		return nil, err
 	}
@@ -84,14 +85,17 @@ func identityByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
 	return i, err
 }
 
-// simulatedResource resolves the resource of a simulation: a key of the caller's account, or any other resource by its
-// ARN.
-func simulatedResource(r *gate.Request, resource string) (*catalog.Key, string, error) {
+// simulatedResource resolves the resource of a simulation: a key or secret of the caller's account, or any other
+// resource by its ARN.
+func simulatedResource(r *gate.Request, action, resource string) (*catalog.Key, string, error) {
 	if resource == "" || resource == "*" {
 		return nil, "*", nil
 	}
 	if strings.HasPrefix(resource, "arn:") && !strings.HasPrefix(resource, "arn:"+r.Partition+":kms:") {
 		return nil, resource, nil
+	}
+	if operationOf(action).Resource == kms.ResourceSecret && !strings.HasPrefix(resource, "arn:") {
+		return nil, secrets.ARN(r.Partition, r.Scope, resource), nil
 	}
 	ref, err := r.ParseKey(resource)
 	if err != nil {

@@ -144,7 +144,7 @@ func (c *comparison) compareInline(ours *kms.Identity, name, noun, theirs string
 type documentsOf func(v *catalog.View, account, source string) ([]string, error)
 
 func policyDocuments(v *catalog.View, account, arn string) ([]string, error) {
-	p, err := v.ManagedPolicy(account, path.Base(arn))
+	p, err := v.PolicyByARN(account, arn)
 	if err != nil {
 		return nil, err
 	}
@@ -203,8 +203,8 @@ func (c *comparison) compareBoundary(ours *kms.Identity, theirs string) {
 		return
 	}
 	there := "has the permissions boundary " + theirs + " there"
-	switch p, err := c.r.View.ManagedPolicy(ours.Account, path.Base(theirs)); {
-	case err != nil || p.ARN(c.r.Partition) != theirs:
+	switch _, err := c.r.View.PolicyByARN(ours.Account, theirs); {
+	case err != nil:
 		c.missing(there + ", which does not exist here")
 	case ours.Boundary != "":
 		c.missing(there + couldWiden)

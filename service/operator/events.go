@@ -189,6 +189,10 @@ func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQues
 			return nil, err
 		}
 	}
+	if q.UserName != "" {
+		ask.Query.Attributes = cmp.Or(ask.Query.Attributes, &index.Attributes{})
+		ask.Query.Attributes.Username = q.UserName
+	}
 	p, err := paging.Of(r, q.Marker, q.Limit, defaultEvents)
 	if err != nil || q.Marker == "" {
 		return ask, err

@@ -55,16 +55,21 @@ func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias strin
 	return kms.CheckState(kms.StatesUse, r.KeyState(k), k.ARN)
 }
 
-// symmetricAlgorithm is the condition key that Encrypt and Decrypt have with the keys that secrets can be under.
-var symmetricAlgorithm = gate.ConditionValues{"kms:encryptionalgorithm": {string(kms.AlgorithmSymmetricDefault)}}
+// With kv:ViaSecret, a policy can allow the use of a key for secrets and for nothing else. kms:EncryptionAlgorithm is
+// what Encrypt and Decrypt have with the keys that secrets can be under.
+var (
+	viaSecret     = gate.ConditionValues{"kv:viasecret": {"true"}}
+	withAlgorithm = gate.ConditionValues{"kv:viasecret": {"true"},
+		"kms:encryptionalgorithm": {string(kms.AlgorithmSymmetricDefault)}}
+)
 
 // allowKey checks that the caller may use k for a secret. The policies may allow that with kms:EncryptionAlgorithm, as
 // they would for Encrypt and Decrypt, or without it. Release 2 leaves the condition key out, and a stored policy that
 // relies on this must not lock the readers of a secret out.
 func allowKey(r *gate.Request, k *catalog.Key, action, alias string, context map[string]string) error {
-	err := r.AllowKey(k, action, alias, context)
+	err := r.AllowKeyWith(k, action, alias, context, viaSecret)
 	if kms.CodeOf(err) == kms.CodeAccessDenied {
-		return r.AllowKeyWith(k, action, alias, context, symmetricAlgorithm)
+		return r.AllowKeyWith(k, action, alias, context, withAlgorithm)
 	}
 	return err
 }
