@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/auth/builtin"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -102,7 +103,12 @@ func changeIdentity(v *visit) error {
 		return errUnknownForm()
 	}
 	name, what := v.Field("name"), v.Field("what")
-	page, attachment := identityPage(v.Field("kind"), name), &kms.AttachPolicyRequest{Name: name, PolicyARN: v.arn(v.Who.Account, "policy/", what)}
+	page := identityPage(v.Field("kind"), name)
+	what, err := resolveRelated(v, what)
+	if err != nil {
+		return err
+	}
+	attachment := &kms.AttachPolicyRequest{Name: name, PolicyARN: what}
 	member := &kms.GroupMemberRequest{Name: name, UserName: what}
 	if v.Field("kind") == "user" {
 		member = &kms.GroupMemberRequest{Name: what, UserName: name}
@@ -130,6 +136,27 @@ func changeIdentity(v *visit) error {
 	return errUnknownForm()
 }
 
+// resolveRelated resolves the policy, group or user that a form on an identity's page names.
+func resolveRelated(v *visit, typed string) (string, error) {
+	switch do := v.Field("do"); {
+	case do == "attach" || do == "detach":
+		return v.names().Policy(typed)
+	case do == "join" && v.Field("kind") == "user":
+		return v.names().Name("group", typed)
+	case do == "join":
+		return v.names().Name("user", typed)
+	}
+	return typed, nil
+}
+
+// BuiltinPolicies returns the policies that every account has.
+func (v *visit) BuiltinPolicies() (all []kms.PolicyEntry) {
+	for _, p := range builtin.Policies {
+		all = append(all, kms.PolicyEntry{Name: p.Name, ARN: p.ARN(v.door.Partition), Description: p.Description})
+	}
+	return all
+}
+
 func showPolicy(v *visit) error {
 	p := &kms.PolicyRequest{PolicyARN: v.Field("arn")}
 	if _, err := v.loadPart("Policy", kms.OpGetPolicy, p); err != nil {
@@ -137,6 +164,7 @@ func showPolicy(v *visit) error {
 	}
 	v.loadPart("Version", kms.OpGetPolicyVersion, &kms.GetPolicyVersionRequest{PolicyARN: p.PolicyARN,
 		VersionID: v.Field("version")})
+	v.Data["Builtin"] = builtin.WithARN(v.door.Partition, p.PolicyARN) != nil
 	v.loadPart("Versions", kms.OpListPolicyVersions, p)
 	v.loadPart("Holders", kms.OpListEntitiesForPolicy, p)
 	return nil

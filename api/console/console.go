@@ -53,7 +53,7 @@ var pages = []page{
 	{"/ui/keys/{region}/{key}/access", "key-access", "Keys", showKeyAccess, changeKey},
 	{"/ui/keys/{region}/{key}/try", "key-try", "Keys", showTry, tryKey},
 	{"/ui/keys/{region}/{key}/retire", "key-retire", "Keys", showRetire, changeKey},
-	{"/ui/secrets", "secrets", "Secrets", showSecrets, nil},
+	{"/ui/secrets", "secrets", "Secrets", showSecrets, allowFolder},
 	{"/ui/secrets/secret", "secret", "Secrets", showSecret, changeSecret},
 	{"/ui/secrets/write", "secret-write", "Secrets", showSecretForm, handleSecretForm},
 	{"/ui/access", "access", "Access", showAccess, createIdentity},

@@ -60,7 +60,7 @@ func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
 			next: policyPage(v.arn(v.Who.Account, "policy/", called))}, nil
 	case "new-role":
 		return editedPolicy{Title: "New role, and who may assume it", Back: "/ui/access?kind=role",
-			kind: policy.TrustPolicy, example: fmt.Sprintf(trustExample, v.principal("root")),
+			kind: policy.TrustPolicy, example: fmt.Sprintf(trustExample, v.arn(v.Who.Account, "", "root")),
 			save: kms.OpCreateRole, saveRequest: &kms.CreateRoleRequest{Name: called,
 				AssumeRolePolicyDocument: document}, next: identityPage("role", called)}, nil
 	case "user", "role", "group":

@@ -39,7 +39,7 @@ var fieldLimits = map[string]int{
 
 // pageIDParams lists the query parameters that say which object a page shows, such as a user or a policy. A POST
 // ignores all other query parameters.
-var pageIDParams = []string{"of", "name", "policy", "kind", "arn", "region", "again"}
+var pageIDParams = []string{"of", "name", "policy", "kind", "arn", "region", "again", "prefix"}
 
 // parseFields parses the query and, for a POST, the form. It sets v.form only if both are within the limits.
 func (v *visit) parseFields() (err error) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/allow"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -139,6 +140,7 @@ func showKeyAccess(v *visit) error {
 	}
 	usual := map[kms.KeyUsage]*kms.Operation{kms.OpSign.Usage: kms.OpSign, kms.OpGenerateMac.Usage: kms.OpGenerateMac,
 		kms.OpDeriveSharedSecret.Usage: kms.OpDeriveSharedSecret, kms.OpDecapsulate.Usage: kms.OpDecapsulate}
+	offerRights(v, allow.KeyRights(k.KeyUsage))
 	loadWhoCan(v, k.KeyID, cmp.Or(usual[k.KeyUsage], kms.OpDecrypt))
 	return nil
 }
@@ -187,6 +189,8 @@ func changeKey(v *visit) error {
 		return v.change(kms.OpTagResource, &kms.TagResourceRequest{KeyID: id, Tags: map[string]string{v.Field("tag"): v.Field("value")}}, page, "The tag is set.")
 	case "untag":
 		return v.change(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: id, TagKeys: []string{v.Text("name")}}, page, "The tag "+name+" is removed.")
+	case "allow", "disallow":
+		return allowKey(v, id, page+"/access")
 	case "grant":
 		return createGrant(v, id, page+"/grants")
 	case "revoke":

@@ -61,7 +61,10 @@ func beginLogin(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return beginProviderSignIn(v, c)
+	if err = beginProviderSignIn(v, c); err != nil { // The command asks first, so that it does not wait in vain.
+		v.w.Header().Set("Lockstep-Refusal", string(kms.CodeOf(err)))
+	}
+	return err
 }
 
 // askForConsent finishes the sign-in at the provider, and shows what the command would get.

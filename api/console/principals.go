@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -27,45 +28,33 @@ func loadPrincipals(v *visit) {
 	v.Data["MorePrincipals"] = users == nil || roles == nil || users.NextMarker != "" || roles.NextMarker != ""
 }
 
-var (
-	principalName = regexp.MustCompile(`^[\w+=,.@:/-]+$`)
-	accountID     = regexp.MustCompile(`^\d{12}$`)
-)
+// names returns the resolver for the names that the visitor types.
+func (v *visit) names() *names.Resolver { return &names.Resolver{Do: v.do, Who: v.Who} }
 
-// principalARN expands root, user/NAME, role/NAME, a user's bare name or an account's id, without looking anything up.
+// principalARN returns the ARN of a principal that the visitor typed. An account's id stands for its root.
 func (v *visit) principalARN(typed string) (string, error) {
 	switch {
 	case len(typed) > 700 || !principalName.MatchString(typed):
 		return "", kms.Errorf(kms.CodeValidation, "Write user/NAME, role/NAME or an ARN; %.60q is not that.", typed)
-	case accountID.MatchString(typed):
+	case names.IsAccount(typed):
 		return v.arn(typed, "", "root"), nil
-	case typed == "root" || strings.ContainsAny(typed, ":/"):
-		return v.arn(v.Who.Account, "", typed), nil
 	}
-	return v.arn(v.Who.Account, "user/", typed), nil
+	arn, err := v.names().Principal(typed)
+	if kms.CodeOf(err) == kms.CodeNotFound { // It is the form that is wrong, and not the page's address.
+		err = kms.Errorf(kms.CodeValidation, "%s", kms.AsError(err).Message)
+	}
+	return arn, err
 }
 
-// existingPrincipal is like principalARN, but refuses a user or role that the visitor's account is known to lack. A
-// grant accepts any name, so a typing error would otherwise go unnoticed.
+var principalName = regexp.MustCompile(`^[\w+=,.@:/-]+$`)
+
+// existingPrincipal is like principalARN, but also looks up an ARN of the visitor's account. A grant accepts any name,
+// so a typing error would otherwise go unnoticed.
 func (v *visit) existingPrincipal(typed string) (string, error) {
-	arn, err := v.principalARN(typed)
-	p := splitARN(arn)
-	noun, name, _ := strings.Cut(p.resource, "/")
-	if err != nil || p.account != v.Who.Account || noun != "user" && noun != "role" {
-		return arn, err
+	if rest, own := strings.CutPrefix(typed, v.arn(v.Who.Account, "", "")); own && rest != "root" {
+		typed = rest
 	}
-	switch answer, err := v.do(getIdentityRequest(noun, path.Base(name), "")); a := answer.(type) {
-	case *kms.UserAnswer:
-		return a.User.ARN, nil
-	case *kms.RoleAnswer:
-		return a.Role.ARN, nil
-	default:
-		if kms.CodeOf(err) == kms.CodeNotFound {
-			return "", kms.Errorf(kms.CodeValidation, "This account has no %s. Write user/NAME, role/NAME or an ARN.",
-				p.resource)
-		}
-		return arn, nil
-	}
+	return v.principalARN(typed)
 }
 
 // ownPrincipal returns the ARN by which a policy names the visitor. For a role's session that is the role. The

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -84,7 +85,7 @@ func formatVersions(ascending []int) string {
 
 // putSecretRequest returns the form's request, without the value.
 func putSecretRequest(v *visit) *kms.PutSecretRequest {
-	r := &kms.PutSecretRequest{Name: v.SecretName(), KeyID: v.Field("key"), CAS: new(0)}
+	r := &kms.PutSecretRequest{Name: v.SecretName(), KeyID: names.Key(v.Field("key")), CAS: new(0)}
 	if r.Name != "" && v.Text("was") == r.Name {
 		var err error
 		if *r.CAS, err = strconv.Atoi(v.Field("cas")); err != nil {

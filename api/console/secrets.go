@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-kms/lockstep/api/allow"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -63,6 +64,9 @@ func showSecrets(v *visit) error {
 	v.loadPart("List", kms.OpListSecrets, &kms.ListSecretsRequest{Prefix: prefix, Delimiter: "/",
 		Marker: v.Field("marker")})
 	v.Data["Folder"] = prefix[:strings.LastIndex(prefix, "/")+1]
+	if strings.HasSuffix(prefix, "/") {
+		offerRights(v, allow.FolderRights())
+	}
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -70,18 +71,21 @@ func showTrail(v *visit) error {
 	for _, f := range filters {
 		*f.requestField = v.Field(f.Name)
 	}
-	if r.Principal == "root" || strings.HasPrefix(r.Principal, "user/") || strings.HasPrefix(r.Principal, "role/") {
-		r.Principal = v.principal(r.Principal)
-	}
 	err := readTimeRange(v, r)
 	if v.Field("show") == "changes" {
 		r.ReadOnly = "false"
 	}
 	v.Data["Filters"] = filters
+	if err == nil {
+		err = v.names().Trail(r)
+	}
 	v.showEquivalent(kms.OpLookupEvents, r)
 	var found *trailPage
 	if err == nil {
 		found, err = lookUpTrail(v, r, v.Field("show") == "all" || r.EventName != "" || r.RequestID != "")
+	}
+	if err == nil && len(found.Records) == 0 {
+		v.Data["Doubts"] = names.Doubts(r)
 	}
 	v.Data["Found"] = pagePart{Answer: found}
 	if err != nil {
@@ -143,8 +147,8 @@ func (v *visit) SinceHours(hours int) string {
 // trailPage is one page of the audit trail.
 type trailPage struct {
 	Records []*record
-	// Folded counts the records that are hidden because they are console page views. SilentNodes counts the nodes that
-	// did not respond to the search.
+	// Folded counts the records that are hidden because they are console page views or sign the trail. SilentNodes
+	// counts the nodes that did not respond to the search.
 	Folded, SilentNodes int
 	NextMarker          string
 	// Newest and Oldest are the times of the first and last records read, including hidden page views. The script that
@@ -167,7 +171,7 @@ func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, er
 				return nil, errUnknownRecordFormat()
 			}
 			found.Newest, found.Oldest = cmp.Or(found.Newest, e.EventTime), e.EventTime
-			if e.isPageView() && !all {
+			if (e.isPageView() || e.EventName == names.HeadEvent) && !all {
 				found.Folded++
 			} else {
 				found.Records = append(found.Records, e)

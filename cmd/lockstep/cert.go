@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -69,7 +69,7 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 				return nil
 			}
 			both := filepath.Join(o.outDir, "both.pem")
-			if err := platform.ReplaceFile(both, append(ca.CertPEM(), old...), 0o644); err != nil {
+			if err := outfile.Replace(both, append(ca.CertPEM(), old...), 0o644); err != nil {
 				return err
 			}
 			printWritten(cmd, both)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -125,8 +125,8 @@ func replaceFile(file string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := platform.ReplaceFile(file+".old", old, 0o644); err != nil {
+	if err := outfile.Replace(file+".old", old, 0o644); err != nil {
 		return err
 	}
-	return platform.ReplaceFile(file, content, 0o644)
+	return outfile.Replace(file, content, 0o644)
 }

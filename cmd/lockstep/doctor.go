@@ -30,8 +30,8 @@ the audit trail, key shares, backups, versions and levels, voters, sites and fau
 nobody can manage. It suggests a fix for each problem, and lists the checks that your identity has no access to.
 
 It also lists what the cluster misses of the checklist for production: separate machines, synchronized clocks, no
-swap, limits for memory and files, a copy of the audit trail, scheduled backups and spare key shares. These items
-count as problems only with --production.
+swap, limits for memory and files, a copy of the audit trail, scheduled backups, spare key shares, and a root key that
+is put away. These items count as problems only with --production.
 
 With --data-dir it checks a stopped node's data directory instead. With --config it also checks that node's
 certificates and audit files, including rotated ones. It changes nothing.

@@ -12,11 +12,20 @@ import (
 )
 
 func (a commands) health() *cobra.Command {
+	var all bool
 	cmd := &cobra.Command{
-		Use: "health", Short: "Exit 0 when the first address's node can serve cryptography now", Args: cobra.NoArgs,
-		Long:    "Asks the first address's node whether it can serve cryptography now: exit status 0 if it can, else 1. For container health checks.",
-		Example: "  lockstep health\n  lockstep health --addr https://127.0.0.1:8200 --cacert ca.pem -o json",
+		Use: "health", Short: "Exit 0 when a node serves, or with --all when one may be stopped", Args: cobra.NoArgs,
+		Long: `Asks the first address's node whether it can serve cryptography now: exit status 0 if it can, else 1. That is
+for container health checks.
+
+With --all, the exit status is 0 only when every member serves, every voter votes, and there are at least three
+voters, so that one node may be stopped. That needs the address of each member, or an identity that may list them.`,
+		Example: "  lockstep health --all\n  lockstep health --addr https://127.0.0.1:8200 --cacert ca.pem -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if all {
+				return statuscmd.CheckAll(cmd.Context(), a.App)
+			}
+			a.RemarkFirstOnly("'lockstep health --all' asks every member")
 			c, err := a.Connect()
 			if err != nil {
 				return err
@@ -28,13 +37,14 @@ func (a commands) health() *cobra.Command {
 			a.NoteLevels(h.Level)
 			if err := a.Print(h, func(w io.Writer) {
 				cli.Pairs(w, "NODE", h.Name, "LEADER", h.LeaderName, "CRYPTO", h.CanServeCrypto, "WRITES", h.CanWrite, "INDEX", h.AppliedIndex,
-					"LAG", fmt.Sprintf("%.1fs", h.LagSeconds), "REASON", h.Reason, "FIPS MODE", h.FIPS, "VERSION", h.Version)
-				cli.NonZeroPairs(w, "SITE", h.Site)
+					"LAG", fmt.Sprintf("%.1fs", h.LagSeconds), "FIPS MODE", h.FIPS, "VERSION", h.Version)
+				cli.NonZeroPairs(w, "REASON", h.Reason, "SITE", h.Site)
 				if h.CutOff {
 					cli.Row(w, "CUT OFF", "serves for another "+status.Span(h.ServesForSeconds))
 				}
 				if h.Level != nil {
-					statuscmd.PrintLevelRows(w, h.Level)
+					cli.Row(w, "LEVEL", h.Level.Taken)
+					cli.NonZeroPairs(w, "NEXT LEVEL", h.Level.Next)
 				}
 				if h.Warning != "" {
 					cli.Pairs(w, "WARNING", cli.Advice(w, h.Warning))
@@ -48,5 +58,6 @@ func (a commands) health() *cobra.Command {
 			return nil
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "ask every member, and say whether one may be stopped")
 	return a.ClientFlags(cli.Calls(cmd, "Health"))
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 )
 
 // newManCommand returns the command with which a release makes its man pages. cobra's own generator would read the
@@ -33,7 +35,7 @@ func writeManPages(cmd *cobra.Command, dir string) error {
 			}
 		}
 	}
-	return os.WriteFile(filepath.Join(dir, manName(cmd)+".1"), []byte(manPage(cmd)), 0o644)
+	return outfile.Replace(filepath.Join(dir, manName(cmd)+".1"), []byte(manPage(cmd)), 0o644)
 }
 
 func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }

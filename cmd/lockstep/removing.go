@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
 // explainRemovals ends the help of each command below parent with its note from removals, if it has one.
@@ -14,6 +16,7 @@ func explainRemovals(parent *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 		for _, removal := range removals {
 			if slices.Contains(removal.commands, name) {
+				cli.Removes(cmd)
 				cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + strings.ReplaceAll(removal.note, "`", "'")
 			}
 		}
@@ -47,6 +50,8 @@ var removals = []struct {
 			"old one again, or run `lockstep operator reset-key-policy`."},
 	{[]string{"key tags add", "key tags remove", "key update-description", "setting put"},
 		"The old value is not kept. To undo this, set it again."},
+	{[]string{"key disallow", "secret disallow"},
+		"To undo this, allow it again."},
 	{[]string{"grant retire", "grant revoke"},
 		"To undo this, create the grant again."},
 	{[]string{"custom-key-store delete"},

@@ -90,6 +90,10 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App), kubecmd.Command(c.App), volumecmd.Command(c.App))
 	root.AddCommand(newManCommand())
 	explainRemovals(root)
+	cli.MeetGuesses(root)
+	if cmd, _, err := root.Find(args); err == nil {
+		cli.AcceptDays(cmd)
+	}
 	cli.SetHelp(root, s, helpSections)
 	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
 		c.AddCompletion(root)
@@ -103,18 +107,31 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 func wrapRunErrors(cmd *cobra.Command, a *cli.App) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			if cli.IsGrave(cmd) {
-				if err := a.CheckOneCluster(); err != nil {
-					return runError{err}
-				}
+			err := prepare(cmd, a, args)
+			if err == nil {
+				err = inner(cmd, args)
 			}
-			if err := a.SayIfOlder(cmd.Context(), inner(cmd, args)); err != nil {
+			if err := a.SayIfOlder(cmd.Context(), err); err != nil {
 				return runError{a.WithAdvice(err)}
 			}
+			a.SayRemarks()
 			return nil
 		}
 	}
 	for _, child := range cmd.Commands() {
 		wrapRunErrors(child, a)
 	}
+}
+
+// prepare does what comes before every command: it checks the flags and the cluster, and resolves names.
+func prepare(cmd *cobra.Command, a *cli.App, args []string) error {
+	if err := cli.CheckEmptyFlags(cmd); err != nil {
+		return err
+	}
+	if cli.IsGrave(cmd) {
+		if err := a.CheckOneCluster(); err != nil {
+			return err
+		}
+	}
+	return a.ResolveNames(cmd, args)
 }

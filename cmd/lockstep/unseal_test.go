@@ -30,3 +30,21 @@ func TestUnsealPassesNodesThatWereLeftBehind(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsealReachesTheSealedNode(t *testing.T) {
+	t.Parallel()
+	nodes := []*node{{}, {sealed: true, need: 2}, {sealed: true, need: 2}}
+	var addrs []string
+	for _, n := range nodes {
+		addrs = append(addrs, serve(t, n)["LOCKSTEP_ADDR"])
+	}
+	holder := person{t, map[string]string{"LOCKSTEP_ADDR": strings.Join(addrs, ",")}, "one\ntwo\n"}
+	holder.gets(0, "health", "health --all")
+	holder.gets(1, "health --all", "do not stop a node")
+	holder.gets(0, "operator unseal", "STILL SEALED")
+	holder.does("operator unseal")
+	if len(nodes[0].given) > 0 || nodes[1].sealed || nodes[2].sealed {
+		t.Errorf("the shares went to %v, %v and %v", nodes[0].given, nodes[1].given, nodes[2].given)
+	}
+	holder.gets(0, "operator unseal", "unsealed already")
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -84,7 +85,7 @@ const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, f
 // addFlags adds the filter flags to cmd.
 func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
-	flags.StringVar(&q.Principal, "principal", "", "who called: ARN, principal id or access key id, or the ARN of a role for its sessions")
+	flags.StringVar(&q.Principal, "principal", "", "who called: a user, role or person, by name, ARN or access key id")
 	cli.KeyVar(cmd, &q.KeyID, "key", "the key that the call was about (id, ARN or alias), or a key store's id")
 	flags.StringVar(&q.EventName, "event", "", "name of the operation or event, such as Decrypt")
 	flags.StringVar(&q.SourceIPAddress, "source", "", "address that the call came from")
@@ -93,11 +94,12 @@ func (f *filters) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&q.EventID, "event-id", "", "id of the record")
 	flags.StringVar(&q.AccountID, "account", "", "account of the caller or of the key")
 	flags.BoolVar(&f.readOnly, "read-only", false, "only what reads; with =false only what changes")
-	var names []string
+	cli.Verbatim(cmd, "principal", "key") // The trail also knows names that were deleted.
+	var events []string
 	for _, o := range kms.Operations {
-		names = append(names, o.Name)
+		events = append(events, o.Name)
 	}
-	cli.Complete(cmd, "event", names)
+	cli.Complete(cmd, "event", events)
 	cli.Complete(cmd, "error", kms.Codes())
 }
 
@@ -119,6 +121,23 @@ func (f *filters) completeRequest(cmd *cobra.Command) (err error) {
 		f.request.ReadOnly = strconv.FormatBool(f.readOnly)
 	}
 	return nil
+}
+
+// resolve completes f.request, and resolves the names in it.
+func (c commands) resolve(cmd *cobra.Command, f *filters) error {
+	if err := f.completeRequest(cmd); err != nil {
+		return err
+	}
+	return c.Resolver(cmd.Context()).Trail(&f.request)
+}
+
+// hides reports whether a table leaves a record out. The trail's own signatures would crowd out everything else.
+func (c commands) hides(q *kms.LookupEventsRequest, raw json.RawMessage) bool {
+	if c.WantsJSON() || q.EventName != "" || q.EventID != "" {
+		return false
+	}
+	e, err := readEvent(raw)
+	return err == nil && e.Name == names.HeadEvent
 }
 
 // parseTime parses an RFC 3339 time, a date, or an age such as "90s" or "30d". It returns the time in RFC 3339 format.

@@ -60,17 +60,20 @@ func (c commands) report() *cobra.Command {
 		Long: `Lists a key's callers, with first and last call, number of calls and refusals, and source addresses. It reads
 the audit trails of all nodes, and shows progress on standard error if that takes long.
 
-` + cli.KeyHelp + " The id or ARN of a key that was destroyed also works.\n" + timeHelp,
+` + cli.KeyHelp + " The key or its alias may have been deleted.\n" + timeHelp,
 		Example: "  lockstep audit report alias/payments\n  lockstep audit report alias/payments --since 2026-01-01 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.completeRequest(cmd); err != nil {
+			if f.request.KeyID = args[0]; args[0] == "" {
+				return cli.UsageErrorf("KEY is empty")
+			}
+			if err := c.resolve(cmd, f); err != nil {
 				return err
 			}
 			client, err := c.Connect()
 			if err != nil {
 				return err
 			}
-			f.request.KeyID, f.request.Limit = args[0], pageSize
+			f.request.Limit = pageSize
 			r := &report{Key: args[0], Since: f.request.StartTime, Until: f.request.EndTime,
 				Principals: []*principalUsage{}}
 			byName := map[string]*principalUsage{}

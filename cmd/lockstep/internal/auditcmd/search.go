@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -23,14 +26,15 @@ func (c commands) search() *cobra.Command {
 
 You see the calls of your own account. Of calls by other accounts on your keys you see that they happened, but nothing of the other account. Identities of the
 operator account that may lockstep:ReadAudit see the records of all accounts, and of calls without an identity.
+The table shows the trail's own signatures only with --event AuditHead.
 
 ` + timeHelp,
-		Example: "  lockstep audit search --key alias/payments --since 1h\n  lockstep audit search --error access_denied --since 2026-11-26 --all\n  lockstep audit search --principal AKIA... --event Decrypt -o json",
+		Example: "  lockstep audit search --key alias/payments --since 1h\n  lockstep audit search --error access_denied --since 2026-11-26 --all\n  lockstep audit search --principal shop --event Decrypt -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
 				return cli.UsageErrorf("--limit is at least 1")
 			}
-			if err := f.completeRequest(cmd); err != nil {
+			if err := c.resolve(cmd, f); err != nil {
 				return err
 			}
 			client, err := c.Connect()
@@ -40,7 +44,12 @@ operator account that may lockstep:ReadAudit see the records of all accounts, an
 			out := c.newRecordPrinter()
 			left := limit
 			silent, err := eachPage(cmd.Context(), client, withLimit(f.request, limit, all), func(a *kms.LookupEventsAnswer) (bool, error) {
+				hidden := func(raw json.RawMessage) bool { return c.hides(&f.request, raw) }
+				a.Events = slices.DeleteFunc(a.Events, hidden)
 				if !all {
+					if c.Width() > 0 && (len(a.Events) > left || len(a.Events) == left && a.NextMarker != "") {
+						c.Remark("There may be older records: raise --limit, or use --all.")
+					}
 					a.Events = a.Events[:min(len(a.Events), left)]
 					left -= len(a.Events)
 				}
@@ -48,6 +57,9 @@ operator account that may lockstep:ReadAudit see the records of all accounts, an
 			})
 			if err != nil {
 				return err
+			}
+			if out.recordCount == 0 && (c.Width() > 0 || names.Doubts(&f.request) != nil) {
+				c.Remark(strings.Join(append([]string{"No record matches."}, names.Doubts(&f.request)...), " "))
 			}
 			warnSilentNodes(c.Err, silent)
 			return out.end(silent)

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -28,7 +30,7 @@ not answer, another one is asked; what a node recorded while it could not be ask
 			if lines < 0 || lines > pageSize || interval < 100*time.Millisecond {
 				return cli.UsageErrorf("--lines is 0 to %d, --interval at least 100ms", pageSize)
 			}
-			if err := f.completeRequest(cmd); err != nil {
+			if err := c.resolve(cmd, f); err != nil {
 				return err
 			}
 			client, err := c.Connect()
@@ -132,6 +134,10 @@ func (t *tailer) start(ctx context.Context, lines int) error {
 		t.startTime = t.newestTime
 	}
 	t.noteSilentNodes(silent)
+	if doubts := names.Doubts(&t.query); len(last) == 0 && doubts != nil {
+		t.Say(strings.Join(doubts, " "))
+	}
+	last = slices.DeleteFunc(last, func(e event) bool { return t.hides(&t.query, e.raw) })
 	last = last[:min(lines, len(last))]
 	slices.Reverse(last)
 	return t.show(last)
@@ -221,7 +227,7 @@ func (t *tailer) noteSilentNodes(silent int) {
 
 func (t *tailer) show(events []event) error {
 	events = slices.DeleteFunc(events, func(e event) bool {
-		return e.RequestID != "" && slices.Contains(t.ownRequestIDs, e.RequestID)
+		return e.RequestID != "" && slices.Contains(t.ownRequestIDs, e.RequestID) || t.hides(&t.query, e.raw)
 	})
 	if !t.WantsJSON() {
 		return t.table.write(events)

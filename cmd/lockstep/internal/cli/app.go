@@ -9,6 +9,8 @@ import (
 	"cmp"
 	"crypto/tls"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,7 +50,7 @@ type App struct {
 }
 
 // KeyHelp is the help text for the argument KEY.
-const KeyHelp = "KEY is a key id, key ARN, alias name (alias/NAME) or alias ARN."
+const KeyHelp = "KEY is an alias (NAME or alias/NAME), a key id, or the ARN of either."
 
 // OperationKey is the key of a cobra annotation. Its value is a space-separated list of the API operations that the
 // command calls.
@@ -133,6 +135,15 @@ func (a *App) WriteOptions() ([]client.Option, *client.Meta, error) {
 	return opts, meta, nil
 }
 
+// ForStep adapts the result of WriteOptions to a further change of the same command, which needs an idempotency key of
+// its own.
+func (a *App) ForStep(step string, opts []client.Option) []client.Option {
+	if a.idempotencyKey == "" {
+		return opts
+	}
+	return append(slices.Clone(opts), client.IdempotencyKey(a.idempotencyKey+"-"+step))
+}
+
 // FlagOrEnv returns the first value that is not empty: the flag's, the environment variable's, the profile's, or the
 // fallback.
 func (a *App) FlagOrEnv(flag, variable, fallback string) string {
@@ -178,6 +189,26 @@ func (a *App) ConnectAnonymously(addr string) (*client.Client, error) {
 	return client.New(client.Config{Addrs: []string{addr}, TLS: a.stored.lastTLS.Load(), UserAgent: a.userAgent()})
 }
 
+// ConnectAs returns a client that acts as a login, at the addresses and with the profile that the login was made for.
+func (a *App) ConnectAs(l *profile.Login) (*client.Client, error) {
+	there := *a
+	there.stored = new(stored)
+	there.unattended = true
+	there.profile = l.Profile
+	there.addr = strings.Join(l.Addrs, ",")
+	there.Env = func(name string) string {
+		switch name {
+		case tokenVariable:
+			return string(l.Session.SessionToken)
+		case "LOCKSTEP_CACERT", certVariable, keyVariable:
+			return a.Env(name)
+		}
+		return ""
+	}
+	there.stored.warn.Do(func() {}) // The profile's addresses may have changed since, which is no mistake.
+	return there.Connect()
+}
+
 // ConnectIn returns a client for all configured nodes and the given region, ignoring the region in the flags.
 func (a *App) ConnectIn(region string) (*client.Client, error) {
 	there := *a
@@ -205,7 +236,7 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 	if err != nil {
 		return client.Config{}, err
 	}
-	tlsConfig, err := loadTLSConfig(a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""),
+	tlsConfig, err := s.loadTLS(a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""),
 		there.FlagOrEnv(a.clientCert, certVariable, ""), there.FlagOrEnv(a.clientKey, keyVariable, ""))
 	if err != nil {
 		return client.Config{}, err
@@ -228,6 +259,17 @@ func (a *App) configFor(addrs []string) (client.Config, error) {
 }
 
 func (a *App) userAgent() string { return "lockstep-cli/" + a.Version }
+
+// loadTLS reads the files anew, unless one is a pipe that an earlier connection has emptied.
+func (s *stored) loadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
+	for _, file := range []string{caFile, certFile, keyFile} {
+		info, err := os.Stat(file)
+		if last := s.lastTLS.Load(); last != nil && err == nil && !info.Mode().IsRegular() {
+			return last, nil
+		}
+	}
+	return loadTLSConfig(caFile, certFile, keyFile)
+}
 
 func loadTLSConfig(caFile, certFile, keyFile string) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}

@@ -19,6 +19,11 @@ func IsGrave(cmd *cobra.Command) bool {
 	return cmd.Annotations[graveKey] == "yes"
 }
 
+const removesKey = "removes"
+
+// Removes marks a command that can remove something. If it is grave too, it is never offered for a mistyped one.
+func Removes(cmd *cobra.Command) { annotate(cmd, removesKey, "yes") }
+
 func annotate(cmd *cobra.Command, key, value string) *cobra.Command {
 	if cmd.Annotations == nil {
 		cmd.Annotations = map[string]string{}

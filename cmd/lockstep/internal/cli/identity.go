@@ -29,6 +29,8 @@ type stored struct {
 	warn            sync.Once
 	credentialsFile atomic.Pointer[string] // the value of --credentials, or nil
 
+	remarks []string // see Remark
+
 	laterLevel atomic.Uint32              // a level of the cluster that the program does not know, or 0
 	lastTLS    atomic.Pointer[tls.Config] // of the last connection, or nil
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -31,7 +29,7 @@ const groupKey = "group"
 func Group(use, short, long string, children ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return fmt.Errorf("there is no command %q%s", args[0], suggestion(cmd, args[0]))
+			return errNoCommand(cmd, args)
 		}
 		return missingCommand(cmd)
 	}, RunE: func(*cobra.Command, []string) error { return nil }}
@@ -53,30 +51,6 @@ func missingCommand(group *cobra.Command) error {
 		}
 	}
 	return fmt.Errorf("a command is missing: one of %s", JoinWords(names))
-}
-
-// suggestion returns a "did you mean" hint. It first looks one level down for commands with exactly the typed name. If
-// there are none, it suggests a similar name at this level.
-func suggestion(cmd *cobra.Command, typed string) string {
-	if paths := findSubcommandPaths(cmd, typed); len(paths) > 0 {
-		return fmt.Sprintf("; did you mean %s?", strings.Join(paths, " or "))
-	}
-	cmd.SuggestionsMinimumDistance = 2
-	if near := cmd.SuggestionsFor(typed); len(near) > 0 {
-		return fmt.Sprintf("; did you mean %q?", near[0])
-	}
-	return ""
-}
-
-func findSubcommandPaths(cmd *cobra.Command, name string) (quoted []string) {
-	for _, group := range cmd.Commands() {
-		for _, one := range group.Commands() {
-			if one.Name() == name {
-				quoted = append(quoted, strconv.Quote(one.CommandPath()))
-			}
-		}
-	}
-	return quoted
 }
 
 // Complete names the values that shell completion offers for a flag.

@@ -32,8 +32,8 @@ age-plugin-lockstep too.`,
 		a.encrypt(), a.decrypt(), a.recipient(), a.identity()))
 }
 
-const outputHelp = `The file of --out appears, with mode 0600, only when it is whole. A file of
-that name with other content is kept as FILE.~N~, unless you give --overwrite.`
+const outputHelp = `The file of --out appears, with mode 0600, only when it is whole. One that exists keeps its
+owner, and its mode unless everybody may read it. What it held is kept as FILE.~N~, unless you give --overwrite.`
 
 func (a commands) newJob(cmd *cobra.Command, contextHelp string, args ...string) *job {
 	j := &job{app: a.App}

@@ -68,10 +68,10 @@ func (j *job) run(ctx context.Context) error {
 		return j.runToStream(ctx, s, in, info)
 	}
 	if p, ok := out.(*pendingFile); ok {
-		if err := j.checkTarget(p.target); err != nil {
+		if err := j.checkTarget(j.out); err != nil {
 			return err
 		}
-		p.makeRoom = j.makeRoom
+		p.job = j
 	}
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // Under nohup it must stay ignored.

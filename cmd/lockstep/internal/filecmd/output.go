@@ -2,19 +2,17 @@ package filecmd
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -43,19 +41,15 @@ func openOutput(name string, stdout io.Writer, input fs.FileInfo) (output, error
 		return stream{stdout, nil}, nil
 	case info != nil && info.IsDir() || os.IsPathSeparator(name[len(name)-1]):
 		return nil, cli.UsageErrorf("--out names the folder %s: give the name of a file", name)
-	case info == nil:
-		return createPending(name)
-	case !info.Mode().IsRegular() || strings.HasPrefix(name, "/dev/fd/"):
-		f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
+	}
+	if f, err := outfile.OpenStream(name); f != nil || err != nil {
 		return stream{f, f}, err
-	case info.Mode().Perm()&0o200 == 0:
+	}
+	if info != nil && info.Mode().Perm()&0o200 == 0 {
 		return nil, fmt.Errorf("%s is read-only: write to another file", name)
 	}
-	target, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return nil, err
-	}
-	return createPending(target)
+	f, err := outfile.Create(name, 0o600)
+	return &pendingFile{File: f}, err
 }
 
 func isStandard(name string) bool { return name == "" || name == "-" }
@@ -92,68 +86,15 @@ func (s stream) commit() error {
 
 func (s stream) discard() { _ = s.commit() } // Closing a second time does no harm.
 
-// pendingFile is an output that gets its name only when it is whole. Until then, a file of that name stays as it is.
+// pendingFile is an output that changes its file only when it is whole.
 type pendingFile struct {
-	file              *os.File
-	target, temporary string
-	named             bool // whether the file has the temporary name yet
-
-	makeRoom func(target, temporary string) error // may still refuse to replace the target
+	*outfile.File
+	job *job
 }
 
-// createPending creates a file of mode 0600 beside the target. Where the system allows it, the file has no name at
-// all, so that not even a killed process leaves plaintext behind.
-func createPending(target string) (output, error) {
-	dir := filepath.Dir(target)
-	p := &pendingFile{target: target, temporary: filepath.Join(dir, ".lockstep-"+rand.Text())}
-	var err error
-	if p.file, err = createUnnamed(dir); err != nil {
-		p.named = true
-		p.file, err = os.OpenFile(p.temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	}
-	return p, p.ofTarget(err)
-}
-
-// ofTarget puts the name that the user gave into an error about the temporary file.
-func (p *pendingFile) ofTarget(err error) error {
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return &fs.PathError{Op: "write", Path: p.target, Err: e.Err}
-	}
-	return err
-}
-
-// Write implements io.Writer.
-func (p *pendingFile) Write(b []byte) (int, error) {
-	n, err := p.file.Write(b)
-	return n, p.ofTarget(err)
-}
-
-// sync makes the content durable, because the user may delete the input next.
-func (p *pendingFile) sync() error { return p.ofTarget(p.file.Sync()) }
-
-func (p *pendingFile) commit() error {
-	if !p.named {
-		if err := giveName(p.file, p.temporary); err != nil {
-			return p.ofTarget(err)
-		}
-	}
-	if err := p.file.Close(); err != nil {
-		return p.ofTarget(err)
-	}
-	if err := p.makeRoom(p.target, p.temporary); err != nil {
-		return err
-	}
-	if err := os.Rename(p.temporary, p.target); err != nil {
-		return err
-	}
-	_ = platform.SyncDir(filepath.Dir(p.target)) // A folder that may be written but not read cannot be synced.
-	return nil
-}
-
-func (p *pendingFile) discard() {
-	_ = p.file.Close()
-	_ = os.Remove(p.temporary)
-}
+func (p *pendingFile) sync() error   { return p.Sync() }
+func (p *pendingFile) commit() error { return p.job.replace(p.File) }
+func (p *pendingFile) discard()      { p.Discard() }
 
 const maxShownBytes = 1 << 20
 

@@ -34,18 +34,21 @@ func (a commands) simulationCommand(use, short, long string, table func(io.Write
 
 Condition keys have values if they are given with --context, or if they follow from the principal or the key.
 Statements that have no Sid are counted from 0.`,
-		Example: fmt.Sprintf(`  lockstep policy %s --principal arn:aws:iam::111122223333:user/ann --action kms:Encrypt --resource alias/app
-  lockstep policy %s --principal arn:aws:iam::111122223333:role/shop --action kms:Decrypt --resource alias/app --context aws:SourceIp=10.0.0.1`, use, use)}
+		Example: fmt.Sprintf(`  lockstep policy %s --principal ann --action kms:Encrypt --resource alias/app
+  lockstep policy %s --principal role/shop --action kms:Decrypt --resource alias/app --context aws:SourceIp=10.0.0.1`, use, use)}
 	f := cmd.Flags()
-	f.StringVar(&r.PrincipalARN, "principal", "", "ARN of the user or role")
+	f.StringVar(&r.PrincipalARN, "principal", "", "the user or role, by name or ARN")
 	f.StringVar(&r.Action, "action", "", "action to test, such as kms:Encrypt")
-	f.StringVar(&r.Resource, "resource", "", "resource to test: a key id, key ARN, alias or another ARN (default *)")
+	f.StringVar(&r.Resource, "resource", "", "resource to test: a key, the name of a secret, or an ARN (default *)")
 	f.StringArrayVar(&context, "context", nil, "condition key as NAME=VALUE; repeatable, also for another value of the same key")
 	_ = cmd.MarkFlagRequired("principal")
 	_ = cmd.MarkFlagRequired("action")
 	cli.Complete(cmd, "action", actions())
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSimulatePrincipalPolicy,
 		(*client.Client).SimulatePrincipalPolicy), r, func([]string) (err error) {
+		if r.Resource, err = a.Resolver(cmd.Context()).Resource(r.Action, r.Resource); err != nil {
+			return err
+		}
 		r.Context, err = parseConditions(context)
 		return err
 	}, func(w io.Writer, answer *kms.SimulateAnswer) { table(w, &answer.Verdict) })

@@ -172,8 +172,8 @@ func (a commands) boundary(k *identityKind) *cobra.Command {
 
 func (a commands) boundaryPut(k *identityKind) *cobra.Command {
 	r := &kms.PutBoundaryRequest{}
-	cmd := &cobra.Command{Use: "put NAME POLICY-ARN", Short: "Set a " + k.noun + "'s permissions boundary",
-		Example: fmt.Sprintf("  lockstep %s boundary put %s arn:aws:iam::111122223333:policy/limits", k.noun,
+	cmd := &cobra.Command{Use: "put NAME POLICY", Short: "Set a " + k.noun + "'s permissions boundary",
+		Example: fmt.Sprintf("  lockstep %s boundary put %s limits", k.noun,
 			k.exampleName)}
 	return cli.Command(a.App, cmd, k.putBoundary, r, cli.ArgsInto(&r.Name, &r.PermissionsBoundary),
 		cli.PrintSentence(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -20,20 +21,20 @@ func (a commands) policies(k *identityKind) *cobra.Command {
 
 func (a commands) inlinePut(k *identityKind) *cobra.Command {
 	r := &kms.PutInlinePolicyRequest{}
-	cmd := &cobra.Command{Use: "put NAME POLICY [FILE]", Short: "Write an inline policy of a " + k.noun, Args: cli.Between(2, 3, "NAME", "POLICY", "FILE"),
-		Long: "Writes the inline policy of the name POLICY from the JSON document in FILE or on standard input.",
+	cmd := &cobra.Command{Use: "put NAME POLICY-NAME [FILE]", Short: "Write an inline policy of a " + k.noun, Args: cli.Between(2, 3, "NAME", "POLICY-NAME", "FILE"),
+		Long: "Writes the inline policy of the name POLICY-NAME from the JSON document in FILE or on standard input.",
 		Example: fmt.Sprintf("  lockstep %s policy put %s use-app policy.json\n  lockstep %s policy put %s use-app < policy.json",
 			k.noun, k.exampleName, k.noun, k.exampleName)}
 	return cli.Command(a.App, cmd, k.putInline, r, func(args []string) (err error) {
 		r.Name, r.PolicyName = args[0], args[1]
-		r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 2))
+		r.PolicyDocument, err = a.ReadPolicyFor(policy.IdentityPolicy, optionalArg(args, 2))
 		return err
 	}, cli.PrintSentence(func() string { return r.Name + " has the policy " + r.PolicyName + "." }))
 }
 
 func (a commands) inlineGet(k *identityKind) *cobra.Command {
 	r := &kms.GetInlinePolicyRequest{}
-	cmd := &cobra.Command{Use: "get NAME POLICY", Short: "Show an inline policy of a " + k.noun,
+	cmd := &cobra.Command{Use: "get NAME POLICY-NAME", Short: "Show an inline policy of a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s policy get %s use-app > policy.json", k.noun, k.exampleName)}
 	return cli.DocumentCommand(a.App, cmd, k.getInline, r, cli.ArgsInto(&r.Name, &r.PolicyName),
 		func(answer *kms.InlinePolicyAnswer) string { return answer.PolicyDocument })
@@ -54,7 +55,7 @@ func (a commands) inlineList(k *identityKind) *cobra.Command {
 
 func (a commands) inlineDelete(k *identityKind) *cobra.Command {
 	r := &kms.DeleteInlinePolicyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete NAME POLICY", Short: "Delete an inline policy of a " + k.noun,
+	cmd := cli.Grave(&cobra.Command{Use: "delete NAME POLICY-NAME", Short: "Delete an inline policy of a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s policy delete %s use-app --wait all", k.noun, k.exampleName)})
 	return cli.Command(a.App, cmd, k.deleteInline, r, cli.ArgsInto(&r.Name, &r.PolicyName),
 		cli.PrintSentence(func() string { return "The policy " + r.PolicyName + " of " + r.Name + " is deleted." }))
@@ -62,8 +63,8 @@ func (a commands) inlineDelete(k *identityKind) *cobra.Command {
 
 func (a commands) attach(k *identityKind) *cobra.Command {
 	r := &kms.AttachPolicyRequest{}
-	cmd := &cobra.Command{Use: "attach NAME POLICY-ARN", Short: "Attach a managed policy to a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy attach %s arn:aws:iam::111122223333:policy/use-app", k.noun,
+	cmd := &cobra.Command{Use: "attach NAME POLICY", Short: "Attach a managed policy to a " + k.noun,
+		Example: fmt.Sprintf("  lockstep %s policy attach %s LockstepAuditor", k.noun,
 			k.exampleName)}
 	return cli.Command(a.App, cmd, k.attach, r, cli.ArgsInto(&r.Name, &r.PolicyARN), cli.PrintSentence(func() string {
 		return r.Name + " has " + r.PolicyARN + "."
@@ -72,8 +73,8 @@ func (a commands) attach(k *identityKind) *cobra.Command {
 
 func (a commands) detach(k *identityKind) *cobra.Command {
 	r := &kms.AttachPolicyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "detach NAME POLICY-ARN", Short: "Detach a managed policy from a " + k.noun,
-		Example: fmt.Sprintf("  lockstep %s policy detach %s arn:aws:iam::111122223333:policy/use-app --wait all",
+	cmd := cli.Grave(&cobra.Command{Use: "detach NAME POLICY", Short: "Detach a managed policy from a " + k.noun,
+		Example: fmt.Sprintf("  lockstep %s policy detach %s use-app --wait all",
 			k.noun, k.exampleName)})
 	return cli.Command(a.App, cmd, k.detach, r, cli.ArgsInto(&r.Name, &r.PolicyARN), cli.PrintSentence(func() string {
 		return r.Name + " does not have " + r.PolicyARN + "."

@@ -1,16 +1,19 @@
 package iamcmd
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/builtin"
+	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const examplePolicyARN = "arn:aws:iam::111122223333:policy/use-app"
+const examplePolicyARN = "use-app"
 
 func (a commands) policy() *cobra.Command {
 	return cli.Group("policy", "Manage, check and explain policies",
@@ -42,14 +45,14 @@ func (a commands) policyCreate() *cobra.Command {
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r,
 		func(args []string) (err error) {
 			r.Name = args[0]
-			r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 1))
+			r.PolicyDocument, err = a.ReadPolicyFor(policy.IdentityPolicy, optionalArg(args, 1))
 			return err
 		}, describePolicy)
 }
 
 func (a commands) policyGet() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := &cobra.Command{Use: "get POLICY-ARN", Short: "Describe a managed policy",
+	cmd := &cobra.Command{Use: "get POLICY", Short: "Describe a managed policy",
 		Long:    "Describes a managed policy. 'lockstep policy version get' shows its document.",
 		Example: "  lockstep policy get " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetPolicy, (*client.Client).GetPolicy), r,
@@ -58,7 +61,9 @@ func (a commands) policyGet() *cobra.Command {
 
 func (a commands) policyList() *cobra.Command {
 	r := &kms.ListRequest{}
-	cmd := &cobra.Command{Use: "list", Short: "List the managed policies of the account", Example: "  lockstep policy list"}
+	cmd := &cobra.Command{Use: "list", Short: "List the managed policies of the account",
+		Long:    "Lists the account's own policies. These are built in:\n\n" + describeBuiltins("  %-24s  %s\n"),
+		Example: "  lockstep policy list"}
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListPolicies, (*client.Client).ListPolicies), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(),
 		func(all *kms.ListPoliciesAnswer) (*[]kms.PolicyEntry, *string) { return &all.Policies, &all.NextMarker },
@@ -68,12 +73,15 @@ func (a commands) policyList() *cobra.Command {
 			for _, p := range policies {
 				cli.Row(w, p.Name, p.ARN, p.DefaultVersionID, p.AttachmentCount, p.UpdatedAt)
 			}
+			if a.Width() > 0 { // A script that reads the table expects only rows.
+				fmt.Fprint(w, "\nEvery account also has these:\n"+describeBuiltins("%s\t%s\n"))
+			}
 		})
 }
 
 func (a commands) policyDelete() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY-ARN", Short: "Delete a managed policy",
+	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY", Short: "Delete a managed policy",
 		Long:    "Deletes a managed policy with all of its versions. It must not be attached or used as a boundary.",
 		Example: "  lockstep policy delete " + examplePolicyARN})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r,
@@ -83,7 +91,7 @@ func (a commands) policyDelete() *cobra.Command {
 
 func (a commands) policyTag() *cobra.Command {
 	r := &kms.TagPolicyRequest{}
-	cmd := &cobra.Command{Use: "tag POLICY-ARN TAG=VALUE...", Short: "Set tags of a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG=VALUE"),
+	cmd := &cobra.Command{Use: "tag POLICY TAG=VALUE...", Short: "Set tags of a managed policy", Args: cli.AtLeast("POLICY", "TAG=VALUE"),
 		Example: "  lockstep policy tag " + examplePolicyARN + " team=payments"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpTagPolicy, (*client.Client).TagPolicy), r,
 		func(args []string) (err error) {
@@ -95,7 +103,7 @@ func (a commands) policyTag() *cobra.Command {
 
 func (a commands) policyUntag() *cobra.Command {
 	r := &kms.UntagPolicyRequest{}
-	cmd := &cobra.Command{Use: "untag POLICY-ARN TAG...", Short: "Remove tags from a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG"),
+	cmd := &cobra.Command{Use: "untag POLICY TAG...", Short: "Remove tags from a managed policy", Args: cli.AtLeast("POLICY", "TAG"),
 		Example: "  lockstep policy untag " + examplePolicyARN + " team"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagPolicy, (*client.Client).UntagPolicy), r,
 		func(args []string) error {
@@ -106,7 +114,7 @@ func (a commands) policyUntag() *cobra.Command {
 
 func (a commands) policyEntities() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := &cobra.Command{Use: "entities POLICY-ARN", Short: "List who has a managed policy",
+	cmd := &cobra.Command{Use: "entities POLICY", Short: "List who has a managed policy",
 		Long:    "Lists the users, groups and roles that have a managed policy, as a policy or as a boundary.",
 		Example: "  lockstep policy entities " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListEntitiesForPolicy,
@@ -134,21 +142,21 @@ func printPolicyVersions(w io.Writer, versions ...kms.PolicyVersionEntry) {
 
 func (a commands) versionCreate() *cobra.Command {
 	r := &kms.CreatePolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "create POLICY-ARN [FILE]", Short: "Create a new version of a managed policy", Args: cli.Between(1, 2, "POLICY-ARN", "FILE"),
+	cmd := &cobra.Command{Use: "create POLICY [FILE]", Short: "Create a new version of a managed policy", Args: cli.Between(1, 2, "POLICY", "FILE"),
 		Long:    "Makes a version of a managed policy from the JSON document in FILE or on standard input.",
 		Example: "  lockstep policy version create " + examplePolicyARN + " policy.json --set-default --wait all"}
 	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r,
 		func(args []string) (err error) {
 			r.PolicyARN = args[0]
-			r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 1))
+			r.PolicyDocument, err = a.ReadPolicyFor(policy.IdentityPolicy, optionalArg(args, 1))
 			return err
 		}, func(w io.Writer, answer *kms.PolicyVersionAnswer) { printPolicyVersions(w, answer.PolicyVersion) })
 }
 
 func (a commands) versionGet() *cobra.Command {
 	r := &kms.GetPolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "get POLICY-ARN [VERSION]", Short: "Show the document of a managed policy", Args: cli.Between(1, 2, "POLICY-ARN", "VERSION"),
+	cmd := &cobra.Command{Use: "get POLICY [VERSION]", Short: "Show the document of a managed policy", Args: cli.Between(1, 2, "POLICY", "VERSION"),
 		Long: "Shows the document of a version of a managed policy, or of the default one.",
 		Example: "  lockstep policy version get " + examplePolicyARN +
 			" > policy.json\n  lockstep policy version get " + examplePolicyARN + " v2"}
@@ -162,7 +170,7 @@ func (a commands) versionGet() *cobra.Command {
 
 func (a commands) versionList() *cobra.Command {
 	r := &kms.PolicyRequest{}
-	cmd := &cobra.Command{Use: "list POLICY-ARN", Short: "List the versions of a managed policy",
+	cmd := &cobra.Command{Use: "list POLICY", Short: "List the versions of a managed policy",
 		Example: "  lockstep policy version list " + examplePolicyARN}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListPolicyVersions, (*client.Client).ListPolicyVersions), r,
 		cli.ArgsInto(&r.PolicyARN),
@@ -171,7 +179,7 @@ func (a commands) versionList() *cobra.Command {
 
 func (a commands) versionSetDefault() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "set-default POLICY-ARN VERSION", Short: "Set the default version",
+	cmd := &cobra.Command{Use: "set-default POLICY VERSION", Short: "Set the default version",
 		Example: "  lockstep policy version set-default " + examplePolicyARN + " v1 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpSetDefaultPolicyVersion,
 		(*client.Client).SetDefaultPolicyVersion), r, cli.ArgsInto(&r.PolicyARN, &r.VersionID),
@@ -180,9 +188,17 @@ func (a commands) versionSetDefault() *cobra.Command {
 
 func (a commands) versionDelete() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY-ARN VERSION", Short: "Delete a version other than the default",
+	cmd := cli.Grave(&cobra.Command{Use: "delete POLICY VERSION", Short: "Delete a version other than the default",
 		Example: "  lockstep policy version delete " + examplePolicyARN + " v1"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicyVersion,
 		(*client.Client).DeletePolicyVersion), r, cli.ArgsInto(&r.PolicyARN, &r.VersionID),
 		cli.PrintSentence(func() string { return r.VersionID + " of " + r.PolicyARN + " is deleted." }))
+}
+
+// describeBuiltins formats the name and the description of each built-in policy.
+func describeBuiltins(format string) (text string) {
+	for _, p := range builtin.Policies {
+		text += fmt.Sprintf(format, p.Name, p.Description)
+	}
+	return text
 }

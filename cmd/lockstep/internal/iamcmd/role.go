@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -51,7 +52,7 @@ func (a commands) roleCreate() *cobra.Command {
 			if r.MaxSessionDuration, err = flagSeconds(cmd, "max-session", longest); err != nil {
 				return err
 			}
-			r.AssumeRolePolicyDocument, err = a.ReadPolicy(trust)
+			r.AssumeRolePolicyDocument, err = a.ReadPolicyFor(policy.TrustPolicy, trust)
 			return err
 		}, describeRole)
 }
@@ -97,7 +98,7 @@ Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAssumeRolePolicy,
 		(*client.Client).UpdateAssumeRolePolicy), r, func(args []string) (err error) {
 		r.Name = args[0]
-		r.PolicyDocument, err = a.ReadPolicy(optionalArg(args, 1))
+		r.PolicyDocument, err = a.ReadPolicyFor(policy.TrustPolicy, optionalArg(args, 1))
 		return err
 	}, describeRole)
 }

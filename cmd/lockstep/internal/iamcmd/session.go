@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -23,15 +24,15 @@ type assumeOptions struct {
 
 func (a commands) assumeRole() *cobra.Command {
 	o := &assumeOptions{}
-	cmd := &cobra.Command{Use: "assume-role ROLE-ARN", Short: "Get temporary credentials for a role", Args: cli.Exactly("ROLE-ARN"),
+	cmd := &cobra.Command{Use: "assume-role ROLE", Short: "Get temporary credentials for a role", Args: cli.Exactly("ROLE"),
 		Long: `Gets temporary credentials for a role. The role's trust policy must allow you to assume it. Without an identity of
 your own, use the token of an OpenID Connect issuer (--web-identity-token-file). With a client certificate you get the role that
 the certificate is mapped to, and the session has the certificate's serial number as its name.
 
 Session policies (--policy-file, --policy-arn) narrow what the session may do. With --export the credentials are
-printed as lines that a POSIX shell evaluates: eval "$(lockstep assume-role ROLE-ARN --session-name NAME --export)".
+printed as lines that a POSIX shell evaluates: eval "$(lockstep assume-role ROLE --session-name NAME --export)".
 With --credential-process they are printed for AWS's clients, which run the command from their configuration file:
-credential_process = lockstep assume-role ROLE-ARN --session-name NAME --credential-process`,
+credential_process = lockstep assume-role ROLE --session-name NAME --credential-process`,
 		Example: `  lockstep assume-role arn:aws:iam::111122223333:role/shop --session-name ann
   lockstep assume-role arn:aws:iam::111122223333:role/shop --session-name ann --duration 15m --policy-file narrow.json
   lockstep assume-role arn:aws:iam::111122223333:role/ci --session-name build-4711 --web-identity-token-file token.jwt --export > session.env
@@ -94,7 +95,7 @@ func (a commands) runAssumeRole(cmd *cobra.Command, o *assumeOptions) (err error
 		return err
 	}
 	if o.policyFile != "" {
-		if o.request.Policy, err = a.ReadPolicy(o.policyFile); err != nil {
+		if o.request.Policy, err = a.ReadPolicyFor(policy.IdentityPolicy, o.policyFile); err != nil {
 			return err
 		}
 	}

@@ -34,20 +34,7 @@ func tagVar(cmd *cobra.Command, tags *map[string]string) {
 }
 
 func boundaryVar(cmd *cobra.Command, boundary *string) {
-	cmd.Flags().StringVar(boundary, "boundary", "", "ARN of the managed policy to use as its permissions boundary")
-}
-
-func (a commands) userCreate() *cobra.Command {
-	r := &kms.CreateUserRequest{}
-	cmd := &cobra.Command{Use: "create NAME", Short: "Create a user",
-		Example: `  lockstep user create ann
-  lockstep user create ci --path /machines/ --tag team=payments --boundary arn:aws:iam::111122223333:policy/limits`}
-	pathVar(cmd, &r.Path)
-	tagVar(cmd, &r.Tags)
-	boundaryVar(cmd, &r.PermissionsBoundary)
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateUser, (*client.Client).CreateUser), r,
-		cli.ArgsInto(&r.Name),
-		func(w io.Writer, answer *kms.UserAnswer) { describeIdentity(w, &answer.User) })
+	cmd.Flags().StringVar(boundary, "boundary", "", "managed policy to use as its permissions boundary")
 }
 
 func (a commands) userGroups() *cobra.Command {

@@ -8,12 +8,15 @@ package keycmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/allowcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -38,7 +41,7 @@ func (a commands) key() *cobra.Command {
 		a.scheduleDeletion(),
 		a.singleKeyCommand("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
 			cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
-		a.policy(), a.tags(),
+		allowcmd.Key(a.App), allowcmd.NotKey(a.App), a.policy(), a.tags(),
 		a.singleKeyCommand("rotate", "Give a key new material now; older ciphertexts stay readable",
 			cli.NewOperation(kms.OpRotateKeyOnDemand, (*client.Client).RotateKeyOnDemand)),
 		a.rotation(), a.publicKey(),
@@ -51,7 +54,13 @@ func (a commands) create() *cobra.Command {
 	var r kms.CreateKeyRequest
 	var policyFile string
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a key", Args: cobra.NoArgs,
+		Use: "create", Short: "Create a key",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return errors.New("there is an argument too many: a key gets its name with --alias NAME")
+			}
+			return nil
+		},
 		Example: `  lockstep key create --description "invoices" --alias alias/invoices
   lockstep key create --key-spec ECC_NIST_P256 --key-usage SIGN_VERIFY
   lockstep key create --origin EXTERNAL   # 'lockstep key import' gives it your own material
@@ -62,11 +71,18 @@ func (a commands) create() *cobra.Command {
 			if cmd.Flags().Changed("custom-key-store-id") && r.CustomKeyStoreID == "" {
 				return cli.UsageErrorf("--custom-key-store-id is empty; 'lockstep custom-key-store list' has the ids")
 			}
+			if spec, ok := r.KeySpec.Spec(); ok && r.KeyUsage == "" && r.KeySpec != kms.SymmetricDefault {
+				if len(spec.Usages) == 1 {
+					r.KeyUsage = spec.Usages[0]
+				} else if !spec.Serves(kms.EncryptDecrypt) {
+					return fmt.Errorf("a key of %s needs --key-usage: one of %s", r.KeySpec, cli.JoinWords(spec.Usages))
+				}
+			}
 			if r.Origin == "" && r.CustomKeyStoreID != "" {
 				r.Origin = kms.OriginExternalKeyStore
 			}
 			if policyFile != "" {
-				if r.Policy, err = a.ReadPolicy(policyFile); err != nil {
+				if r.Policy, err = a.ReadPolicyFor(policy.KeyPolicy, policyFile); err != nil {
 					return err
 				}
 			}
@@ -77,11 +93,11 @@ func (a commands) create() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.AliasName, "alias", "", "alias (alias/NAME) for the key; if the alias cannot be created, the key is not created either")
+	f.StringVar(&r.AliasName, "alias", "", "name for the key; if this alias cannot be created, neither is the key")
 	f.StringVar(&r.Description, "description", "", "what the key is for")
 	cli.EnumVar(cmd, &r.KeySpec, "key-spec", kms.KeySpecs, "type of key material (default SYMMETRIC_DEFAULT)")
 	cli.EnumVar(cmd, &r.KeyUsage, "key-usage", kms.KeyUsages,
-		"what the key is for (default ENCRYPT_DECRYPT, for symmetric keys)")
+		"what the key is for (default: the only usage of its spec)")
 	cli.EnumVar(cmd, &r.Origin, "origin", kms.Origins,
 		"where the material comes from (default AWS_KMS: made by the node; EXTERNAL: imported)")
 	f.StringVar(&r.CustomKeyStoreID, "custom-key-store-id", "", "external key store for the key, with --xks-key-id")
@@ -116,7 +132,11 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 	k := &answer.Key
 	cli.Pairs(w, "KEY ID", k.KeyID, "ARN", k.ARN, "STATE", k.KeyState, "SPEC", k.KeySpec, "USAGE", k.KeyUsage,
 		"ORIGIN", k.Origin, "DESCRIPTION", k.Description, "CREATED", k.CreatedAt)
-	cli.NonZeroPairs(w, "ALGORITHMS", algorithms(k), "MATERIAL", k.CurrentKeyMaterialID, "MATERIAL EXPIRES", k.ValidTo,
+	cli.NonZeroPairs(w, "ALGORITHMS", algorithms(k))
+	if k.Origin == kms.OriginExternal { // Only imports need the id, and people take it for the key itself.
+		cli.NonZeroPairs(w, "MATERIAL ID", k.CurrentKeyMaterialID)
+	}
+	cli.NonZeroPairs(w, "MATERIAL EXPIRES", k.ValidTo,
 		"DELETED ON", k.DeletionDate, "DELETION WINDOW", formatDays(int(k.PendingDeletionWindowInDays)))
 	cli.NonZeroPairs(w, "KEY STORE", k.CustomKeyStoreID, "EXTERNAL KEY", k.XksKeyID)
 	describeWaiting(w, k.WaitingVersions)
@@ -239,7 +259,7 @@ and material, and a policy and tags of its own.
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID, r.ReplicaRegion = args[0], args[1]
 			if policyFile != "" {
-				if r.Policy, err = a.ReadPolicy(policyFile); err != nil {
+				if r.Policy, err = a.ReadPolicyFor(policy.KeyPolicy, policyFile); err != nil {
 					return err
 				}
 			}

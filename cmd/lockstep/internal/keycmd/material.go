@@ -1,9 +1,11 @@
 package keycmd
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -83,7 +86,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 
 func describeMaterial(w io.Writer, answer *kms.KeyMaterialAnswer) {
 	cli.Pairs(w, "KEY ARN", answer.KeyID)
-	cli.NonZeroPairs(w, "MATERIAL", answer.KeyMaterialID)
+	cli.NonZeroPairs(w, "MATERIAL ID", answer.KeyMaterialID)
 }
 
 func (a commands) importMaterial() *cobra.Command {
@@ -169,14 +172,17 @@ on the machine that holds it, then import it with 'lockstep key import-material'
 			if err != nil {
 				return err
 			}
+			if filepath.Clean(keyFile) == filepath.Clean(tokenFile) {
+				return cli.UsageErrorf("--public-key and --token name the same file")
+			}
 			answer, err := c.GetParametersForImport(cmd.Context(), &r)
 			if err != nil {
 				return err
 			}
-			if err := os.WriteFile(keyFile, encodePublicKey(format, answer.PublicKey), 0o644); err != nil {
+			if err := a.writeFile(keyFile, encodePublicKey(format, answer.PublicKey), 0o644); err != nil {
 				return err
 			}
-			if err := os.WriteFile(tokenFile, answer.ImportToken, 0o600); err != nil {
+			if err := a.writeFile(tokenFile, answer.ImportToken, 0o600); err != nil {
 				return err
 			}
 			return a.Print(answer, func(w io.Writer) {
@@ -239,8 +245,8 @@ func (a commands) publicKey() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "public-key KEY", Short: "Print the public key of an asymmetric key", Args: cli.Exactly("KEY"),
 		Long: "Prints the public key of an asymmetric key, SubjectPublicKeyInfo in PEM or DER.\n\n" + cli.KeyHelp,
-		Example: `  lockstep key public-key alias/signer > signer.pem
-  lockstep key public-key alias/signer --format der --out signer.der`,
+		Example: `  lockstep key public-key alias/signer --out signer.pub.pem
+  lockstep key public-key alias/signer --format der --out signer.pub.der`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
 			if err := checkFormat(format); err != nil {
@@ -260,7 +266,7 @@ func (a commands) publicKey() *cobra.Command {
 				return err
 			}
 			if file != "" {
-				if err := os.WriteFile(file, encoded, 0o644); err != nil {
+				if err := a.writeFile(file, encoded, 0o644); err != nil {
 					return err
 				}
 			}
@@ -292,4 +298,20 @@ func encodePublicKey(format string, der []byte) []byte {
 		return der
 	}
 	return publicKeyPEM(der)
+}
+
+// writeFile refuses to replace a private key, which a program may be using, and keeps anything else.
+func (a commands) writeFile(name string, content []byte, mode os.FileMode) error {
+	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() && name != "-" {
+		old, _ := a.ReadText(name) // A file that cannot be read is kept like any other.
+		defer clear(old)
+		if bytes.Contains(old, []byte("PRIVATE KEY-----")) {
+			return fmt.Errorf("%s holds a private key: write to another file", name)
+		}
+	}
+	kept, err := outfile.Write(name, content, mode)
+	if kept != "" {
+		a.Remark("What " + name + " held is kept as " + kept + ".")
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -52,7 +53,7 @@ func (a commands) policyPut() *cobra.Command {
 				file = args[1]
 			}
 			r.KeyID = args[0]
-			if r.Policy, err = a.ReadPolicy(file); err != nil {
+			if r.Policy, err = a.ReadPolicyFor(policy.KeyPolicy, file); err != nil {
 				return err
 			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).PutKeyPolicy, r, showPolicy)

@@ -82,7 +82,7 @@ func (a commands) rotationList() *cobra.Command {
 			return &all.Rotations, &all.NextMarker
 		},
 		func(w io.Writer, rotations []kms.RotationEntry) {
-			cli.Row(w, "MATERIAL", "STATE", "ROTATED", "TYPE", "IMPORT", "EXPIRES", "DESCRIPTION")
+			cli.Row(w, "MATERIAL ID", "STATE", "ROTATED", "TYPE", "IMPORT", "EXPIRES", "DESCRIPTION")
 			for _, e := range rotations {
 				cli.Row(w, e.KeyMaterialID, e.KeyMaterialState, e.RotationDate, e.RotationType, e.ImportState, e.ValidTo, e.KeyMaterialDescription)
 			}

@@ -12,7 +12,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -93,7 +92,7 @@ func (a commands) runLogin(ctx context.Context, o loginOptions) error {
 	if err != nil {
 		return err
 	}
-	node, err := a.servingNode(ctx, o.console == "")
+	node, err := a.servingNode(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -138,7 +137,7 @@ func consolePage(console, verifier, account string, o loginOptions) (string, url
 
 // servingNode returns the address of the first node that can log somebody in. Asking first also finds a wrong address
 // or CA before the person has signed in for nothing.
-func (a commands) servingNode(ctx context.Context, withConsole bool) (string, error) {
+func (a commands) servingNode(ctx context.Context, o loginOptions) (string, error) {
 	c, err := a.Connect()
 	if err != nil {
 		return "", err
@@ -146,11 +145,11 @@ func (a commands) servingNode(ctx context.Context, withConsole bool) (string, er
 	var failures client.Unanswered
 	for _, addr := range c.PreferredAddrs(ctx) {
 		err := a.checkNode(ctx, addr)
-		if err == nil && withConsole {
-			err = a.checkConsole(ctx, addr)
-		}
 		if err == nil {
-			return addr, nil
+			err = a.checkConsole(ctx, addr, o)
+		}
+		if err == nil || errors.Is(err, errNoProvider) {
+			return addr, err
 		}
 		failures.Nodes = append(failures.Nodes, client.NodeError{Addr: addr, Err: err})
 	}
@@ -169,13 +168,17 @@ func (a commands) checkNode(ctx context.Context, addr string) error {
 	return err
 }
 
-// checkConsole checks that a node has the page for logins. Without a query, that page refuses and does nothing.
-func (a commands) checkConsole(ctx context.Context, addr string) error {
+var errNoProvider = errors.New("this account has no identity provider to log in at: use an access key, or connect " +
+	"one with 'lockstep oidc-provider create URL --client-id ID --tag " + kms.ConsoleTag + "=ID'")
+
+// checkConsole checks that a node's page for logins would send a browser on to a provider. The page stores nothing.
+func (a commands) checkConsole(ctx context.Context, addr string, o loginOptions) error {
 	cfg, err := a.ClientConfig()
 	if err != nil {
 		return err
 	}
-	q, err := http.NewRequestWithContext(ctx, http.MethodHead, strings.TrimRight(addr, "/")+loginPath, nil)
+	page, query := consolePage(addr, rand.Text(), profile.ParseRole(o.role, a.Account()).Account, o)
+	q, err := http.NewRequestWithContext(ctx, http.MethodHead, page+query.Encode(), nil)
 	if err != nil {
 		return err
 	}
@@ -185,7 +188,15 @@ func (a commands) checkConsole(ctx context.Context, addr string) error {
 		return err
 	}
 	defer answer.Body.Close()
-	if answer.StatusCode == http.StatusNotFound {
+	switch kms.Code(answer.Header.Get("Lockstep-Refusal")) {
+	case kms.CodeInvalidIdentityToken:
+		return errNoProvider
+	case kms.CodeIssuerUnreachable:
+		return errors.New("the node cannot reach the identity provider; its log has the reason")
+	case kms.CodeInvalidARN:
+		return errors.New("the role or the account is not a valid name")
+	}
+	if answer.StatusCode == http.StatusNotFound && o.console == "" {
 		return errors.New("a login needs the console, but the node has 'console: false' or runs an older release; " +
 			"--console names another address")
 	}
@@ -219,51 +230,6 @@ func (a commands) printLogin(l *profile.Login) error {
 	return a.Print(e, func(w io.Writer) {
 		fmt.Fprintln(w, "You are logged in.")
 		cli.Pairs(w, "NAME", e.Person, "ROLE", e.Role, "ACCOUNT", e.Account, "EXPIRES", e.Expiration)
-	})
-}
-
-func (a commands) logout() *cobra.Command {
-	var all bool
-	cmd := &cobra.Command{Use: "logout", Short: "Forget your logins for this cluster", Args: cobra.NoArgs,
-		Long: `Deletes the logins for this profile and cluster from this machine. A copy of a
-session, such as an exported one, works until it expires. To end those too, run
-'lockstep role revoke-sessions', which ends everybody's sessions of the role.`,
-		Example: "  lockstep logout\n  lockstep logout --all",
-		RunE: func(*cobra.Command, []string) error {
-			selected := func(*profile.Login) bool { return true }
-			if !all {
-				_, p, err := a.Profile()
-				if err != nil {
-					return err
-				}
-				selected = func(l *profile.Login) bool { return l.Touches(p.File, a.Addrs()) }
-			}
-			removed, err := a.Store().RemoveLogins(selected)
-			if err != nil {
-				return err
-			}
-			return a.printLogout(removed)
-		}}
-	cmd.Flags().BoolVar(&all, "all", false, "forget the logins of all profiles and clusters")
-	return a.OutputFlag(a.ClusterFlags(cmd))
-}
-
-func (a commands) printLogout(removed []*profile.Login) error {
-	entries := []loginEntry{}
-	for _, l := range removed {
-		entries = append(entries, describeLogin(l))
-	}
-	others := slices.DeleteFunc(a.Store().Logins(), (*profile.Login).Expired)
-	return a.Print(map[string]any{"logins": entries}, func(w io.Writer) {
-		if len(entries) == 0 {
-			fmt.Fprintln(w, "You were not logged in here.")
-		}
-		for _, e := range entries {
-			cli.Row(w, fmt.Sprintf("%s is logged out of the role %s.", e.Person, e.Role))
-		}
-		if len(others) > 0 {
-			fmt.Fprintln(w, "Logins of other profiles or clusters remain; --all forgets them too.")
-		}
 	})
 }
 

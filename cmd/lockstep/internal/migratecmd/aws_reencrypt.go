@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/text"
@@ -220,5 +221,5 @@ func (e *awsReEncryption) reEncryptFile(ctx context.Context, name, newName strin
 	if !raw {
 		moved = append(base64.StdEncoding.AppendEncode(nil, moved), '\n')
 	}
-	return key, platform.ReplaceFile(newName, moved, info.Mode().Perm())
+	return key, outfile.Replace(newName, moved, info.Mode().Perm())
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
-	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -160,7 +160,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	}
 	var draftErr error
 	if script := r.report.Script(); o.draftFile != "" && ctx.Err() == nil {
-		draftErr = platform.ReplaceFile(o.draftFile, []byte(vaultdraft.WithFlags(script, a.AimingFlags())), 0o600)
+		draftErr = outfile.Replace(o.draftFile, []byte(vaultdraft.WithFlags(script, a.AimingFlags())), 0o600)
 	}
 	if draftErr != nil || ctx.Err() != nil {
 		o.draftFile = ""

@@ -71,6 +71,7 @@ users of this machine can see while the command runs.`,
 				keyshares.ThresholdFunc(cmd.Context(), c)); err != nil {
 				return err
 			}
+			a.RemarkFirstOnly("Repeat this with --addr for each node whose provider has another key")
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, printAutoUnseal)
 		},
 	}
@@ -80,7 +81,7 @@ users of this machine can see while the command runs.`,
 func (a commands) autoUnsealRemove() *cobra.Command {
 	r := ceremony.RemoveAutoUnsealRequest{}
 	cmd := &cobra.Command{
-		Use: "remove KEY", Short: "Stop unsealing with a provider's key",
+		Use: "remove PROVIDER-KEY", Short: "Stop unsealing with a provider's key",
 		Long: `Removes a provider's key, by the name that 'lockstep operator auto-unseal' shows. The key still opens older
 backups and copies of data directories. If it may have leaked, run 'lockstep operator rekey'.`,
 		Example: "  lockstep operator auto-unseal remove file:0f8a4c2be1d36975",

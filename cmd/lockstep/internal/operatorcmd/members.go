@@ -77,6 +77,7 @@ status have the whole command.`,
 		Example: "  lockstep operator allow node-4\n  lockstep operator allow node-4 --key SHA256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 	}
 	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key to accept again: SHA256:...")
+	cli.Verbatim(cmd, "key")
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpAllowMember, (*client.Client).AllowMember), &r,
 		cli.ArgsInto(&r.Name),
 		cli.PrintSentence(func() string { return r.Name + " may join." }))

@@ -27,8 +27,8 @@ type commands struct{ *cli.App }
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return a.ClientFlags(cli.Grave(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
-		`Commands for cluster operators. init, unseal and seal act on the first address; with --cluster, unseal and
-seal act on every node.`,
+		`Commands for cluster operators. init and seal act on the first address, and unseal on the first that is
+sealed. With --cluster, unseal and seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
 		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
@@ -82,6 +82,9 @@ func (a commands) operatorCancel() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if c, err = a.connectToTarget(c, a.surveySeals(cmd.Context())); err != nil {
+				return err
+			}
 			s, err := c.CancelUnseal(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -105,6 +108,9 @@ func (a commands) operatorSeal() *cobra.Command {
 			c, err := a.Connect()
 			if err != nil {
 				return err
+			}
+			if !r.Cluster {
+				a.RemarkFirstOnly("--cluster seals every node")
 			}
 			answer, err := c.Seal(cmd.Context(), &r)
 			if err != nil {

@@ -26,10 +26,11 @@ func (a commands) operatorUnseal() *cobra.Command {
 	var r client.UnsealRequest
 	cmd := &cobra.Command{
 		Use: "unseal [SHARE]", Short: "Submit a key share", Args: cli.AtMost("SHARE"),
-		Long: `Submits a share to the first address. It comes from a hidden prompt, from standard input (one share a
+		Long: `Submits a share to the first address whose node is sealed, and names the others that are.
+It comes from a hidden prompt, from standard input (one share a
 line), or from the argument, which others on this machine can see while the command runs. With
---cluster the node relays the shares to every sealed node, also when it is unsealed itself. With an
-identity the command then names the nodes that are still sealed after a few seconds. After a threshold of
+--cluster the node relays the shares to every sealed node, also when it is unsealed itself. The
+command then names the nodes that are still sealed after a few seconds. After a threshold of
 shares, it fails if one of them answers that it still waits for shares.`,
 		Example: `  lockstep operator unseal --cluster
   lockstep operator unseal --cluster < shares.txt`,
@@ -38,24 +39,24 @@ shares, it fails if one of them answers that it still waits for shares.`,
 			if err != nil {
 				return err
 			}
+			if !r.Cluster {
+				return a.unsealOne(cmd.Context(), c, r, args)
+			}
 			shares, err := keyshares.Read(a.App, args)
 			if err != nil {
 				return err
 			}
-			addrs := a.Addrs()
-			if r.Cluster {
-				addrs = a.skipLeftBehind(cmd.Context(), addrs)
-			}
-			if len(addrs) < len(a.Addrs()) { // Connecting reads the TLS files again, which a pipe does not allow.
+			addrs := a.skipLeftBehind(cmd.Context(), a.Addrs())
+			if len(addrs) < len(a.Addrs()) {
 				if c, err = a.ConnectTo(addrs); err != nil {
 					return err
 				}
 			}
 			var result unsealResult
-			done := a.PrintIfSlow("Waiting for the node. After the last share it decrypts every record.")
+			done := a.PrintIfSlow(slowUnseal)
 			result.UnsealAnswer, err = submitShares(cmd.Context(), c, r, shares)
 			// A node that has not joined yet takes no shares, but the others may be waiting for them.
-			for rest := addrs; r.Cluster && kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
+			for rest := addrs; kms.CodeOf(err) == kms.CodeNotInitialized && len(rest) > 1; {
 				rest = rest[1:]
 				if next, failed := a.ConnectTo(rest); failed == nil {
 					if answer, failed := submitShares(cmd.Context(), next, r, shares); !cli.IsTransient(failed) {
@@ -68,8 +69,10 @@ shares, it fails if one of them answers that it still waits for shares.`,
 				return err
 			}
 			var sealed []kms.Member
-			if r.Cluster && !result.Sealed && a.HasIdentity() {
+			if !result.Sealed && a.HasIdentity() {
 				sealed = stillSealedMembers(cmd.Context(), c)
+			} else if !result.Sealed {
+				sealed = a.awaitUnsealed(cmd.Context(), len(shares) >= result.Threshold)
 			}
 			for _, m := range sealed {
 				result.StillSealed = append(result.StillSealed, m.Name)
@@ -116,10 +119,12 @@ func (a commands) skipLeftBehind(ctx context.Context, addrs []string) (kept []st
 // unsealResult is the output of the unseal command.
 type unsealResult struct {
 	*client.UnsealAnswer
-	StillSealed []string `json:"still_sealed,omitempty"` // node names; empty if the caller may not list members
+	Node        string   `json:"node,omitempty"`         // without --cluster, the node that got the shares
+	StillSealed []string `json:"still_sealed,omitempty"` // the names of other nodes
 }
 
 func (r unsealResult) print(w io.Writer) {
+	cli.NonZeroPairs(w, "NODE", r.Node)
 	printSealStatus(w, r.SealStatus)
 	if r.AttemptID != "" && r.Sealed {
 		cli.Row(w, "ATTEMPT ID", r.AttemptID)

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package filecmd
+package outfile
 
 import (
 	"errors"
@@ -11,3 +11,6 @@ import (
 
 func createUnnamed(string) (*os.File, error) { return nil, errors.ErrUnsupported }
 func giveName(*os.File, string) error        { return errors.ErrUnsupported }
+
+func isMountPoint(string) bool              { return false }
+func copyAttributes(*os.File, string) error { return nil }

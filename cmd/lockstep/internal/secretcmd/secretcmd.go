@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/allowcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -30,7 +31,8 @@ func Command(app *cli.App) *cobra.Command {
 	return a.ClientFlags(cli.Group("secret", "Keep versioned secrets, such as the keys of databases",
 		`A secret is a JSON object that is stored encrypted under a key. Each write adds
 a version. NAME is MOUNT/PATH, as Vault's clients see it: kv/shop/db.`,
-		a.put(), a.get(), a.list(), a.describe(), a.update(), a.delete(), a.undelete(), a.destroy(), a.destroyAll()))
+		a.put(), a.get(), a.list(), a.describe(), a.update(), a.delete(), a.undelete(), a.destroy(), a.destroyAll(),
+		allowcmd.Folder(app), allowcmd.NotFolder(app)))
 }
 
 func (a commands) put() *cobra.Command {

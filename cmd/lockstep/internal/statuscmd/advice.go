@@ -76,7 +76,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		d.Hidden = append(d.Hidden, hidden)
 	}
 	d.Hidden = append(d.Hidden, judgeLockedKeys(ctx, r, to)...)
-	d.Checklist = openItems(r, members)
+	d.Checklist = append(openItems(r, members), rootInUse(ctx, to, time.Now())...)
 	if l := r.Level; l != nil && l.Held && l.Next != 0 {
 		r.Warn("level", "level %d is held: what it adds is refused", l.Next)
 	}

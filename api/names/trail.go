@@ -1,0 +1,204 @@
+package names
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/listing"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// HeadEvent is the name of the records that sign the trail. People are shown them only when they ask.
+const HeadEvent = "AuditHead"
+
+// Trail resolves the names in a search of the audit trail. The trail itself tells what a deleted name stood for.
+func (r *Resolver) Trail(q *kms.LookupEventsRequest) (err error) {
+	for _, o := range kms.Operations {
+		service, _, _ := strings.Cut(o.Action, ":")
+		if Alike(strings.TrimPrefix(q.EventName, service+":"), o.Name) {
+			q.EventName = o.Name
+		}
+	}
+	for _, code := range kms.Codes() {
+		if Alike(strings.TrimSuffix(q.ErrorCode, "Exception"), string(code)) {
+			q.ErrorCode = string(code)
+		}
+	}
+	if !strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) {
+		if q.KeyID, err = r.recordedKey(Key(q.KeyID)); err != nil {
+			return err
+		}
+	}
+	if q.Principal == "" || strings.Contains(q.Principal, ":") || IsAccount(q.Principal) || isID(q.Principal) {
+		return nil
+	}
+	return r.recordedPrincipal(q)
+}
+
+// isID reports whether a text has the form of the id of an access key, user or role.
+func isID(typed string) bool {
+	return len(typed) >= 20 && slices.Contains([]string{"AKIA", "ASIA", "AIDA", "AROA"}, typed[:4])
+}
+
+// Doubts returns sentences about the filters of a search that found nothing, if they look like slips.
+func Doubts(q *kms.LookupEventsRequest) (all []string) {
+	if _, known := kms.OperationByName(q.EventName); q.EventName != "" && !known {
+		all = append(all, fmt.Sprintf("%.60q is not an operation, so check the event's spelling.", q.EventName))
+	}
+	if q.ErrorCode != "" && !slices.Contains(kms.Codes(), kms.Code(q.ErrorCode)) {
+		all = append(all, fmt.Sprintf("%.60q is not an error code, such as access_denied.", q.ErrorCode))
+	}
+	if _, err := netip.ParseAddr(q.SourceIPAddress); q.SourceIPAddress != "" && err != nil {
+		all = append(all, fmt.Sprintf("%.60q is not one IP address.", q.SourceIPAddress))
+	}
+	return all
+}
+
+// recordedKey returns the key that an alias had when it was deleted, or else its argument.
+func (r *Resolver) recordedKey(key string) (string, error) {
+	if !strings.HasPrefix(key, kms.AliasPrefix) {
+		return key, nil
+	}
+	_, missing := r.occurs(kms.LookupEventsRequest{KeyID: key})
+	if !isMissing(missing) {
+		return key, missing
+	}
+	// An alias that ended with its key has no record of a deletion.
+	for _, op := range []*kms.Operation{kms.OpDeleteAlias, kms.OpUpdateAlias, kms.OpCreateAlias, kms.OpCreateKey} {
+		arns, err := r.resourcesOf(op, func(alias, arn string) bool {
+			return alias == key && strings.Contains(arn, ":key/")
+		})
+		switch {
+		case err != nil:
+			return "", err
+		case len(arns) > 1:
+			return "", errAmbiguous(key, arns)
+		case len(arns) == 1:
+			return arns[0], nil
+		}
+	}
+	return "", missing
+}
+
+func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
+	typed := q.Principal
+	nouns := []string{"user", "role"}
+	name := typed
+	if noun, rest, qualified := strings.Cut(typed, "/"); qualified && strings.Contains(rest, "/") {
+		q.Principal, err = r.arn(typed)
+		return err
+	} else if qualified && slices.Contains(nouns, noun) {
+		nouns = []string{noun}
+		name = rest
+	}
+	switch arns, err := r.everNamed(name, nouns); {
+	case err != nil:
+		return err
+	case len(arns) > 1:
+		return errAmbiguous(typed, arns)
+	case len(arns) == 1:
+		q.Principal = arns[0]
+		return nil
+	}
+	if found, err := r.occurs(kms.LookupEventsRequest{Principal: typed}); found || err != nil {
+		return err
+	}
+	// A search by a session's name reads every record. So that a slip does not start one, the name must be a mail
+	// address or occur in the first page.
+	q.Principal = ""
+	q.UserName = text.SessionName(typed)
+	if strings.Contains(typed, "@") && name == typed {
+		return nil
+	}
+	if found, err := r.occurs(*q); found || err != nil {
+		return err
+	}
+	return kms.Errorf(kms.CodeNotFound, "Neither this account nor its trail knows %s. Name a user, a role, a "+
+		"person's mail address, an access key id or an ARN.", kms.Printable(typed))
+}
+
+// everNamed returns the ARNs of the users or roles that have or had a name.
+func (r *Resolver) everNamed(name string, nouns []string) ([]string, error) {
+	if !isName(name) {
+		return nil, nil
+	}
+	arns, hidden, err := r.existing(name, nouns...)
+	if err != nil {
+		return nil, err
+	}
+	deletions := map[string]*kms.Operation{"user": kms.OpDeleteUser, "role": kms.OpDeleteRole}
+	for _, noun := range nouns {
+		deleted, err := r.resourcesOf(deletions[noun], func(_, arn string) bool {
+			return strings.EqualFold(path.Base(arn), name)
+		})
+		if err != nil {
+			return nil, err
+		}
+		arns = append(arns, deleted...)
+		if !hidden && len(arns) > 0 {
+			continue
+		}
+		plain, _ := r.arn(noun + "/" + name) // The account is known by now.
+		found, err := r.occurs(kms.LookupEventsRequest{Principal: plain})
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			arns = append(arns, plain)
+		}
+	}
+	slices.Sort(arns)
+	return slices.Compact(arns), nil
+}
+
+// occurs reports whether the first page of a search has a record.
+func (r *Resolver) occurs(q kms.LookupEventsRequest) (bool, error) {
+	q.Limit = 1
+	q.Marker = ""
+	page, err := Call[kms.LookupEventsAnswer](r, kms.OpLookupEvents, &q)
+	return err == nil && len(page.Events) > 0, err
+}
+
+// maxNamePages bounds the search for a deleted name. What was deleted earlier must be named by its ARN or id.
+const maxNamePages = 10
+
+// resourcesOf returns the wanted resources of an operation's successful calls in the caller's account.
+func (r *Resolver) resourcesOf(op *kms.Operation, wanted func(alias, arn string) bool) (arns []string, err error) {
+	_, account, err := r.Home()
+	if err != nil {
+		return nil, err
+	}
+	q := &kms.LookupEventsRequest{EventName: op.Name, AccountID: account, Limit: 200}
+	search := func() (*kms.LookupEventsAnswer, error) { return Call[kms.LookupEventsAnswer](r, kms.OpLookupEvents, q) }
+	next := func(page *kms.LookupEventsAnswer) string { return page.NextMarker }
+	pages := 0
+	for page, err := range listing.Pages(&q.Marker, next, search) {
+		if err != nil {
+			return nil, err
+		}
+		for _, line := range page.Events {
+			var e struct {
+				ErrorCode         string
+				RequestParameters struct{ AliasName string }
+				Resources         []struct{ ARN string }
+			}
+			if json.Unmarshal(line, &e) != nil || e.ErrorCode != "" {
+				continue
+			}
+			for _, one := range e.Resources {
+				if wanted(e.RequestParameters.AliasName, one.ARN) && !slices.Contains(arns, one.ARN) {
+					arns = append(arns, one.ARN)
+				}
+			}
+		}
+		if pages++; pages == maxNamePages {
+			break
+		}
+	}
+	return arns, nil
+}

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/auth/vocabulary"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Remark notes a text that SayRemarks prints. A command that fails says none, because scripts expect a single line.
+func (a *App) Remark(text string) {
+	if a.stored != nil {
+		a.stored.remarks = append(a.stored.remarks, text)
+	}
+}
+
+// SayRemarks prints the remarks of a command that has succeeded.
+func (a *App) SayRemarks() {
+	if a.stored != nil {
+		for _, text := range a.stored.remarks {
+			a.Say(text)
+		}
+	}
+}
+
+// RemarkFirstOnly is for a command about one node, which may have been given the addresses of several.
+func (a *App) RemarkFirstOnly(remedy string) {
+	if n := len(a.Addrs()); n > 1 && !a.WantsJSON() {
+		a.Remark(fmt.Sprintf("This went only to the first of %d addresses. %s.", n, remedy))
+	}
+}
+
+// ReadPolicyFor is like ReadPolicy for a document that is about to count. It remarks on what 'policy lint' warns of,
+// and leaves errors to the cluster.
+func (a *App) ReadPolicyFor(kind policy.Kind, file string) (kms.PolicyDocument, error) {
+	text, err := a.ReadPolicy(file)
+	if d, wrong := policy.Parse(kind, string(text)); err == nil && wrong == nil {
+		for _, w := range policy.Lint(d, vocabulary.All()) {
+			a.Remark(fmt.Sprintf("Warning for line %d of %s: %s", w.Line, inputName(file), w.Message))
+		}
+	}
+	return text, err
+}

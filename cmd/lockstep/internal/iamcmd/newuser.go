@@ -1,0 +1,78 @@
+package iamcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// newUser holds the flags of 'user create'.
+type newUser struct {
+	kms.CreateUserRequest
+	policy    string
+	accessKey bool
+}
+
+// createdUser is the output of 'user create'. With an access key, it is a file of credentials too.
+type createdUser struct {
+	*kms.UserAnswer
+	*kms.AccessKeyAnswer
+}
+
+func (a commands) userCreate() *cobra.Command {
+	u := &newUser{}
+	cmd := &cobra.Command{Use: "create NAME", Short: "Create a user", Args: cli.Exactly("NAME"),
+		Example: `  lockstep user create shop --access-key
+  lockstep user create ann --policy LockstepAdministrator --access-key
+  lockstep user create ci --path /machines/ --tag team=payments --boundary limits`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			u.Name = args[0]
+			if u.policy != "" {
+				if u.policy, err = a.Resolver(cmd.Context()).Policy(u.policy); err != nil {
+					return err
+				}
+			}
+			return cli.Run(cmd.Context(), a.App, a.createUser, u, func(w io.Writer, made *createdUser) {
+				describeIdentity(w, &made.User)
+				cli.NonZeroPairs(w, "POLICY", u.policy)
+				if u.accessKey {
+					cli.Pairs(w, "ACCESS KEY ID", made.AccessKey.AccessKeyID,
+						"SECRET ACCESS KEY", string(made.SecretAccessKey))
+				}
+			})
+		}}
+	pathVar(cmd, &u.Path)
+	tagVar(cmd, &u.Tags)
+	boundaryVar(cmd, &u.PermissionsBoundary)
+	cmd.Flags().StringVar(&u.policy, "policy", "", "managed policy to attach, such as LockstepAdministrator")
+	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "create an access key too; prints its secret, once")
+	return cli.Calls(a.WriteFlags(cmd), kms.OpCreateUser.Name)
+}
+
+func (a commands) createUser(c *client.Client, ctx context.Context, u *newUser, opts ...client.Option) (
+	made *createdUser, err error) {
+	made = &createdUser{}
+	if made.UserAnswer, err = c.CreateUser(ctx, &u.CreateUserRequest, opts...); err != nil {
+		return nil, err
+	}
+	if u.policy != "" {
+		q := &kms.AttachPolicyRequest{Name: u.Name, PolicyARN: u.policy}
+		if err := c.AttachUserPolicy(ctx, q, a.ForStep("policy", opts)...); err != nil {
+			return nil, fmt.Errorf("the user exists, but has no policy and no access key yet; go on with 'lockstep "+
+				"user policy attach %s %s': %w", u.Name, u.policy, err)
+		}
+	}
+	if u.accessKey {
+		q := &kms.IdentityRequest{Name: u.Name}
+		if made.AccessKeyAnswer, err = c.CreateAccessKey(ctx, q, a.ForStep("key", opts)...); err != nil {
+			return nil, fmt.Errorf("the user exists; go on with 'lockstep access-key create %s': %w", u.Name, err)
+		}
+	}
+	return made, nil
+}

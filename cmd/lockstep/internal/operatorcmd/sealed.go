@@ -1,0 +1,104 @@
+package operatorcmd
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// This file finds the sealed nodes among the addresses, so that a command about one node reaches the right one.
+
+const slowUnseal = "Waiting for the node. After the last share it decrypts every record."
+
+// sealSurvey is what the addresses say of themselves.
+type sealSurvey struct {
+	target kms.Member   // the first address, or if that is unsealed, the first that is sealed
+	sealed []kms.Member // without the nodes that a failover left behind
+	silent []string     // addresses
+}
+
+func (a commands) surveySeals(ctx context.Context) (s sealSurvey) {
+	addrs := a.Addrs()
+	for i, h := range askEach(ctx, a, addrs, (*client.Client).Health) {
+		m := kms.Member{APIAddr: addrs[i], Sealed: h == nil || h.Sealed}
+		if h != nil {
+			m.Name = h.Name
+		} else {
+			s.silent = append(s.silent, addrs[i])
+		}
+		waits := h != nil && h.Initialized && h.Sealed && !status.IsQuarantinedAtSite(h)
+		if waits {
+			s.sealed = append(s.sealed, m)
+		}
+		if i == 0 || waits && !s.target.Sealed {
+			s.target = m
+		}
+	}
+	return s
+}
+
+// connectToTarget returns a client whose first address is the target, which may be c itself.
+func (a commands) connectToTarget(c *client.Client, s sealSurvey) (*client.Client, error) {
+	if s.target.APIAddr == a.Addrs()[0] {
+		return c, nil
+	}
+	return a.ConnectTo([]string{s.target.APIAddr})
+}
+
+// unsealOne is 'operator unseal' without --cluster.
+func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.UnsealRequest, args []string) error {
+	s := a.surveySeals(ctx)
+	to, err := a.connectToTarget(c, s)
+	if err != nil {
+		return err
+	}
+	if to != c && a.CanAsk() {
+		a.Say("The share goes to " + s.target.Name + ", which is sealed.")
+	}
+	shares, err := keyshares.Read(a.App, args)
+	if err != nil {
+		return err
+	}
+	result := unsealResult{Node: s.target.Name}
+	done := a.PrintIfSlow(slowUnseal)
+	result.UnsealAnswer, err = submitShares(ctx, to, r, shares)
+	done()
+	if err != nil {
+		return err
+	}
+	if !s.target.Sealed {
+		a.Remark(s.target.Name + " was unsealed already. With --cluster, it passes shares on to sealed nodes.")
+	}
+	for _, m := range slices.DeleteFunc(s.sealed, func(m kms.Member) bool { return m == s.target }) {
+		result.StillSealed = append(result.StillSealed, m.Name)
+	}
+	for _, addr := range s.silent {
+		if addr != s.target.APIAddr {
+			a.Remark(text.ShellWord(addr) + " does not answer, so it may be sealed.")
+		}
+	}
+	return a.Print(result, result.print)
+}
+
+// awaitUnsealed is like stillSealedMembers for a caller without an identity, who knows only the addresses. It waits
+// only briefly unless the nodes are known to have got enough shares.
+func (a commands) awaitUnsealed(ctx context.Context, enough bool) []kms.Member {
+	limit := stillSealedWait
+	if !enough {
+		limit /= 5
+	}
+	patience, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		sealed := a.surveySeals(ctx).sealed
+		if len(sealed) == 0 || !transport.Pause(patience, stillSealedWait/20) {
+			return sealed
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package outfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+)
+
+// This file writes into a file that no other can replace: one that is mounted, lies in a folder that may not be
+// written, or has an owner whom this process may not give a file.
+
+const maxHeld = 256 << 20
+
+func (f *File) hold(b []byte) (int, error) {
+	if f.size > maxHeld {
+		return 0, fmt.Errorf("%s can only be written in place, which is limited to %d MiB: write to a new file",
+			f.target, maxHeld>>20)
+	}
+	before := f.held
+	if f.held = append(before, b...); cap(f.held) != cap(before) {
+		clear(before)
+	}
+	return len(b), nil
+}
+
+func (f *File) commitInPlace(keep bool) (kept string, err error) {
+	defer clear(f.held)
+	if keep && f.wouldLose(bytes.NewReader(f.held)) {
+		if kept, err = f.keepByCopy(); err != nil {
+			return "", fmt.Errorf("%w (%w)", ErrCannotKeep, err)
+		}
+	}
+	info, err := f.inPlace.Stat()
+	if err != nil {
+		return kept, err
+	}
+	if err := f.inPlace.Chmod(f.mode); err != nil && info.Mode().Perm()&^f.mode&0o004 != 0 {
+		return kept, fmt.Errorf("everybody may read the file, and that cannot be changed: %w", err)
+	}
+	// The part that makes the file longer comes first, so that a full disk leaves the old content whole.
+	end := min(info.Size(), f.size)
+	if _, err := f.inPlace.WriteAt(f.held[end:], end); err != nil {
+		return kept, errors.Join(err, f.inPlace.Truncate(info.Size()))
+	}
+	if _, err := f.inPlace.WriteAt(f.held[:end], 0); err != nil {
+		return kept, err
+	}
+	return kept, errors.Join(f.inPlace.Truncate(f.size), f.inPlace.Sync(), f.inPlace.Close())
+}

@@ -1,0 +1,91 @@
+package outfile
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func want(t *testing.T, name, content string, mode fs.FileMode, owner int) {
+	t.Helper()
+	got, err := os.ReadFile(name)
+	must(t, err)
+	info, err := os.Lstat(name)
+	must(t, err)
+	if user, _ := ownerOf(info); string(got) != content || info.Mode() != mode || user != owner {
+		t.Errorf("%s holds %q, with mode %v and owner %d", name, got, info.Mode(), user)
+	}
+}
+
+func TestLinkToAMissingFile(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Mkdir(dir+"/ram", 0o700))
+	must(t, os.Symlink("ram/file", dir+"/link"))
+	must(t, Replace(dir+"/link", []byte("new"), 0o600))
+	want(t, dir+"/ram/file", "new", 0o600, os.Geteuid())
+	must(t, os.RemoveAll(dir+"/ram"))
+	if Replace(dir+"/link", []byte("new"), 0o600) == nil {
+		t.Error("the file was written although the link leads nowhere")
+	}
+}
+
+func TestOwnerAndMode(t *testing.T) {
+	const service = 4321
+	for _, tt := range []struct {
+		dir, before, after fs.FileMode
+		owner              int
+	}{{0o755, 0o640, 0o640, service}, {0o755, 0o644, 0o600, service}, {0o777 | fs.ModeSticky, 0o660, 0o600, 0}} {
+		name := filepath.Join(t.TempDir(), "file")
+		must(t, os.WriteFile(name, []byte("old"), 0o600))
+		must(t, os.Chmod(name, tt.before))
+		if err := os.Chown(name, service, service); err != nil {
+			t.Skip("giving a file away needs root: ", err)
+		}
+		must(t, os.Chmod(filepath.Dir(name), tt.dir))
+		must(t, Replace(name, []byte("new"), 0o600))
+		want(t, name, "new", tt.after, tt.owner)
+	}
+}
+
+func TestMountedFile(t *testing.T) {
+	runtime.LockOSThread() // The thread, and its mounts, end with the test.
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Skip("mounting needs root: ", err)
+	}
+	must(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
+	mount := func(source, target, system string, flags uintptr) {
+		must(t, unix.Mount(source, target, system, flags, ""))
+		t.Cleanup(func() { _ = unix.Unmount(target, 0) })
+	}
+	ram := t.TempDir()
+	mount("none", ram, "tmpfs", 0)
+	for _, dir := range []string{t.TempDir(), ram} {
+		source := dir + "/source"
+		name := t.TempDir() + "/file"
+		must(t, os.WriteFile(source, []byte("the old"), 0o640))
+		must(t, os.WriteFile(name, nil, 0o600))
+		mount(source, name, "", unix.MS_BIND)
+		kept, err := Write(name, []byte("new"), 0o600)
+		if dir != ram {
+			must(t, err)
+			want(t, kept, "the old", 0o600, 0)
+			want(t, source, "new", 0o640, 0)
+		} else if want(t, source, "the old", 0o640, 0); !errors.Is(err, ErrCannotKeep) {
+			t.Errorf("from a RAM disk: kept %q, %v", kept, err)
+		}
+		must(t, Replace(name, []byte("much longer"), 0o600))
+		want(t, source, "much longer", 0o640, 0)
+	}
+}

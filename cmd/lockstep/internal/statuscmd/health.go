@@ -1,0 +1,110 @@
+package statuscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// CheckAll is 'lockstep health --all'. It asks each member itself, because the leader's list still shows a node that
+// has just stopped as healthy.
+func CheckAll(ctx context.Context, a *cli.App) error {
+	nodes, err := QueryNodes(ctx, a)
+	if err != nil {
+		return err
+	}
+	members := listMembers(ctx, a, nodes)
+	for _, m := range members {
+		asked := func(n status.Node) bool { return n.Addr == m.APIAddr || n.Health != nil && n.Health.Name == m.Name }
+		if c, err := a.ConnectAnonymously(m.APIAddr); err == nil && !slices.ContainsFunc(nodes, asked) {
+			nodes = append(nodes, queryNode(ctx, a, c, m.APIAddr))
+		}
+	}
+	reasons := reasonsToWait(nodes, members)
+	result := map[string]any{"may_stop_one": len(reasons) == 0, "reasons": reasons, "nodes": nodes}
+	err = a.Print(result, func(w io.Writer) {
+		PrintNodes(w, nodes)
+		if len(reasons) == 0 {
+			fmt.Fprintln(w, "Every member serves and every voter votes, so one node may be stopped.")
+		}
+	})
+	if err == nil && len(reasons) > 0 {
+		return errors.New("do not stop a node: " + strings.Join(reasons, "; "))
+	}
+	return err
+}
+
+// listMembers returns nil if no node can tell this caller.
+func listMembers(ctx context.Context, a *cli.App, nodes []status.Node) []kms.Member {
+	i := slices.IndexFunc(nodes, func(n status.Node) bool {
+		return n.Health != nil && n.Health.CanServeCrypto && n.Health.CanWrite && !n.LeftBehind
+	})
+	if i < 0 || !a.HasIdentity() {
+		return nil
+	}
+	c, err := a.ConnectTo([]string{nodes[i].Addr})
+	if err != nil {
+		return nil
+	}
+	answer, err := c.Members(ctx)
+	if err != nil {
+		return nil
+	}
+	return answer.Members
+}
+
+// reasonsToWait says why no node may be stopped. Without a list of the members, it goes by the nodes' own counts.
+func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
+	reasons := []string{}
+	add := func(format string, args ...any) { reasons = append(reasons, fmt.Sprintf(format, args...)) }
+	heard := map[string]*client.Health{}
+	count := len(members)
+	voters := status.FaultTolerance(members, "").Voters
+	for _, n := range nodes {
+		h := n.Health
+		if h == nil || n.LeftBehind || heard[h.Name] != nil {
+			continue
+		}
+		heard[h.Name] = h
+		count = max(count, h.Members)
+		voters = max(voters, h.Voters)
+		if !h.CanServeCrypto || !h.CanWrite {
+			add("%s does not serve (%s)", h.Name, cmp.Or(h.Reason, "no leader"))
+		} else if h.Members == 0 && members == nil {
+			add("%s runs an older release, so this needs an identity that may lockstep:ReadMembers", h.Name)
+		}
+	}
+	voting := 0
+	for name, h := range heard {
+		listed := func(m kms.Member) bool { return m.Name == name && m.Voter && m.Healthy }
+		if h.Votes || h.Members == 0 && slices.ContainsFunc(members, listed) {
+			voting++
+		}
+	}
+	for _, m := range members {
+		if heard[m.Name] == nil {
+			add("%s does not answer at %s", m.Name, m.APIAddr)
+		}
+	}
+	switch {
+	case len(reasons) > 0:
+	case len(heard) == 0:
+		add("no node answers")
+	case len(heard) < count:
+		add("only %d of %d members answer at these addresses", len(heard), count)
+	case voting < voters:
+		add("only %d of %d voters vote", voting, voters)
+	case voters < 3:
+		add("with fewer than three voters, changes stop while one is away")
+	}
+	return reasons
+}
