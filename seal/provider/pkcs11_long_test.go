@@ -35,6 +35,9 @@ func TestPKCS11Program(t *testing.T) {
 		cmd := exec.Command("bash", "-ec", `umask 077; export SOFTHSM2_CONF=$PWD/softhsm.conf
 			token() { softhsm2-util --init-token --free --label $1 --pin 123456 --so-pin 12345678; }
 			key() { pkcs11-tool --module `+softHSM+` --token-label lockstep -l -p 123456 -k --key-type $1 --id $2; }
+			remove() { pkcs11-tool --module `+softHSM+` --token-label lockstep -l -p 123456 -b --type $1 --id 01; }
+			hide() { echo 'case $* in *--login* | *-slots) ;; *) exit '$1' ;; esac' >always; }
+			ids() { echo 'case $* in *-objects*) printf "  ID:         %b\n" '"'$1' '$1'; exit ;; esac" >always; }
 			setting() { echo PKCS11_$1 >>settings; }
 			`+commands)
 		cmd.Dir = dir
@@ -53,19 +56,29 @@ func TestPKCS11Program(t *testing.T) {
 		shell(t, dir, "cp -a '"+working+"'/* .; "+change)
 		return dir
 	}
-	name, ciphertext, err := started(t, setUp(t, "")).Encrypt(t.Context(), someCluster, []byte(someKey))
+	name, ciphertext, err := started(t, setUp(t, "hide 0")).Encrypt(t.Context(), someCluster, []byte(someKey))
 	noError(t, err)
 
 	for _, c := range []struct {
 		name, change, want string
 		logins             int // 1 means that the node has stopped
 	}{
-		{"unchanged", "", "", 2},
-		{"saved on Windows", `sed -i '1s/^/\xef\xbb\xbf/; s/$/\r/' pin settings`, "", 2},
-		{"written as in a shell", `echo 'export PKCS11_KEY_ID = "0x01" # the key' >>settings`, "", 2},
-		{"a hash that the token lacks", "setting HASH=sha256", "PKCS11_HASH", 2},
-		{"blank lines", `printf ' \n123456\n \n' >pin`, "", 2},
+		{"unchanged", "", "", 4},
+		{"saved on Windows", `sed -i '1s/^/\xef\xbb\xbf/; s/$/\r/' pin settings`, "", 4},
+		{"written as in a shell", `echo 'export PKCS11_KEY_ID = "0x01" # the key' >>settings`, "", 4},
+		{"a hash that the token lacks", "setting HASH=sha256", "PKCS11_HASH", 4},
+		{"blank lines", `printf ' \n123456\n \n' >pin`, "", 4},
 		{"the token goes before the login", `echo 'set -- "$@" --slot 99' >login`, "CKR_SLOT_ID_INVALID", 2},
+		{"remarks on standard output", "echo echo remark >always", "", 4},
+		{"no keys before a login", "hide 0", "", 6},
+		{"an error before a login", "hide 1", "", 6},
+		{"hidden keys and a wrong PIN", "hide 0; echo 654321 >pin", "CKR_PIN_INCORRECT", 1},
+		{"two hidden keys alike", "hide 0; key rsa:2048 01", "2 keys have", 2},
+		{"missing private key", "remove privkey", "the PIN is right", 4},
+		{"unknown words in the login", "echo 'echo no >&2; exit 1' >login", "perhaps after a wrong PIN", 1},
+		{"a PIN that is in the message", "echo _ >pin", "refused the login", 1},
+		{"short ids of OpenSC 0.27", "ids '258 (0x01:02)'; setting KEY_ID=0102", "2 keys have", 0},
+		{"folded ids of OpenSC 0.27", `ids '01:02\n              03'; setting KEY_ID=010203`, "2 keys have", 0},
 		{"wrong PIN", "echo 654321 >pin", "CKR_PIN_INCORRECT", 1},
 		{"killed in the login", "echo kill -9 0 >login", "interrupted", 1},
 		{"the library crashes", "echo 'kill -9 $$' >login", "status 137", 1},
@@ -82,9 +95,9 @@ func TestPKCS11Program(t *testing.T) {
 		{"missing token", "rm -r tokens/*", "present: none", 0},
 		{"part of a label", "setting TOKEN=lock", "present: 'lockstep'", 0},
 		{"two tokens alike", "token lockstep", "2 tokens", 0},
-		{"missing key", "setting KEY_ID=02", "no RSA public key", 0},
+		{"missing key", "setting KEY_ID=02", "no RSA public key", 4},
 		{"two keys alike", "key rsa:2048 01", "2 keys have the id 01", 0},
-		{"two keys with another id", "key rsa:2048 0101; key rsa:2048 0101", "", 2},
+		{"two keys with another id", "key rsa:2048 0101; key rsa:2048 0101", "", 4},
 		{"missing library", "setting MODULE=/none.so", "does not exist", 0},
 		{"weak key", "key rsa:1024 02; setting KEY_ID=02", "2048 bits", 0},
 		{"replaced key", "key rsa:2048 02; setting KEY_ID=02", ErrOtherKey.Error(), 0},
