@@ -75,9 +75,14 @@ audit:
 #client_certificates: false
 #issuer_hosts: []
 
-# Where the proxies of external key stores may be, and their CAs.
+# Where the proxies of external key stores may be, their CAs, and a client certificate for those that ask.
 #key_store_hosts: []
 #key_store_ca_file: ""
+#key_store_cert_file: ""
+#key_store_key_file: ""
+
+# Buckets and AWS are always reached as HTTPS_PROXY and NO_PROXY say. With this, issuers and key stores are too.
+#proxy_from_environment: false
 
 # A replica serves everything and has no vote.
 #replica: false

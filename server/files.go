@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/sink"
+	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -30,7 +31,7 @@ type configFiles struct {
 	api, peer atomic.Pointer[credentials]
 	sinks     atomic.Pointer[[]*credentials] // credentials of audit.sinks, in the same order
 
-	keyStores *credentials // the CAs of key_store_ca_file
+	keyStores atomic.Pointer[credentials] // for the proxies of external key stores
 }
 
 // credentials holds the parsed contents of the files in a config.TLSFiles. It is immutable.
@@ -71,7 +72,7 @@ func readFiles(cfg config.Node) (*configFiles, error) {
 		}
 	}
 	f.sinks.Store(&sinks)
-	f.keyStores = read("key_store_ca_file", config.TLSFiles{CAFile: cfg.KeyStoreCAFile})
+	f.keyStores.Store(read(keyStoreSettings, keyStoreFiles(&cfg)))
 	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, cfg.DataDir,
 		func(tpm.Key) provider.Provider { return nil })
 	_, backups := backupStore(cfg.Backup.To)
@@ -167,7 +168,7 @@ func (f *configFiles) warnings(cfg config.Node, now time.Time) (all []string) {
 	for _, one := range []struct {
 		name string
 		*credentials
-	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}, {"key_store_ca_file", f.keyStores}} {
+	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}, {keyStoreSettings, f.keyStores.Load()}} {
 		if one.credentials != nil && one.incompleteErr != nil {
 			all = append(all, fmt.Sprintf("%s: %v", one.name, one.incompleteErr))
 		}
@@ -178,6 +179,11 @@ func (f *configFiles) warnings(cfg config.Node, now time.Time) (all []string) {
 		}
 		if from := api.cert.Leaf.NotBefore; now.Before(from) {
 			all = append(all, fmt.Sprintf("api_tls: the certificate is valid from %s on only", from.UTC().Format(time.DateTime)))
+		}
+	}
+	if cfg.ProxyFromEnvironment {
+		if err := egress.Proxy(egress.FromEnvironment).Check(); err != nil {
+			all = append(all, fmt.Sprintf("proxy_from_environment: %v", err))
 		}
 	}
 	return all
@@ -239,7 +245,10 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 	for _, c := range *f.sinks.Load() {
 		both("audit", c)
 	}
-	for _, name := range []string{"api", "api_ca", "audit", "audit_ca", "peer", "peer_ca"} {
+	if c := f.keyStores.Load(); c != nil {
+		add("key_store", c.cert.Certificate)
+	}
+	for _, name := range []string{"api", "api_ca", "audit", "audit_ca", "key_store", "peer", "peer_ca"} {
 		if end := first[name]; !end.IsZero() {
 			all = append(all, metrics.Certificate{Name: name, NotAfter: end})
 		}

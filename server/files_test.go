@@ -189,3 +189,40 @@ func TestCheckBesideTheNode(t *testing.T) {
 		t.Errorf("an expired certificate: %v", err)
 	}
 }
+
+func TestKeyStoreCertificateIsRenewed(t *testing.T) {
+	ca, cfg := nodeFiles(t)
+	cfg.KeyStoreCertFile = cfg.APITLS.CertFile
+	cfg.KeyStoreKeyFile = cfg.APITLS.KeyFile
+	files, err := readFiles(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &node{cfg: cfg, files: files, log: slog.New(slog.DiscardHandler)}
+	renew := func(warnings int) {
+		t.Helper()
+		got := n.renewKeyStores(time.Now())
+		err := files.keyStoreCredentials().Certificate.Leaf.VerifyHostname("renewed.example")
+		if err != nil || len(got) != warnings {
+			t.Errorf("%v, %v", got, err)
+		}
+	}
+	issueServer(t, ca, cfg.APITLS, "renewed.example", transport.Validity{For: day})
+	renew(0)
+	issueServer(t, ca, cfg.APITLS, "expired.example", past)
+	renew(1)
+	writeFile(t, cfg.KeyStoreKeyFile, nil)
+	renew(1)
+	if w := expiryWarnings(files.expiries(), time.Now()); len(w) != 1 || !strings.Contains(w[0].text, "key_store") {
+		t.Errorf("its end is announced as %v", w)
+	}
+}
+
+func TestProxyNeedsItsSetting(t *testing.T) {
+	for _, set := range []bool{false, true} {
+		n := &node{cfg: config.Node{ProxyFromEnvironment: set}}
+		if reach, err := n.issuerAddressRules(); err != nil || (reach.Proxy != nil) != set {
+			t.Errorf("proxy_from_environment: %t is not heeded (%v)", set, err)
+		}
+	}
+}

@@ -18,6 +18,9 @@ import (
 // issuer's documents.
 func (n *node) issuerAddressRules() (egress.Reach, error) {
 	reach, err := egress.ParseReach(n.cfg.IssuerHosts)
+	if n.cfg.ProxyFromEnvironment {
+		reach.Proxy = egress.FromEnvironment
+	}
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
 		// Without a leader, Members times out and returns the members that this node knows of.
 		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
@@ -36,11 +39,7 @@ func listensOn(c *config.Node, at netip.AddrPort) bool {
 	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
 	}
-	own, _ := net.InterfaceAddrs()
-	return at.Addr().IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
-		p, err := netip.ParsePrefix(a.String())
-		return err == nil && p.Addr().Unmap() == at.Addr()
-	})
+	return egress.IsLocal(at.Addr())
 }
 
 // memberListensOn reports whether member m listens on the given address. Three addresses count: m's peer address, m's

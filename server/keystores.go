@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/service/keystore"
 )
@@ -28,8 +29,9 @@ func (s *Server) openKeyStores(issuers egress.Reach) (*keystore.Client, error) {
 		return nil, err
 	}
 	reach.Node = issuers.Node
-	client := keystore.New(keystore.Config{Reach: reach, Roots: n.files.keyStores.pool, Observe: n.metrics.KeyStoreCall,
-		MaxCalls: max(1, n.cfg.Limits.MaxConcurrent/4)})
+	reach.Proxy = issuers.Proxy
+	client := keystore.New(keystore.Config{Reach: reach, Credentials: n.files.keyStoreCredentials,
+		Observe: n.metrics.KeyStoreCall, MaxCalls: max(1, n.cfg.Limits.MaxConcurrent/4)})
 	n.metrics.WatchKeyStores(func() (all []metrics.KeyStore) {
 		if v := n.catalog.View(); v != nil {
 			for store := range v.AllKeyStores() {
@@ -45,6 +47,38 @@ func (s *Server) openKeyStores(issuers egress.Reach) (*keystore.Client, error) {
 		}
 	})
 	return client, nil
+}
+
+// keyStoreSettings names the TLS files for key stores in messages.
+const keyStoreSettings = "key_store_cert_file or key_store_ca_file"
+
+func keyStoreFiles(cfg *config.Node) config.TLSFiles {
+	return config.TLSFiles{CAFile: cfg.KeyStoreCAFile, CertFile: cfg.KeyStoreCertFile, KeyFile: cfg.KeyStoreKeyFile}
+}
+
+func (f *configFiles) keyStoreCredentials() keystore.Credentials {
+	c := f.keyStores.Load()
+	return keystore.Credentials{Roots: c.pool, Certificate: c.cert}
+}
+
+// renewKeyStores reads the TLS files for key stores again, for the connections that are made from now on.
+func (n *node) renewKeyStores(now time.Time) []warning {
+	next, err := readCredentials(keyStoreFiles(&n.cfg))
+	if err == nil && next.equal(n.files.keyStores.Load()) {
+		return nil
+	}
+	if err == nil {
+		err = next.incompleteErr
+	}
+	if err == nil && next.cert.Leaf != nil {
+		err = checkValidity(next.cert.Leaf, now)
+	}
+	if err != nil {
+		return []warning{{text: keyStoreSettings + ": the files have changed and are not used", detail: err.Error()}}
+	}
+	n.files.keyStores.Store(next)
+	n.log.Info("the renewed TLS files for key stores were loaded")
+	return nil
 }
 
 // checkKeyStores feeds the metrics and the log. It never changes a store's state, because other nodes may reach a proxy

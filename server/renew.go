@@ -50,7 +50,7 @@ func (n *node) reloadTLSFiles(ctx context.Context, now time.Time) (notes []warni
 	if err := n.renewAPI(now); err != nil {
 		notes = append(notes, apiTLSWarning(err))
 	}
-	return slices.Concat(notes, n.renewPeer(ctx), n.renewSinks())
+	return slices.Concat(notes, n.renewPeer(ctx), n.renewSinks(), n.renewKeyStores(now))
 }
 
 // renewPeer renews the certificate and the trusted CAs of the peer port. Nodes recognize each other by key and CA, so a

@@ -14,9 +14,9 @@ import (
 
 // dial connects to an issuer. Anyone who may configure a provider chooses the address, and so does the issuer, through
 // jwks_uri and redirects.
-func (v *Verifier) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := egress.Dial(ctx, network, address, v.reach.Check)
-	if errors.Is(err, egress.ErrUnlisted) {
+func (v *Verifier) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := egress.Dial(ctx, address, &v.reach, v.reach.Proxy)
+	if errors.Is(err, egress.ErrUnlisted) || errors.Is(err, egress.ErrUnnamed) {
 		return nil, fmt.Errorf("%w in issuer_hosts", err)
 	}
 	return conn, err

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
+	"net/url"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,6 +43,16 @@ func TestReach(t *testing.T) {
 				t.Errorf("the issuer was asked: %v; the keys %d times", asked, elsewhere.Requests(oidctest.KeysPath))
 			}
 		})
+	}
+}
+
+func TestProxyThatRefusesAddresses(t *testing.T) {
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	v := New(Config{Reach: egress.Reach{Proxy: func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }}})
+	_, err := v.dial(t.Context(), "tcp", strings.Replace(proxy.URL, "http://127.0.0.1", "localhost", 1))
+	if !errors.Is(err, egress.ErrProxy) || !strings.HasSuffix(err.Error(), "list its name in issuer_hosts") {
+		t.Error(err)
 	}
 }
 

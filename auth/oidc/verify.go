@@ -26,8 +26,7 @@ type Config struct {
 
 	// Transport returns the RoundTripper for requests to an issuer. roots is nil for the system's roots. Each
 	// RoundTripper is used for one fetch, and its idle connections are closed afterwards. If Transport is nil, requests
-	// use HTTP/1.1 over TLS 1.2 or later without a proxy, so that environment variables cannot redirect them. Set
-	// Transport if the issuers are behind a proxy.
+	// use HTTP/1.1 over TLS 1.2 or later, and no proxy but that of Reach.
 	Transport func(roots *x509.CertPool) http.RoundTripper
 
 	// Reach restricts the addresses that the default transport may dial. A custom Transport must enforce its own

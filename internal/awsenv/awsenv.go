@@ -16,6 +16,7 @@ import (
 
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 
+	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -50,7 +51,10 @@ func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastRe
 
 // Client returns an HTTP client that trusts the CAs in AWS_CA_BUNDLE, or the system's CAs if that is not set.
 func (env Env) Client() (*awshttp.BuildableClient, error) {
-	client, file := awshttp.NewBuildableClient(), env("AWS_CA_BUNDLE")
+	client := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+		t.Proxy = egress.FromEnvironment
+	})
+	file := env("AWS_CA_BUNDLE")
 	if file == "" {
 		return client, nil
 	}

@@ -1,18 +1,18 @@
-// Package egress makes the connections whose destination a tenant chooses: to OpenID Connect issuers and to external
-// key stores. It judges the IP address that is being dialed, because a host name can resolve differently from one
-// moment to the next.
+// Package egress decides how a node reaches other people's services: through which proxy, and at which addresses.
+//
+// Buckets and AWS are chosen by the operator, and need only FromEnvironment. OpenID Connect issuers and external key
+// stores are chosen by tenants, and go through Dial. It judges the IP address that is being dialed, because a host name
+// can resolve differently from one moment to the next.
 package egress
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // Reach restricts the addresses to which a node may connect. The zero value allows all addresses except
@@ -23,6 +23,8 @@ type Reach struct {
 
 	// Node reports whether a node of the cluster listens at an address. If Node is nil, the check is skipped.
 	Node func(ctx context.Context, at netip.AddrPort) bool
+	// Proxy is the way to the allowed addresses.
+	Proxy Proxy
 }
 
 // ErrUnlisted is wrapped by the error for an address that a longer list would allow.
@@ -59,7 +61,7 @@ func (r *Reach) Check(ctx context.Context, host string, at netip.AddrPort) error
 	switch {
 	case isForbiddenAddr(address):
 		return fmt.Errorf("a node does not connect to %s, which means something on one machine or link only", at)
-	case slices.Contains(r.hosts, strings.ToLower(strings.TrimSuffix(host, "."))):
+	case r.Names(host, at.Port()):
 		return nil
 	case len(r.hosts)+len(r.networks) > 0 && !slices.ContainsFunc(r.networks, within):
 		return fmt.Errorf("%s, at %s, is %w", host, at, ErrUnlisted)
@@ -67,6 +69,11 @@ func (r *Reach) Check(ctx context.Context, host string, at netip.AddrPort) error
 		return fmt.Errorf("a node of the cluster serves at %s", at)
 	}
 	return nil
+}
+
+// Names implements Rules. A name is allowed at every port.
+func (r *Reach) Names(host string, _ uint16) bool {
+	return slices.Contains(r.hosts, strings.ToLower(strings.TrimSuffix(host, ".")))
 }
 
 // forbiddenNetworks lists the networks whose addresses are meaningful only on one machine or link, in addition to those
@@ -113,21 +120,4 @@ func unembedIPv4(a netip.Addr) netip.Addr {
 		}
 	}
 	return a
-}
-
-// Dial connects to an address, if check allows the IP address that its host resolves to.
-func Dial(ctx context.Context, network, address string,
-	check func(ctx context.Context, host string, at netip.AddrPort) error) (net.Conn, error) {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
-	d := net.Dialer{ControlContext: func(ctx context.Context, _, address string, _ syscall.RawConn) error {
-		at, err := netip.ParseAddrPort(address)
-		if err != nil {
-			return err
-		}
-		return check(ctx, host, at)
-	}}
-	return d.DialContext(ctx, network, address)
 }

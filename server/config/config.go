@@ -38,6 +38,11 @@ type Node struct {
 	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"allowed HOST[:PORT]s and CIDRs of external key stores"`
 	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"PEM file of key stores' CAs, instead of the system's"`
 
+	KeyStoreCertFile string `yaml:"key_store_cert_file" help:"PEM file of a client certificate for key stores"`
+	KeyStoreKeyFile  string `yaml:"key_store_key_file" help:"PEM file of that certificate's private key"`
+
+	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"use HTTPS_PROXY for issuers and key stores too"`
+
 	PeerListen string   `yaml:"peer_listen" help:"address that serves the other nodes (one port: Raft, RPC, gossip)"`
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
 	PeerTLS    TLSFiles `yaml:"peer_tls"`

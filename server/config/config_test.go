@@ -82,6 +82,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 		{"too little of the log", goodConfig + "raft: {trailing_bytes: 32}\n", []string{"trailing_bytes"}},
 		{"intervals that Raft refuses", goodConfig + "raft: {snapshot_interval: 1ms}\n", []string{"snapshot_interval"}},
 		{"addresses that no node can tell", strings.Replace(goodConfig, "api_tls:", "api_addr: \"https://k\u00e4se:8200\"\napi_tls:", 1), []string{"api_addr"}},
+		{"a key without its certificate", goodConfig + "key_store_key_file: k.pem\n", []string{"set both or neither"}},
 		{"places that are none", goodConfig + "issuer_hosts: [issuer.example, 10.0.0.0/8, \"https://issuer.example\"]\n", []string{"issuer_hosts: \"https://issuer.example\" is neither"}},
 		{"no provider", goodConfig + "auto_unseal: /etc/unseal.key\n", []string{"auto_unseal: a provider is aws-kms:KEY"}},
 		{"a key beside what it opens", goodConfig + "auto_unseal: file:/var/lib/lockstep/unseal.key\n", []string{"auto_unseal: a key file in data_dir"}},

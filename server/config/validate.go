@@ -106,6 +106,9 @@ func (c *Node) Validate() error {
 	if _, err := keystore.ParseReach(c.KeyStoreHosts); err != nil {
 		bad("key_store_hosts: %w", err)
 	}
+	if (c.KeyStoreCertFile == "") != (c.KeyStoreKeyFile == "") {
+		bad("key_store_cert_file and key_store_key_file: set both or neither")
+	}
 	if c.ClientCertificates && c.APITLS.CertFile == "" {
 		bad("client_certificates: certificates come with TLS only; set api_tls")
 	}

@@ -156,7 +156,9 @@ var nodeMetrics = []metricDef{
 	gauge("unreadable_records", "Live records that this node cannot decrypt; left out while it is sealed.", number(func(s *State) int { return s.Unreadable })),
 	gauge("old_key_records", "Live records still encrypted under keys that a rekey has replaced; omitted while sealed.",
 		number(func(s *State) int { return s.OldKeys })),
-	gauge("certificate_not_after_timestamp_seconds", "Expiry time of the certificates in use for the API, the peer port and syslog collectors, and of their CAs.",
+	gauge("certificate_not_after_timestamp_seconds",
+		"Expiry time of the certificates in use for the API, the peer port and syslog collectors, and of their CAs. "+
+			"Also that of the client certificate for key stores.",
 		each(func(s *State) []Certificate { return s.Certificates }, func(c Certificate) float64 { return float64(c.NotAfter.Unix()) },
 			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
 }

@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
 	"io"
@@ -37,13 +38,20 @@ const (
 // Config configures a Client. With the zero value it connects nowhere.
 type Config struct {
 	Reach Reach
-	Roots *x509.CertPool // nil means the system's
+	// Credentials is asked for each new connection, so that they can be renewed. It may be nil.
+	Credentials func() Credentials
 	// MaxCalls limits the calls in progress, and is 256 by default. One account gets half, and one key store a quarter.
 	MaxCalls int
 	// Observe is told about each call for a key store that exists. The fault is "" on success. It may be nil.
 	Observe func(store, operation string, fault Fault, took time.Duration)
 	// Transport replaces the network in tests.
 	Transport http.RoundTripper
+}
+
+// Credentials are a node's side of TLS with a proxy.
+type Credentials struct {
+	Roots       *x509.CertPool  // nil means the system's
+	Certificate tls.Certificate // for a proxy that asks; zero means none
 }
 
 // Client calls proxies. It is safe for concurrent use. The errors of its calls are *Error.
@@ -136,7 +144,7 @@ func (c *Client) exchange(operation string, q request, answer any) *Error {
 	case len(body) > maxResponse:
 		return invalid("it is too long")
 	case response.StatusCode != http.StatusOK:
-		return statusError(operation, response.StatusCode, body)
+		return responseError(operation, response.StatusCode, body)
 	case json.Unmarshal(body, answer) != nil:
 		return invalid("it is not the JSON that the specification asks for")
 	}

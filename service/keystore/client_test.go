@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io"
@@ -12,7 +13,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -47,7 +50,7 @@ func TestConnections(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return New(Config{Reach: reach, Roots: roots})
+		return New(Config{Reach: reach, Credentials: func() Credentials { return Credentials{Roots: roots} }})
 	}
 	node := client("127.0.0.1")
 	node.config.Reach.Node = func(context.Context, netip.AddrPort) bool { return true }
@@ -76,9 +79,66 @@ func TestConnections(t *testing.T) {
 	if !s.Healthy || s.Managers.Active != 1 || !s.CertificateEnd.Equal(server.Certificate().NotAfter) {
 		t.Errorf("%+v, %v", s, err)
 	}
-	c.config.Roots = x509.NewCertPool()
+	roots = x509.NewCertPool()
 	if err := c.CheckHealth(call); FaultOf(err) != BadTLS || c.Status("s").Healthy {
 		t.Errorf("an unknown CA: %v", err)
+	}
+}
+
+func TestClientCertificate(t *testing.T) {
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		server := httptest.NewUnstartedServer(&keystoretest.Proxy{})
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: version}
+		server.StartTLS()
+		defer server.Close()
+		own := Credentials{Roots: x509.NewCertPool()}
+		own.Roots.AddCert(server.Certificate())
+		reach, _ := ParseReach([]string{"127.0.0.1"})
+		c := New(Config{Reach: reach, Credentials: func() Credentials { return own }})
+		err := c.CheckHealth(callTo(server.URL, "a", "s"))
+		if FaultOf(err) != BadTLS || !strings.Contains(err.Error(), "key_store_cert_file") {
+			t.Errorf("%s without a certificate: %v", tls.VersionName(version), err)
+		}
+		own.Certificate = server.TLS.Certificates[0]
+		if err := c.CheckHealth(callTo(server.URL, "a", "s")); err != nil {
+			t.Errorf("%s: %v", tls.VersionName(version), err)
+		}
+	}
+}
+
+func TestHTTPProxyIsAskedOnlyForListedPorts(t *testing.T) {
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	reach, _ := ParseReach([]string{"localhost:1"})
+	reach.Proxy = func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }
+	for port, want := range map[string]string{"1": "the node's HTTPS_PROXY", "2": "key_store_hosts"} {
+		err := New(Config{Reach: reach}).CheckHealth(callTo("https://localhost:"+port, "a", "s"))
+		if FaultOf(err) != Unreachable || !strings.Contains(err.Error(), want) {
+			t.Errorf("port %s: %v", port, err)
+		}
+	}
+}
+
+func TestErrorsGoByName(t *testing.T) {
+	for name, want := range map[string]Fault{
+		"Validation": InvalidResponse, "InvalidState": KeyUnusable, "InvalidCiphertext": InvalidCiphertext,
+		"InvalidKeyUsage": KeyUnusable, "AuthenticationFailed": BadCredential, "AccessDenied": Denied,
+		"KeyNotFound": KeyNotFound, "InvalidUriPath": Misconfigured, "Throttling": Throttled,
+		"UnsupportedOperation": InvalidResponse, "DependencyTimeout": TimedOut, "Internal": InvalidResponse,
+	} {
+		body := []byte(`{"errorName":"` + name + `Exception"}`)
+		for _, status := range []int{400, 401, 403, 404, 418, 429, 500, 503} {
+			if got := responseError(opDecrypt, status, body); got.Fault != want {
+				t.Errorf("%s with status %d: %v", name, status, got)
+			}
+		}
+		if want == KeyUnusable || want == KeyNotFound || want == InvalidCiphertext {
+			want = InvalidResponse
+		}
+		if got := responseError(opHealth, 401, body); got.Fault != want {
+			t.Errorf("%s in a health check: %v", name, got)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/lockstep-kms/lockstep/internal/egress"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -89,41 +90,78 @@ func networkError(ctx context.Context, err error) *Error {
 	if ctx.Err() != nil {
 		return failed(TimedOut, fmt.Sprintf("did not respond within %s. Try again", Timeout))
 	}
+	if errors.Is(err, egress.ErrProxy) {
+		return &Error{Unreachable, "cannot be reached through the node's HTTPS_PROXY. An operator checks that " +
+			"variable, and allows the host there or adds it to NO_PROXY", err}
+	}
+	if isAlert(err) { // In TLS 1.3 a client learns only after the handshake that its certificate was refused.
+		return &Error{BadTLS, describeTLS(err), err}
+	}
 	return &Error{Unreachable, "cannot be reached, or broke off. Check that it runs at the key store's endpoint", err}
 }
 
-// statusError interprets a response by the specification's table of errors.
-func statusError(operation string, status int, body []byte) *Error {
+// namesByStatus stands in for an errorName that the specification does not have.
+var namesByStatus = map[int]string{
+	http.StatusUnauthorized:    "AuthenticationFailedException",
+	http.StatusForbidden:       "AccessDeniedException",
+	http.StatusNotFound:        "InvalidUriPathException",
+	http.StatusTooManyRequests: "ThrottlingException",
+}
+
+// responseError interprets a response by its errorName, as the specification says. Proxies differ in their statuses:
+// Cosmian's sends a wrong ciphertext with 401.
+func responseError(operation string, status int, body []byte) *Error {
 	var a struct {
 		Name string `json:"errorName"`
 	}
 	if json.Unmarshal(body, &a) != nil || a.Name == "" {
 		return failed(InvalidResponse, fmt.Sprintf("or a server in front of it responded with status %d and no "+
-			"errorName. Check that it runs at the key store's endpoint and path", status))
+			"errorName. Check the key store's endpoint, path and credential, and whether a client certificate is "+
+			"needed", status))
 	}
-	aboutKey := operation != opHealth && status/100 == 4
-	switch {
-	case status == http.StatusUnauthorized:
-		return failed(BadCredential, "rejected the key store's credential. Update it, and check the clocks")
-	case status == http.StatusForbidden:
-		return failed(Denied, "denied access. Check its authorization rules")
-	case status == http.StatusTooManyRequests:
-		return failed(Throttled, "gets more requests than it accepts. Try again later")
-	case aboutKey && a.Name == "KeyNotFoundException":
-		return failed(KeyNotFound, "cannot find the external key")
-	case aboutKey && a.Name == "InvalidStateException":
-		return failed(KeyUnusable, "reports that the external key is disabled. Enable it in its key manager")
-	case aboutKey && a.Name == "InvalidKeyUsageException":
-		return failed(KeyUnusable, "reports that the external key's usage does not allow the operation")
-	case aboutKey && a.Name == "InvalidCiphertextException" && operation == opDecrypt:
-		return failed(InvalidCiphertext, "rejected the ciphertext: it was changed, or it was made with another "+
-			"encryption context or external key")
-	case status == http.StatusNotFound:
-		return failed(Misconfigured, "does not know the URI path. Check the key store's path")
-	case a.Name == "DependencyTimeoutException":
-		return failed(TimedOut, "got no response from its key manager in time. Try again")
-	case status >= http.StatusBadGateway:
+	if e := namedError(operation, a.Name); e != nil {
+		return e
+	}
+	if e := namedError(operation, namesByStatus[status]); e != nil {
+		return e
+	}
+	if status >= http.StatusBadGateway {
 		return failed(Unreachable, fmt.Sprintf("or its key manager failed with status %d. Try again", status))
 	}
 	return invalid(fmt.Sprintf("it has status %d", status))
+}
+
+// namedError returns nil for a name that is not in the specification's table of errors.
+func namedError(operation, name string) *Error {
+	only := func(fits bool, f Fault, text string) *Error {
+		if !fits {
+			return invalid("it reports " + name + " to the request for " + operation)
+		}
+		return failed(f, text)
+	}
+	aboutKey := operation != opHealth
+	switch name {
+	case "AuthenticationFailedException":
+		return failed(BadCredential, "rejected the key store's credential. Update it, and check the clocks")
+	case "AccessDeniedException":
+		return failed(Denied, "denied access. Check its authorization rules")
+	case "ThrottlingException":
+		return failed(Throttled, "gets more requests than it accepts. Try again later")
+	case "InvalidUriPathException":
+		return failed(Misconfigured, "does not know the URI path. Check the key store's path")
+	case "DependencyTimeoutException":
+		return failed(TimedOut, "got no response from its key manager in time. Try again")
+	case "KeyNotFoundException":
+		return only(aboutKey, KeyNotFound, "cannot find the external key")
+	case "InvalidStateException":
+		return only(aboutKey, KeyUnusable, "reports that the external key is disabled. Enable it in its key manager")
+	case "InvalidKeyUsageException":
+		return only(aboutKey, KeyUnusable, "reports that the external key's usage does not allow the operation")
+	case "InvalidCiphertextException":
+		return only(operation == opDecrypt, InvalidCiphertext, "rejected the ciphertext: it was changed, or it was "+
+			"made with another encryption context or external key")
+	case "ValidationException", "UnsupportedOperationException", "InternalException":
+		return failed(InvalidResponse, "failed with "+name+". Ask its administrator to look at its log")
+	}
+	return nil
 }

@@ -21,6 +21,8 @@ type Reach struct {
 
 	// Node reports whether a node of the cluster listens at an address. It may be nil.
 	Node func(ctx context.Context, at netip.AddrPort) bool
+	// Proxy chooses the network's HTTP proxy, which is not a key store's. It may be nil.
+	Proxy egress.Proxy
 }
 
 type place struct {
@@ -54,32 +56,49 @@ func (r Reach) allows(ctx context.Context, host string, at netip.AddrPort) bool 
 	})
 }
 
+// Check implements egress.Rules.
+func (r Reach) Check(ctx context.Context, host string, at netip.AddrPort) error {
+	if !r.allows(ctx, host, at) {
+		return errNotAllowed()
+	}
+	return nil
+}
+
+// Names implements egress.Rules.
+func (r Reach) Names(host string, port uint16) bool {
+	return slices.ContainsFunc(r.places, func(p place) bool {
+		return (p.port == 0 || p.port == port) && p.hosts.Names(host, port)
+	})
+}
+
 func errNotAllowed() *Error {
 	return failed(Unreachable, "has no address that this node may connect to. Check its name. An operator lists "+
 		"the allowed hosts in the setting key_store_hosts of every node")
 }
 
 // dial connects to a proxy. It may outlast the call that needed the connection, which then serves the next call.
-func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (c *Client) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil || len(c.config.Reach.places) == 0 {
 		return nil, errNotAllowed()
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*Timeout)
 	defer cancel()
-	plain, err := egress.Dial(ctx, network, address, func(ctx context.Context, host string, at netip.AddrPort) error {
-		if !c.config.Reach.allows(ctx, host, at) {
-			return errNotAllowed()
-		}
-		return nil
-	})
+	plain, err := egress.Dial(ctx, address, c.config.Reach, c.config.Reach.Proxy)
 	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
 		return nil, errNotAllowed() // Another error would tell tenants which names exist in the nodes' network.
 	}
 	if err != nil {
 		return nil, err
 	}
-	conn := tls.Client(plain, &tls.Config{ServerName: host, RootCAs: c.config.Roots, MinVersion: tls.VersionTLS12})
+	var own Credentials
+	if c.config.Credentials != nil {
+		own = c.config.Credentials()
+	}
+	conn := tls.Client(plain, &tls.Config{ServerName: host, RootCAs: own.Roots, MinVersion: tls.VersionTLS12,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &own.Certificate, nil
+		}})
 	if err := conn.HandshakeContext(ctx); err != nil {
 		plain.Close()
 		return nil, &Error{BadTLS, describeTLS(err), err}
@@ -87,8 +106,17 @@ func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, e
 	return conn, nil
 }
 
+// isAlert reports whether the other side ended TLS with an alert. Package tls exports no type for that.
+func isAlert(err error) bool {
+	e, ok := errors.AsType[*net.OpError](err)
+	return ok && e.Op == "remote error"
+}
+
 func describeTLS(err error) string {
 	switch {
+	case isAlert(err):
+		return "refused a handshake of TLS 1.2 or 1.3. If it demands a client certificate, an operator puts one " +
+			"that it accepts in key_store_cert_file"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "has a TLS certificate that this node does not trust. An operator adds its CA to key_store_ca_file"
 	case errors.As(err, new(x509.HostnameError)):
