@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -148,6 +149,10 @@ func TestDev(t *testing.T) {
 		}
 	}
 	key := createKey(t, d.client(d.addrs()...), "kept")
+	vault := fmt.Sprintf("127.0.0.1:%d", base+200)
+	if d.env["VAULT_ADDR"] != "http://"+vault || freeport.Check(vault) == nil {
+		t.Errorf("Vault's API is not at %s: VAULT_ADDR=%s", vault, d.env["VAULT_ADDR"])
+	}
 
 	second := exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--env-file", envFile)
 	out, err := second.CombinedOutput()
@@ -215,7 +220,19 @@ func TestDev(t *testing.T) {
 	if _, err := os.Stat(envFile); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the env file outlived the cluster: %v", err)
 	}
+	// Another program now has the last of the ports for Vault's API. That stops only a dev that has --vault.
+	other, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+202))
+	check(t, err)
+	defer other.Close()
+	taken := other.Addr().String() + " is taken"
+	insisting := exec.CommandContext(background(t), restart.Path, "dev", "--vault", "--base-port", strconv.Itoa(base))
+	if out, _ := insisting.CombinedOutput(); !strings.HasPrefix(string(out), "lockstep: "+taken) {
+		t.Errorf("dev --vault without its ports: %s", out)
+	}
 	again := startDev(t, base, filepath.Join(dir, "data"), envFile)
+	if again.env["VAULT_ADDR"] != "" || !strings.Contains(again.out.String(), "Vault's API is off: "+taken) {
+		t.Errorf("dev without the ports for Vault's API has VAULT_ADDR=%s:\n%s", again.env["VAULT_ADDR"], again.out)
+	}
 	if err := roundTrip(background(t), key, again.client(again.addrs()[0]), again.client(again.addrs()[1])); err != nil {
 		t.Errorf("the kept cluster: %v", err)
 	}

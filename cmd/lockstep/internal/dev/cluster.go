@@ -55,7 +55,8 @@ type cluster struct {
 	ready       atomic.Bool // set once the cluster has become ready; the env file exists from then on
 	wroteEnv    atomic.Bool // set once this cluster has written the env file
 	secrets     atomic.Pointer[secrets]
-	controlOpen bool // set once the control socket is open
+	controlOpen bool  // set once the control socket is open
+	vaultErr    error // why the cluster does without Vault's API, if that was optional
 
 	mu       sync.Mutex
 	nodes    []*node // guarded by mu (the pointed-to values too)
@@ -114,20 +115,37 @@ func (d *cluster) apiAddr(i int) string   { return fmt.Sprintf("127.0.0.1:%d", d
 func (d *cluster) peerAddr(i int) string  { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+100+i) }
 func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+200+i) }
 
-// checkPorts returns an error if one of the nodes' ports is in use. It runs before any node is started.
+// checkPorts returns an error if a port that the nodes need is in use, and turns Vault's API off if that is optional
+// and lacks a port. It runs before any node is started.
 func (d *cluster) checkPorts() error {
+	if err := d.checkRange(d.opts.basePort); err != nil {
+		return fmt.Errorf("%w (another 'lockstep dev' also uses the ports 100 above its own, and those 200 above "+
+			"unless it has --vault=false)", err)
+	}
+	if err := d.checkRange(d.opts.basePort + 100); err != nil || !d.opts.vault {
+		return err
+	}
+	err := d.checkRange(d.opts.basePort + 200)
+	if err != nil && d.opts.vaultOptional {
+		d.opts.vault = false
+		d.vaultErr = err
+		return nil
+	}
+	return err
+}
+
+// checkRange returns an error unless one port for each node is free, counting from first.
+func (d *cluster) checkRange(first int) error {
+	if last := first + d.opts.nodes - 1; last > 65535 {
+		return fmt.Errorf("there is no port %d; choose a lower --base-port", last)
+	}
 	for i := range d.opts.nodes {
-		addrs := []string{d.apiAddr(i), d.peerAddr(i)}
-		if d.opts.vault {
-			addrs = append(addrs, d.vaultAddr(i))
+		addr := fmt.Sprintf("127.0.0.1:%d", first+i)
+		l, err := net.Listen("tcp", addr)
+		if err != nil {
+			return fmt.Errorf("%s is taken; stop what listens there or choose another --base-port", addr)
 		}
-		for _, addr := range addrs {
-			l, err := net.Listen("tcp", addr)
-			if err != nil {
-				return fmt.Errorf("%s is taken; stop what listens there or choose another --base-port", addr)
-			}
-			l.Close()
-		}
+		l.Close()
 	}
 	return nil
 }

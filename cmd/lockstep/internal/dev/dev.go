@@ -41,6 +41,8 @@ type options struct {
 	accountID string
 	regions   []string
 	vault     bool
+	// vaultOptional is set if --vault was not given. The cluster then does without ports that it cannot have.
+	vaultOptional bool
 }
 
 // Command returns 'lockstep dev'.
@@ -57,6 +59,8 @@ and that the unseal shares are stored in a file next to the data.
 The nodes take the settings of the groups backup, key_store, limits, log and raft from the environment, such as
 LOCKSTEP_BACKUP_TO.
 
+Vault's API is served too if its ports are free. With --vault they must be, and --vault=false leaves them alone.
+
 With --sites the nodes are at the sites a, b, c and so on. Of two sites, a has the voters and b as many replicas.
 Three or more sites share the voters. The env file then also has LOCKSTEP_SITE_A_ADDR, LOCKSTEP_SITE_A_PIDS and so on.
 
@@ -71,6 +75,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 			if err := o.resolveLayout(cmd.Flags().Changed); err != nil {
 				return err
 			}
+			o.vaultOptional = !cmd.Flags().Changed("vault")
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
 			out := nonblock.New(cmd.OutOrStdout(), nil) // The cluster keeps running even if nobody reads its output.
@@ -86,7 +91,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
-	f.BoolVar(&o.vault, "vault", false, "also serve Vault's HTTP API, 200 ports above each node's API")
+	f.BoolVar(&o.vault, "vault", true, "serve Vault's HTTP API, 200 ports above each node's API")
 	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; peers use the port 100 above")
 
 	cmd.AddCommand(unsealCommand(&o),
@@ -109,7 +114,7 @@ func (o *options) check() error {
 		return cli.UsageErrorf("with --sites 2, site b consists of the replicas: --replicas is at least 1")
 	case o.basePort < 1024 || o.basePort+100+all > 65535:
 		return cli.UsageErrorf("--base-port is between 1024 and %d", 65535-100-all)
-	case o.vault && o.basePort+200+all > 65535:
+	case o.vault && !o.vaultOptional && o.basePort+200+all > 65535:
 		return cli.UsageErrorf("with --vault, --base-port is between 1024 and %d", 65535-200-all)
 	}
 	return nil
@@ -135,6 +140,9 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	}
 
 	fmt.Fprintf(out, "Starting %s in %s\n", text.Count(o.nodes, "node"), d.dir)
+	if d.vaultErr != nil {
+		fmt.Fprintf(out, "Vault's API is off: %v.\n", d.vaultErr)
+	}
 	if err := d.startAll(); err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func (d *cluster) environment() [][2]string {
 	}, append(d.vaultEnvironment(), d.siteEnvironment()...)...)
 }
 
-// vaultEnvironment returns the variables that --vault adds to the env file.
+// vaultEnvironment returns the variables of the env file for Vault's clients.
 func (d *cluster) vaultEnvironment() [][2]string {
 	if !d.opts.vault {
 		return nil
