@@ -17,6 +17,7 @@ import (
 const (
 	defaultPort = 8200
 	peerOffset  = 100 // from a node's API port to its peer port
+	vaultOffset = 200 // from a node's API port to that of Vault's API
 	maxPort     = 65535 - peerOffset
 )
 
@@ -120,6 +121,25 @@ func (n node) sharesMachine(nodes []node) bool {
 	})
 }
 
+// sameHost reports whether two nodes listen on the same address, and so need different ports.
+func (n node) sameHost(other node) bool {
+	return n.host == other.host || n.isLoopback() && n.listenHost() == other.listenHost()
+}
+
+// losesVaultPortTo reports whether other has its API where n would serve Vault's. checkTogether rules out every other
+// way to collide with that port.
+func (n node) losesVaultPortTo(other node) bool {
+	return n.sameHost(other) && other.port == n.port+vaultOffset
+}
+
+// vaultListen returns the node's setting vault_listen, which is empty if it cannot have the port.
+func (n node) vaultListen(nodes []node) string {
+	if n.port+vaultOffset > 65535 || slices.ContainsFunc(nodes, n.losesVaultPortTo) {
+		return ""
+	}
+	return net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port+vaultOffset))
+}
+
 // checkTogether returns an error if two nodes need the same port, or cannot reach each other.
 func checkTogether(nodes []node) error {
 	for i, n := range nodes {
@@ -127,7 +147,7 @@ func checkTogether(nodes []node) error {
 			if n.isLoopback() != other.isLoopback() {
 				return fmt.Errorf("%s and %s cannot reach each other, because only one is on loopback", other, n)
 			}
-			sameHost := n.host == other.host || n.isLoopback() && n.listenHost() == other.listenHost()
+			sameHost := n.sameHost(other)
 			if gap := max(n.port-other.port, other.port-n.port); sameHost && (gap == 0 || gap == peerOffset) {
 				return fmt.Errorf("%s and %s need the same port: correct the host, or on one machine write "+
 					"HOST:8200, HOST:8201 and so on", other, n)

@@ -37,9 +37,9 @@ func Command(app *cli.App, maxNodes int) *cobra.Command {
 /etc/lockstep on that node. DIR/operator gets the CA and a profile for the command line, and stays off the nodes. The
 command contacts no machine, and prints the next steps.
 
-HOST is the DNS name or IP address under which clients and the other nodes reach the node. Clients use port 8200 and
-nodes port 8300. HOST:PORT, or [IPV6]:PORT, chooses PORT and PORT+100 instead. Nodes that share a machine keep their
-data in their own folders.
+HOST is the DNS name or IP address under which clients and the other nodes reach the node. Clients use port 8200, nodes
+port 8300, and Vault's clients port 8400. HOST:PORT, or [IPV6]:PORT, chooses PORT, PORT+100 and PORT+200 instead. Nodes
+that share a machine keep their data in their own folders.
 
 NAME=HOST@SITE gives a node a site. If the cluster begins with three sites or more, every node votes. Otherwise the
 first node's site has the votes, and the nodes elsewhere are replicas.
@@ -70,6 +70,7 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 			return err
 		}
 		p.warnOfMissingHosts(app.Err)
+		p.warnOfVaultPorts(app.Err)
 		if app.WantsJSON() {
 			return cli.PrintJSON(app.Out, r)
 		}

@@ -86,6 +86,21 @@ func (p *plan) warnOfMissingHosts(w io.Writer) {
 	}
 }
 
+// warnOfVaultPorts tells of nodes that cannot serve Vault's API on the usual port. An earlier run may have given such a
+// node the port that an added one needs.
+func (p *plan) warnOfVaultPorts(w io.Writer) {
+	for _, n := range p.all {
+		switch isNew := p.isNew || slices.Contains(p.unknown, n); {
+		case isNew && n.vaultListen(p.all) == "":
+			fmt.Fprintf(w, "lockstep: %s cannot have port %d for Vault's API; to serve that, set vault_listen in %s\n",
+				n.name, n.port+vaultOffset, text.ShellWord(p.path(n.name, configFile)))
+		case slices.ContainsFunc(p.unknown, n.losesVaultPortTo):
+			fmt.Fprintf(w, "lockstep: a new node needs port %d; if that is the vault_listen of %s, change it first\n",
+				n.port+vaultOffset, n.name)
+		}
+	}
+}
+
 // printStart prints how to install and start nodes.
 func (p *plan) printStart(w io.Writer, nodes []node) {
 	var shared, alone []node

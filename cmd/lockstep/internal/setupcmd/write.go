@@ -203,7 +203,7 @@ func (p *plan) config(n node) ([]byte, error) {
 		"APIAddr": n.apiURL(), "APIListen": net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port)),
 		"PeerListen": net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port+peerOffset)),
 		"InitToken":  initToken, "MetricsToken": string(p.profile.MetricsToken),
-		"Site": n.site, "IsReplica": p.isReplica(n),
+		"Site": n.site, "IsReplica": p.isReplica(n), "VaultListen": n.vaultListen(p.all),
 	})
 	return b.Bytes(), err
 }
