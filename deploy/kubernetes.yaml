@@ -17,7 +17,8 @@
 #   kubectl exec -it lockstep-0 -- /lockstep operator unseal --cluster
 #
 # A changed StatefulSet restarts no pod by itself. Take one pod at a time, the leader last, and only while all three are ready:
-#   kubectl wait --for=condition=Ready pod/lockstep-0 pod/lockstep-1 pod/lockstep-2 && kubectl delete pod lockstep-2
+#   nodes=$(echo https://lockstep-{0,1,2}.lockstep-nodes:8200 | tr ' ' ,)
+#   kubectl exec lockstep-0 -- /lockstep health --all --addr "$nodes" && kubectl delete pod lockstep-2
 #   kubectl exec -it lockstep-2 -- /lockstep operator unseal
 #
 # Who may exec into a pod, read the Secret or change the StatefulSet is as mighty as root on a node: leave that to operators.
@@ -34,6 +35,7 @@ spec:
   ports:
     - {name: api, port: 8200}
     - {name: peer, port: 8300}
+    - {name: vault, port: 8400}
 ---
 # For clients: https://lockstep:8200, the nodes that can serve.
 apiVersion: v1
@@ -45,12 +47,15 @@ spec:
   selector: {app: lockstep}
   ports:
     - {name: api, port: 8200}
+    # The target is a name, so that a pod which was started without this port gets no requests.
+    - {name: vault, port: 8400, targetPort: vault}
 ---
 # One node at a time may be taken away.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: lockstep
+  labels: {app: lockstep}
 spec:
   maxUnavailable: 1
   selector:
@@ -113,9 +118,12 @@ spec:
             # For commands inside the pod.
             - {name: LOCKSTEP_ADDR, value: "https://127.0.0.1:8200"}
             - {name: LOCKSTEP_CACERT, value: /certs/ca.pem}
+            # For clients of Vault and OpenBao.
+            - {name: LOCKSTEP_VAULT_LISTEN, value: ":8400"}
           ports:
             - {name: api, containerPort: 8200}
             - {name: peer, containerPort: 8300}
+            - {name: vault, containerPort: 8400}
           # Ready is who can serve. A sealed node is alive: nothing but an operator can help it, and a restart least of all.
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}

@@ -3,8 +3,10 @@ package helm_test
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -13,12 +15,16 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
+	helm "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/lint"
 	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/util/yaml"
@@ -56,31 +62,43 @@ func block(t *testing.T, text string) string {
 	return ""
 }
 
-// render returns the manifest and the notes of 'helm install'. LOCKSTEP_TEST_CHART names a packed chart to use instead
-// of the source.
+// load reads the chart. LOCKSTEP_TEST_CHART names a packed one to use instead of the source.
+func load(t *testing.T) *helm.Chart {
+	t.Helper()
+	chart, err := loader.Load(cmp.Or(os.Getenv("LOCKSTEP_TEST_CHART"), chartDir))
+	check(t, err)
+	return chart
+}
+
+// render returns the manifest and the notes of 'helm install'.
 func render(t *testing.T, release, values string) (manifest, notes string, err error) {
 	t.Helper()
-	from := os.Getenv("LOCKSTEP_TEST_CHART")
-	if from == "" {
-		from = chartDir
-	}
-	chart, err := loader.Load(from)
-	check(t, err)
+	return renderChart(t, load(t), release, values)
+}
+
+func renderChart(t *testing.T, chart *helm.Chart, release, values string) (manifest, notes string, err error) {
+	t.Helper()
 	given, err := common.ReadValues([]byte(values))
 	check(t, err)
+	check(t, chartutil.ProcessDependencies(chart, given))
 	options := common.ReleaseOptions{Name: release, Namespace: "kms", IsInstall: true}
 	all, err := util.ToRenderValues(chart, given, options, common.DefaultCapabilities)
 	if err != nil {
 		return "", "", err
 	}
 	files, err := engine.Render(chart, all)
-	if err == nil && len(files) != 2 {
-		t.Fatalf("the chart has %d templates, and this test knows two", len(files))
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if text := strings.TrimSpace(files[name]); strings.HasSuffix(name, "NOTES.txt") {
+			notes = text
+		} else if text != "" {
+			manifest += "---\n" + strings.TrimPrefix(text, "---\n") + "\n"
+		}
 	}
-	return files["lockstep/templates/cluster.yaml"], files["lockstep/templates/NOTES.txt"], err
+	return manifest, notes, err
 }
 
-// objects decodes a manifest, and fails on unknown or repeated fields as the API server does.
+// objects decodes a manifest, and fails on unknown or repeated fields as the API server does. The kinds that
+// cert-manager and the Prometheus Operator define stay unstructured.
 func objects(t *testing.T, manifest string) (all []runtime.Object) {
 	t.Helper()
 	decoder := serializer.NewCodecFactory(scheme.Scheme, serializer.EnableStrict).UniversalDeserializer()
@@ -91,17 +109,43 @@ func objects(t *testing.T, manifest string) (all []runtime.Object) {
 		}
 		check(t, err)
 		object, _, err := decoder.Decode(document, nil, nil)
+		if runtime.IsNotRegisteredError(err) {
+			custom := new(unstructured.Unstructured)
+			check(t, yaml.UnmarshalStrict(document, &custom.Object))
+			switch custom.GetAPIVersion() + " " + custom.GetKind() {
+			case "cert-manager.io/v1 Certificate", "monitoring.coreos.com/v1 ServiceMonitor":
+				all = append(all, custom)
+				continue
+			}
+		}
 		check(t, err)
 		all = append(all, object)
 	}
 }
 
-func statefulSet(t *testing.T, release, values string) *apps.StatefulSet {
+// install returns the objects of a release.
+func install(t *testing.T, release, values string) []runtime.Object {
 	t.Helper()
 	manifest, _, err := render(t, release, values)
 	check(t, err)
-	all := objects(t, manifest)
-	return all[len(all)-1].(*apps.StatefulSet)
+	return objects(t, manifest)
+}
+
+// find returns the object of a type and a name.
+func find[T meta.Object](t *testing.T, all []runtime.Object, name string) (none T) {
+	t.Helper()
+	for _, object := range all {
+		if found, ok := object.(T); ok && found.GetName() == name {
+			return found
+		}
+	}
+	t.Fatalf("there is no %T %s", none, name)
+	return none
+}
+
+func statefulSet(t *testing.T, release, values string) *apps.StatefulSet {
+	t.Helper()
+	return find[*apps.StatefulSet](t, install(t, release, values), release)
 }
 
 func TestChartIsTheManifest(t *testing.T) {
@@ -128,17 +172,19 @@ func TestLint(t *testing.T) {
 
 // Two releases can share a namespace only if no name of the default release is left.
 func TestReleaseNamesEverything(t *testing.T) {
-	want, _, err := render(t, "lockstep", "")
-	check(t, err)
-	got, _, err := render(t, "other", "")
-	check(t, err)
-	for _, name := range []string{"lockstep-0", "lockstep-nodes", "lockstep-certs", `"lockstep"`, "app: lockstep"} {
-		if strings.Contains(got, name) {
-			t.Errorf("the release 'other' has %s", name)
+	for _, values := range []string{"", everything(t)} {
+		want, _, err := render(t, "lockstep", values)
+		check(t, err)
+		got, _, err := render(t, "other", values)
+		check(t, err)
+		for _, name := range []string{"lockstep-0", "lockstep-nodes", "lockstep-certs", `"lockstep"`, "app: lockstep"} {
+			if strings.Contains(got, name) {
+				t.Errorf("the release 'other' has %s", name)
+			}
 		}
-	}
-	if strings.ReplaceAll(got, "other", "lockstep") != strings.ReplaceAll(want, "other", "lockstep") {
-		t.Errorf("the release's name changes more than names:\n%s", got)
+		if strings.ReplaceAll(got, "other", "lockstep") != strings.ReplaceAll(want, "other", "lockstep") {
+			t.Errorf("the release's name changes more than names:\n%s", got)
+		}
 	}
 }
 
@@ -186,6 +232,16 @@ func TestWrongValuesAreRefused(t *testing.T) {
 		"storage: {data: {class: fast}}":      "class",
 		"storage: {data: null}":               "data",
 		"env: {LOCKSTEP_METRICS_KEYS: 1e+06}": "LOCKSTEP_METRICS_KEYS",
+
+		"podLabels: {app: mine}":                                                "app",
+		"fullnameOverride: My_KMS":                                              "fullnameOverride",
+		"serviceAccount: {annotations: {a: b}}":                                 "serviceAccount.create",
+		"autoUnseal: {provider: 'file:/a', keySecret: b}":                       "only one",
+		"certManager: {issuerRef: {kind: Issuer}}":                              "name",
+		"certManager: {dnsNames: [a]}":                                          "issuerRef",
+		"{certManager: {issuerRef: {name: a}}, certificatesSecret: b}":          "only one",
+		"{serviceMonitor: {enabled: true}, networkPolicy: {enabled: true}}":     "metricsFrom",
+		"{serviceMonitor: {enabled: true}, env: {LOCKSTEP_METRICS_LISTEN: ''}}": "needs a port",
 	} {
 		if _, _, err := render(t, "lockstep", values); err == nil || !strings.Contains(err.Error(), named) {
 			t.Errorf("%s: %v", values, err)

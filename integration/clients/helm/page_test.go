@@ -52,7 +52,7 @@ func TestPage(t *testing.T) {
 		`export LOCKSTEP_SECRET_ACCESS_KEY=$(grep -i 'secret.access.key' init.txt | head -1 | grep -o '[^ =]*$')`,
 		"ready lockstep-0 lockstep-1 lockstep-2", block(t, "snapshot save"), "test -s first.backup",
 		"lockstep key create --alias alias/first", "echo -n hello | lockstep encrypt alias/first >hello.encrypted",
-		remove + "delete pod lockstep-2", withShares(reopen), "ready lockstep-2",
+		remove + "delete pod lockstep-2 || exit 1", withShares(reopen), "ready lockstep-2",
 		"helm uninstall", block(t, "helm -n kms install"), withShares(unseal), "ready lockstep-0",
 		"export LOCKSTEP_ADDR=https://lockstep.kms.svc:8200", `test "$(lockstep decrypt <hello.encrypted)" = hello`,
 	}, "\n")

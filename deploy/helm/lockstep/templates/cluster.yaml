@@ -1,15 +1,16 @@
 {{- /* This is deploy/kubernetes.yaml with values. A test compares the two. */ -}}
-{{- $name := .Release.Name }}
-{{- $labels := dict "app" $name | toJson }}
+{{- if include "lockstep.enabled" . }}
+{{- $name := include "lockstep.name" . }}
+{{- $labels := include "lockstep.selector" . }}
+{{- $vault := include "lockstep.vaultPort" . }}
+{{- $metrics := include "lockstep.metricsPort" . }}
 {{- $peers := list }}
 {{- range until (int .Values.nodes) }}
 {{- $peers = append $peers (printf "%s-%d=%s-%d.%s-nodes:8300" $name . $name . $name) }}
 {{- end -}}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}-nodes
-  labels: {{ $labels }}
+metadata: {{ include "lockstep.metadata" (dict "root" . "name" (print $name "-nodes")) }}
 spec:
   # The nodes find each other by these names before they are ready.
   clusterIP: None
@@ -18,23 +19,33 @@ spec:
   ports:
     - {name: api, port: 8200}
     - {name: peer, port: 8300}
+    {{- with $vault }}
+    - {name: vault, port: {{ . }}}
+    {{- end }}
+    {{- with $metrics }}
+    - {name: metrics, port: {{ . }}}
+    {{- end }}
 ---
 # For clients: https://{{ $name }}:8200, the nodes that can serve.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name | quote }}
-  labels: {{ $labels }}
+metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name "annotations" (.Values.service).annotations) }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
   selector: {{ $labels }}
   ports:
     - {name: api, port: 8200}
+    {{- if $vault }}
+    # The target is a name, so that a pod which was started without this port gets no requests.
+    - {name: vault, port: 8400, targetPort: vault}
+    {{- end }}
 ---
 # One node at a time may be taken away.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ $name | quote }}
+metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name) }}
 spec:
   maxUnavailable: 1
   selector:
@@ -42,9 +53,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name | quote }}
-  labels: {{ $labels }}
+metadata: {{ include "lockstep.metadata" (dict "root" . "name" $name) }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.nodes }}
@@ -57,17 +66,22 @@ spec:
   selector:
     matchLabels: {{ $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
+    {{- $pod := dict "root" . "labels" .Values.podLabels "annotations" .Values.podAnnotations }}
+    metadata: {{ include "lockstep.metadata" $pod }}
     spec:
+      {{- with include "lockstep.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false # they would be variables called LOCKSTEP_*
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
+        {{- if not .Values.openshift }}
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch # The default opens the node's files to the group at each start.
         seccompProfile: {type: RuntimeDefault}
       affinity:
@@ -106,7 +120,8 @@ spec:
             # For commands inside the pod.
             - {name: LOCKSTEP_ADDR, value: "https://127.0.0.1:8200"}
             - {name: LOCKSTEP_CACERT, value: /certs/ca.pem}
-            {{- range $variable, $value := .Values.env }}
+            # The other settings.
+            {{- range $variable, $value := include "lockstep.env" . | fromJson }}
             - {name: {{ quote $variable }}, value: {{ quote $value }}}
             {{- end }}
           {{- with .Values.envFrom }}
@@ -115,6 +130,12 @@ spec:
           ports:
             - {name: api, containerPort: 8200}
             - {name: peer, containerPort: 8300}
+            {{- with $vault }}
+            - {name: vault, containerPort: {{ . }}}
+            {{- end }}
+            {{- with $metrics }}
+            - {name: metrics, containerPort: {{ . }}}
+            {{- end }}
           # Ready is who can serve. A sealed node is alive: nothing but an operator can help it, and a restart least of all.
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}
@@ -134,11 +155,45 @@ spec:
             - {name: data, mountPath: /var/lib/lockstep}
             - {name: audit, mountPath: /var/log/lockstep}
             - {name: certs, mountPath: /certs, readOnly: true}
+            {{- if (.Values.autoUnseal).keySecret }}
+            - {name: unseal, mountPath: /unseal, readOnly: true}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: certs
+          {{- if (.Values.certManager).issuerRef }}
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: {{ $name }}-0-peer
+                  items: [{key: ca.crt, path: ca.pem}]
+              {{- range until (int .Values.nodes) }}
+              {{- $node := printf "%s-%d" $name . }}
+              - secret:
+                  name: {{ $node }}-peer
+                  items: [{key: tls.crt, path: {{ $node }}.pem}, {key: tls.key, path: {{ $node }}-key.pem}]
+              - secret:
+                  name: {{ $node }}-api
+                  items: [{key: tls.crt, path: {{ $node }}-api.pem}, {key: tls.key, path: {{ $node }}-api-key.pem}]
+              {{- end }}
+          {{- else }}
           secret:
             secretName: {{ .Values.certificatesSecret | default (print $name "-certs") | quote }}
             defaultMode: 0440
+          {{- end }}
+        {{- with (.Values.autoUnseal).keySecret }}
+        - name: unseal
+          secret:
+            secretName: {{ quote . }}
+            items: [{key: unseal.key, path: unseal.key}]
+            defaultMode: 0440
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     {{- range $volume := list "data" "audit" }}
     {{- $claim := index $.Values.storage $volume }}
@@ -151,3 +206,4 @@ spec:
         resources:
           requests: {storage: {{ $claim.size }}}
     {{- end }}
+{{- end }}

@@ -46,7 +46,7 @@ kubectl() {
     for from in "${@:5}"; do find "${from#--from-file=}" -type f -exec install -g 65532 -m 0440 {} "secret-$4" \;; done
     ;;
   "exec -it") docker exec --interactive "$network-$3" "${@:5}" ;;
-  "wait --for=condition=Ready") ready "${@:3}" ;;
+  "exec lockstep-"*) docker exec "$network-$2" "${@:4}" ;;
   "delete pod") docker stop -t 30 "$network-$3" && docker rm "$network-$3" && start "$3" ;;
   *) return 1 ;;
   esac
