@@ -1,13 +1,15 @@
 """Lints the lines of the working tree that are new or changed since these checks began.
 
-Go lines have at most 120 columns. Python goes through flake8, the examples also through mypy, and scripts through
-shellcheck. What these tools say about older lines is dropped, so that nobody has to rewrite a file to change one line.
+Go lines have at most 120 columns. Python goes through flake8, the examples also through mypy, scripts through
+shellcheck, Node's modules through ESLint, and Java through javac's lint. What these tools say about older lines is
+dropped, so that nobody has to rewrite a file to change one line.
 """
 
 import os
 import re
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 BASE = "35f0dff"  # Release 2, the last commit without these checks.
@@ -56,7 +58,7 @@ def findings(command: list[str], paths: list[str]) -> list[str]:
     if not paths:
         return []
     done = subprocess.run(command + paths, capture_output=True, text=True)
-    found = [line for line in done.stdout.splitlines() if re.match(r"[^:]+:\d+:", line)]
+    found = [line for line in (done.stdout + done.stderr).splitlines() if re.match(r"[^:]+:\d+:", line)]
     if done.returncode > 1 or (done.returncode != 0 and not found):
         sys.exit(f"{command[0]} failed:\n{done.stdout}{done.stderr}")
     return found
@@ -73,16 +75,22 @@ def main() -> int:
     python = [path for path in changed if path.endswith(".py")]
     examples = [path for path in python if path.startswith("examples/")]
     scripts = [path for path in changed if is_script(path)]
+    node = [path for path in changed if path.endswith(".mjs")]
+    java = [path for path in changed if path.endswith(".java")]
 
     found = [line for path in changed if path.endswith(".go") for line in long_lines(path)]
     found += findings(["flake8", f"--max-line-length={COLUMNS}"], python)
     found += findings(["mypy", "--check-untyped-defs", "--ignore-missing-imports", "--cache-dir=/dev/null"], examples)
     found += findings(["shellcheck", "--external-sources", "--format=gcc"], scripts)
+    os.environ.setdefault("NODE_PATH", "/usr/share/nodejs")  # Only Debian's own Node looks there for ESLint's modules.
+    found += findings(["eslint", "--no-eslintrc", "--config=.ci/eslint.json", "--format=unix"], node)
+    with tempfile.TemporaryDirectory() as classes:
+        found += findings(["javac", "-Xlint:all", "--release", "17", "-d", classes], java)
 
     status = 0
     for line in found:
         path, number, _ = line.split(":", 2)
-        if int(number) in changed.get(path, ()):
+        if int(number) in changed.get(os.path.relpath(path), ()):
             print(line)
             status = 1
     return status

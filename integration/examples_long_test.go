@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestExamples runs the programs of examples/ in both languages, each on the output of the other.
+// TestExamples runs the Go and Python programs of examples/, each on the output of the other.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -116,6 +116,39 @@ func TestExamples(t *testing.T) {
 		if _, err := run(nil, way[1], "verify", "other.tar", "release.tar.sig", "release.pem"); err == nil {
 			t.Errorf("%s takes the signature of another file", way[1])
 		}
+	}
+}
+
+// TestJavaAndNodeExamples runs those two programs against a node whose certificate is from a private CA.
+func TestJavaAndNodeExamples(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true})
+	_, err := c.Client().CreateKey(background(t), &kms.CreateKeyRequest{AliasName: "alias/app"})
+	check(t, err)
+	for program, file := range map[string]string{"java": "EncryptField.java", "node": "encrypt-field.mjs"} {
+		t.Run(program, func(t *testing.T) {
+			if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") == "" {
+				t.Skipf("%v (apt-get install default-jdk-headless nodejs)", err)
+			}
+			run := func(variables ...string) (string, error) {
+				cmd := exec.CommandContext(t.Context(), program, "../examples/"+file)
+				cmd.Env = append(append(environment(c), "LOCKSTEP_CACERT="+c.CACert()), variables...)
+				out, err := cmd.CombinedOutput()
+				return string(out), err
+			}
+			const want = "record 17: DE89 3704 0044 0532 0130 00\nrecord 18: it does not open\n"
+			if said, err := run(); err != nil || !strings.HasSuffix(said, want) {
+				t.Errorf("%v: %s", err, said)
+			}
+			for variable, reason := range map[string]string{
+				"LOCKSTEP_CACERT=":                 "certificat",
+				"LOCKSTEP_SECRET_ACCESS_KEY=wrong": "status 401",
+			} {
+				if said, err := run(variable); err == nil || !strings.Contains(said, reason) {
+					t.Errorf("with %s: %v: %s", variable, err, said)
+				}
+			}
+		})
 	}
 }
 
