@@ -63,11 +63,17 @@ var rules = []rule{
 		[]string{"internal/text", "internal/egress"},
 		"the code that judges strangers' input can be reviewed alone",
 	},
+	{
+		[]string{"api/names", "api/allow"},
+		[]string{"api/names", "auth/builtin", "auth/vocabulary", "internal/...", "kms/..."},
+		"names and rights are worked out by calls that the caller may make",
+	},
 	{[]string{"audit/verify", "audit/chain"}, []string{"audit/chain"}, "the verifier must not trust the writer's code"},
 	{
 		[]string{"cmd/lockstep/internal/..."},
 		[]string{"cmd/lockstep/internal/...", "api/client", "api/wire", "api/status", "auth/policy", "auth/vocabulary",
-			"audit/chain", "audit/verify", "transport", "internal/...", "kms/..."},
+			"api/names", "api/allow", "auth/builtin", "audit/chain", "audit/verify", "transport", "internal/...",
+			"kms/..."},
 		"client commands reach a node only through its API",
 	},
 }

@@ -62,7 +62,8 @@ func TestDocumentIsTrue(t *testing.T) {
 		}
 		a := f.ask(t, w, again(query, body), f.Root)
 		check("the owner", a)
-		if code := servicetest.ExpectedCode(op); (code == "") != (a.status < 300) {
+		succeeds := servicetest.ExpectedCode(op) == "" && op != kms.OpRevokeOwnSession // The owner has no session.
+		if succeeds != (a.status < 300) {
 			t.Errorf("%s: %d %s", what, a.status, a.body)
 		}
 

@@ -157,6 +157,7 @@ var fieldValues = map[string]any{
 	"DestructionStatusRequest.KeyID":      "0f0e0d0c-0b0a-4908-8706-050403020100",
 	"LookupEventsRequest.Principal":       "arn:aws:iam::" + servicetest.AliceID + ":user/looked-for",
 	"LookupEventsRequest.EventName":       "LookedFor",
+	"LookupEventsRequest.UserName":        "somebody",
 	"LookupEventsRequest.SourceIPAddress": "192.0.2.78",
 	"LookupEventsRequest.ErrorCode":       "looked_for",
 	"LookupEventsRequest.RequestID":       "looked-for-request",

@@ -34,10 +34,10 @@ func TestANewKeyHasItsAdministratorsAndUsers(t *testing.T) {
 	if has(s.send("/ui/keys/new?users=user/ann&user=user/ann", ""), "user/ann") {
 		t.Error("a link names a user")
 	}
-	if w := s.send("/ui/keys/new", "do=create&users=nobody"); !has(w, "there is no") {
+	if w := s.send("/ui/keys/new", "do=create&users=user/nobody"); !has(w, "there is no") {
 		t.Errorf("a user who does not exist: %d", w.Code)
 	}
-	page := s.send("/ui/keys/new", "do=create&admin=user/ann&users=shop,").Header().Get("Location")
+	page := s.send("/ui/keys/new", "do=create&admin=user/ann&users=user/shop,").Header().Get("Location")
 	key := path.Base(page)
 	if w := s.send(page+"/policy", ""); !has(w, "Edit the policy") {
 		t.Fatalf("the creator is locked out: %s", w.Body)
@@ -76,7 +76,7 @@ func TestARoleThatCreatesAKeyAdministersIt(t *testing.T) {
 			PolicyDocument: servicetest.Permit(actions, "*")})
 		s.send(signInPath,
 			url.Values{"id": {who.AccessKeyID}, "secret": {who.Secret}, "role": {"teams/" + role}}.Encode())
-		page := s.send("/ui/keys/new", "do=create&users=ann").Header().Get("Location")
+		page := s.send("/ui/keys/new", "do=create&users=user/ann").Header().Get("Location")
 		if w := s.send(page+"/policy", ""); !has(w, "Edit the policy") || has(w, "role/teams/"+role) != (i == 0) {
 			t.Errorf("with %s: %s", actions, w.Body)
 		}

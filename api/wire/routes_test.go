@@ -176,6 +176,7 @@ func TestPathsFollowTheRule(t *testing.T) {
 			t.Errorf("%s is at %q, want %q", op.Name, got[op], want)
 		}
 	}
+	delete(got, kms.OpRevokeOwnSession) // It has no action, so it is not in the table.
 	if len(got) != len(kms.Operations) {
 		t.Errorf("%d operations have routes, the table has %d", len(got), len(kms.Operations))
 	}

@@ -18,7 +18,8 @@ func holdsSecret(t reflect.Type) bool {
 		return holdsSecret(t.Elem())
 	case t.Kind() == reflect.Struct:
 		for f := range t.Fields() {
-			if f.IsExported() && holdsSecret(f.Type) {
+			// AWS redacts the id of a key store's credential, although it opens nothing.
+			if f.IsExported() && f.Name != "AccessKeyID" && holdsSecret(f.Type) {
 				return true
 			}
 		}

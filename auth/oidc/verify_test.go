@@ -3,6 +3,7 @@ package oidc
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"reflect"
 	"strings"
@@ -49,6 +50,7 @@ func TestVerifyKubernetes(t *testing.T) {
 		IssuedAt:  now,
 		Expires:   now.Add(10 * time.Minute),
 		notBefore: now,
+		Scalars:   map[string][]string{"kubernetes.io/warnafter": {fmt.Sprint(now.Unix())}},
 		Strings: map[string][]string{
 			"jti":                               {"aed34954-b33a-4142-b1ec-389d6bbb4936"},
 			"kubernetes.io/namespace":           {"payments"},

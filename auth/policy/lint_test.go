@@ -33,7 +33,12 @@ func TestLint(t *testing.T) {
 		{KeyPolicy, document(`{"Effect":"Allow","Principal":{"AWS":"` + account + `"},"Action":["kms:Encrypt",§"kms:Encrpyt",§"s3:GetObject"],"Resource":"*"}`), []string{"no known action", "can never apply"}},
 		{KeyPolicy, document(`{"Effect":"Allow","Principal":{"AWS":"` + account + `"},"Action":["KMS:encrypt","kms:Gen*",§"kms:Gone*"],"Resource":"*"}`), []string{"no known action"}},
 		{KeyPolicy, document(`{"Effect":"Allow","Principal":{"AWS":"` + account + `"},"Action":"kms:*","Resource":["*",§"arn:aws:s3:::x"]}`), []string{"is the key"}},
-		{KeyPolicy, document(`{"Effect":"Allow","Principal":{"AWS":"` + account + `"},"Action":"*","Resource":"*","Condition":{"StringEquals":{§"kms:KeySpecs":"x","kms:KeySpec":"RSA_2048","kms:EncryptionContext:a":"b","aws:PrincipalTag/t":"x","graph.facebook.com:id":"1",§"aws:SourceIpp":"x",§"kms:RecipientAttestation:PCR0":"x"}}}`), []string{"not a known condition key", "not a known condition key", "absent from every request here"}},
+		{KeyPolicy, document(`{"Effect":"Allow","Principal":{"AWS":"` + account + `"},"Action":"*","Resource":"*",` +
+			`"Condition":{"StringEquals":{§"kms:KeySpecs":"x","kms:KeySpec":"RSA_2048",` +
+			`"kms:EncryptionContext:a":"b","aws:PrincipalTag/t":"x",§"graph.facebook.com:id":"1",` +
+			`§"aws:SourceIpp":"x",§"kms:RecipientAttestation:PCR0":"x"}}}`),
+			[]string{"not a known condition key", "claims of a token",
+				"not a known condition key", "absent from every request here"}},
 		{IdentityPolicy, document(`{"Effect":"Allow",§"NotAction":"iam:*",§"NotResource":§"*"}`), []string{"NotAction with Allow", "NotResource with Allow", "can never apply"}},
 		{IdentityPolicy, document(`{"Effect":"Deny","NotAction":"iam:*","Resource":"*"}`), nil},
 		{IdentityPolicy, document(`{"Effect":"Allow","Action":"s3:Anything","Resource":"*"}`), nil},

@@ -72,7 +72,7 @@ func TestAuditShow(t *testing.T) {
 // A report adds up all pages.
 func TestAuditReport(t *testing.T) {
 	n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: eventPages(0, 3, 0, 4)}}
-	code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "report", "alias/a", "-o", "json")
+	code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "report", testARN, "-o", "json")
 	if code != 0 || !strings.Contains(stdout, `"calls": 7`) || !strings.Contains(stdout, `"records": 7`) || !strings.Contains(stdout, `"Decrypt": 7`) {
 		t.Errorf("%d %s", code, stdout)
 	}
@@ -82,7 +82,7 @@ func TestAuditReport(t *testing.T) {
 func TestAuditReportsOtherAccounts(t *testing.T) {
 	foreign := json.RawMessage(`{"eventTime":"2026-01-02T03:04:05.678Z","eventName":"Decrypt","userIdentity":{"type":"AWSAccount","principalId":"AIDAX","accountId":"222222222222"}}`)
 	n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&kms.LookupEventsAnswer{Events: []json.RawMessage{foreign}}}}}
-	if code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "report", "alias/a"); code != 0 || !strings.Contains(stdout, "222222222222 AIDAX") {
+	if code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "report", testARN); code != 0 || !strings.Contains(stdout, "222222222222 AIDAX") {
 		t.Errorf("%d %s", code, stdout)
 	}
 }

@@ -223,10 +223,10 @@ func sessionCommands() map[string]commandTest {
 		"assume-role":   {assume, "", kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shopARN, RoleSessionName: "s"}, "SESSION TOKEN          tok'en\n", `"session_token": "tok'en"`},
 		"assume-role transitive": {assume + " --tag a=b --transitive-tag a", "", kms.OpAssumeRole,
 			&kms.AssumeRoleRequest{RoleARN: shopARN, RoleSessionName: "s", Tags: map[string]string{"a": "b"}, TransitiveTagKeys: []string{"a"}}, "SESSION TOKEN", ""},
-		"assume-role with": {assume + " --duration 15m --policy-file $DIR/policy --policy-arn p --policy-arn q --tag a=b --external-id x", "", kms.OpAssumeRole,
-			&kms.AssumeRoleRequest{RoleARN: shopARN, RoleSessionName: "s", DurationSeconds: ptr(900), Policy: `{"Version":"file"}`, PolicyARNs: []string{"p", "q"}, Tags: map[string]string{"a": "b"}, ExternalID: "x"}, "SECRET ACCESS KEY      session-secret\n", ""},
-		"web identity": {assume + " --web-identity-token-file - --duration 1h --policy-arn p", "a.b.c\n", kms.OpAssumeRoleWithWebIdentity,
-			&kms.AssumeRoleWithWebIdentityRequest{RoleARN: shopARN, RoleSessionName: "s", WebIdentityToken: "a.b.c", DurationSeconds: ptr(3600), PolicyARNs: []string{"p"}}, "SUBJECT                sub-1\n", `"subject_from_web_identity_token": "sub-1"`},
+		"assume-role with": {assume + " --duration 15m --policy-file $DIR/policy --policy-arn arn:p --policy-arn arn:q --tag a=b --external-id x", "", kms.OpAssumeRole,
+			&kms.AssumeRoleRequest{RoleARN: shopARN, RoleSessionName: "s", DurationSeconds: ptr(900), Policy: `{"Version":"file"}`, PolicyARNs: []string{"arn:p", "arn:q"}, Tags: map[string]string{"a": "b"}, ExternalID: "x"}, "SECRET ACCESS KEY      session-secret\n", ""},
+		"web identity": {assume + " --web-identity-token-file - --duration 1h --policy-arn arn:p", "a.b.c\n", kms.OpAssumeRoleWithWebIdentity,
+			&kms.AssumeRoleWithWebIdentityRequest{RoleARN: shopARN, RoleSessionName: "s", WebIdentityToken: "a.b.c", DurationSeconds: ptr(3600), PolicyARNs: []string{"arn:p"}}, "SUBJECT                sub-1\n", `"subject_from_web_identity_token": "sub-1"`},
 	}
 }
 
@@ -315,7 +315,7 @@ func TestIdentityMisuse(t *testing.T) {
 		"tag without value":  {"user tag ann team", 2, "NAME=VALUE"},
 		"tag twice":          {"role tag shop a=1 a=2", 2, "NAME=VALUE"},
 		"principal of no":    {"policy simulate --action kms:Encrypt", 2, "principal"},
-		"condition key":      {"policy simulate --principal p --action a --context b", 2, "NAME=VALUE"},
+		"condition key":      {"policy simulate --principal arn:p --action a --context b", 2, "NAME=VALUE"},
 		"no action":          {"who-can k", 2, "ACTION is missing"},
 		"no client id":       {"oidc-provider create https://i", 2, "client-id"},
 		"update of no keys":  {"oidc-provider update i", 2, "jwks-file"},
@@ -326,14 +326,14 @@ func TestIdentityMisuse(t *testing.T) {
 		"map of what":        {"trust-anchor create a --ca-file - --map role=a,o=b", 2, "--map"},
 		"map twice":          {"trust-anchor create a --ca-file - --map role=a,cn=b,cn=c", 2, "--map"},
 		"map of nothing":     {"trust-anchor create a --ca-file - --map role=a,cn=", 2, "--map"},
-		"no session name":    {"assume-role r", 2, "session-name"},
-		"tags of a token":    {"assume-role r --session-name s --web-identity-token-file f --tag a=b", 2, "web-identity-token-file"},
-		"no token":           {"assume-role r --session-name s --web-identity-token-file /nowhere/t", 1, "/nowhere/t"},
-		"export as JSON":     {"assume-role r --session-name s --export -o json", 2, "--export"},
-		"part of a second":   {"assume-role r --session-name s --duration 1ms", 2, "--duration"},
+		"no session name":    {"assume-role arn:r", 2, "session-name"},
+		"tags of a token":    {"assume-role arn:r --session-name s --web-identity-token-file f --tag a=b", 2, "web-identity-token-file"},
+		"no token":           {"assume-role arn:r --session-name s --web-identity-token-file /nowhere/t", 1, "/nowhere/t"},
+		"export as JSON":     {"assume-role arn:r --session-name s --export -o json", 2, "--export"},
+		"part of a second":   {"assume-role arn:r --session-name s --duration 1ms", 2, "--duration"},
 		"group has no tag":   {"group tag payments a=b", 2, `no command "tag"`},
 		"policy alone":       {"policy", 2, "a command is missing"},
-		"near miss of a key": {"access-key deactivat ann k", 2, `did you mean "deactivate"?`},
+		"near miss of a key": {"access-key deactivat ann k", 2, `did you mean "lockstep access-key deactivate"?`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -81,13 +81,13 @@ func generalCommands() map[string]commandTest {
 		"setting put": {"setting put revocation_bound 30s", "", kms.OpPutSetting,
 			&kms.PutSettingRequest{Name: "revocation_bound", Value: "30s"},
 			"revocation_bound  30s", `"value": "30s"`},
-		"audit search": {"audit search --key k --principal p --event Decrypt --source 192.0.2.1 --error access_denied --request-id r --event-id e --account 111122223333 --read-only=false --since 2026-01-01 --until 2026-01-03T00:00:00Z --limit 7", "",
-			kms.OpLookupEvents, &kms.LookupEventsRequest{KeyID: "k", Principal: "p", EventName: "Decrypt", SourceIPAddress: "192.0.2.1", ErrorCode: "access_denied", RequestID: "r", EventID: "e",
+		"audit search": {"audit search --key arn:k --principal arn:p --event Decrypt --source 192.0.2.1 --error access_denied --request-id r --event-id e --account 111122223333 --read-only=false --since 2026-01-01 --until 2026-01-03T00:00:00Z --limit 7", "",
+			kms.OpLookupEvents, &kms.LookupEventsRequest{KeyID: "arn:k", Principal: "arn:p", EventName: "Decrypt", SourceIPAddress: "192.0.2.1", ErrorCode: "access_denied", RequestID: "r", EventID: "e",
 				AccountID: "111122223333", ReadOnly: "false", StartTime: "2026-01-01T00:00:00Z", EndTime: "2026-01-03T00:00:00Z", Limit: 7},
 			"2026-01-02T03:04:05.678Z  Decrypt  access_denied  192.0.2.1  arn:aws:iam::000000000000:user/ann  " + testARN + "  event-1\n", `"eventName": "Decrypt"`},
 		"audit search all": {"audit search --all", "", kms.OpLookupEvents, &kms.LookupEventsRequest{Limit: 1000}, "event-1", `"events": [`},
 		"audit show":       {"audit show event-1", "", kms.OpLookupEvents, &kms.LookupEventsRequest{EventID: "event-1", Limit: 1000}, `"eventID": "event-1"`, `"events": [`},
-		"audit report": {"audit report k --since 2026-01-01", "", kms.OpLookupEvents, &kms.LookupEventsRequest{KeyID: "k", StartTime: "2026-01-01T00:00:00Z", Limit: 1000},
+		"audit report": {"audit report k --since 2026-01-01", "", kms.OpLookupEvents, &kms.LookupEventsRequest{KeyID: "arn:k", StartTime: "2026-01-01T00:00:00Z", Limit: 1000},
 			"arn:aws:iam::000000000000:user/ann  1      1        2026-01-02T03:04:05Z  2026-01-02T03:04:05Z  Decrypt 1   192.0.2.1 1\n", `"refused": 1`},
 		"audit checkpoint":     {"audit checkpoint", "", kms.OpGetAuditCheckpoint, &kms.Empty{}, "node-0  7        aGFzaA", `"cluster_id": "00ff"`},
 		"members":              {"operator members", "", kms.OpReadMembers, &kms.Empty{}, "node-0", `"api_addr": "http://127.0.0.1:8200"`},
@@ -174,13 +174,13 @@ func keyCommands() map[string]commandTest {
 		"delete-material id":    {"key delete-material k --material-id 0c", "", kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: "k", KeyMaterialID: "0c"}, testARN, ""},
 		"replicate":             {"key replicate k eu-west-1 --description d --tag a=b --policy $DIR/policy", "", kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: "k", ReplicaRegion: "eu-west-1", Description: "d", Tags: map[string]string{"a": "b"}, Policy: `{"Version":"file"}`}, testARN, `"policy": "{}"`},
 		"update-primary-region": {"key update-primary-region k eu-west-1", "", kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: "k", PrimaryRegion: "eu-west-1"}, testARN, testARN},
-		"grant create": {"grant create k --grantee p --operation Encrypt,Decrypt --operation Sign --retiring q --name n --context-equals a=b --grant-token t --dry-run", "", kms.OpCreateGrant,
-			&kms.CreateGrantRequest{KeyID: "k", GranteePrincipal: "p", RetiringPrincipal: "q", Operations: []kms.GrantOperation{"Encrypt", "Decrypt", "Sign"}, Name: "n",
+		"grant create": {"grant create k --grantee arn:p --operation Encrypt,Decrypt --operation Sign --retiring arn:q --name n --context-equals a=b --grant-token t --dry-run", "", kms.OpCreateGrant,
+			&kms.CreateGrantRequest{KeyID: "k", GranteePrincipal: "arn:p", RetiringPrincipal: "arn:q", Operations: []kms.GrantOperation{"Encrypt", "Decrypt", "Sign"}, Name: "n",
 				Constraints: &kms.GrantConstraints{EncryptionContextEquals: map[string]string{"a": "b"}}, GrantTokens: []string{"t"}, DryRun: true}, "GRANT TOKEN  token-1", `"grant_id": "grant-1"`},
-		"grant create subset": {"grant create k --grantee p --operation Encrypt --context-subset a=b", "", kms.OpCreateGrant,
-			&kms.CreateGrantRequest{KeyID: "k", GranteePrincipal: "p", Operations: []kms.GrantOperation{"Encrypt"}, Constraints: &kms.GrantConstraints{EncryptionContextSubset: map[string]string{"a": "b"}}}, "grant-1", ""},
-		"grant list":           {"grant list k --id g --grantee p", "", kms.OpListGrants, &kms.ListGrantsRequest{KeyID: "k", GrantID: "g", GranteePrincipal: "p"}, "Decrypt, Encrypt  subset a=1, b=2", `"encryption_context_subset"`},
-		"grant list-retirable": {"grant list-retirable p", "", kms.OpListRetirableGrants, &kms.ListRetirableGrantsRequest{RetiringPrincipal: "p"}, "grant-1", `"grant_id": "grant-1"`},
+		"grant create subset": {"grant create k --grantee arn:p --operation Encrypt --context-subset a=b", "", kms.OpCreateGrant,
+			&kms.CreateGrantRequest{KeyID: "k", GranteePrincipal: "arn:p", Operations: []kms.GrantOperation{"Encrypt"}, Constraints: &kms.GrantConstraints{EncryptionContextSubset: map[string]string{"a": "b"}}}, "grant-1", ""},
+		"grant list":           {"grant list k --id g --grantee arn:p", "", kms.OpListGrants, &kms.ListGrantsRequest{KeyID: "k", GrantID: "g", GranteePrincipal: "arn:p"}, "Decrypt, Encrypt  subset a=1, b=2", `"encryption_context_subset"`},
+		"grant list-retirable": {"grant list-retirable arn:p", "", kms.OpListRetirableGrants, &kms.ListRetirableGrantsRequest{RetiringPrincipal: "arn:p"}, "grant-1", `"grant_id": "grant-1"`},
 		"grant retire":         {"grant retire --token t", "", kms.OpRetireGrant, &kms.RetireGrantRequest{GrantToken: "t"}, "The grant is retired.", "{}"},
 		"grant retire by id":   {"grant retire --key k --id g --dry-run", "", kms.OpRetireGrant, &kms.RetireGrantRequest{KeyID: "k", GrantID: "g", DryRun: true}, "The grant is retired.", ""},
 		"grant revoke":         {"grant revoke k g --dry-run", "", kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: "k", GrantID: "g", DryRun: true}, "The grant is revoked.", "{}"},
@@ -303,6 +303,12 @@ func (tt *commandTest) run(t *testing.T) {
 		t.Fatalf("%d %q %q", code, stdout, stderr)
 	}
 	call := n.calls[0]
+	for _, name := range []string{"KeyID", "TargetKeyID", "SourceKeyID", "DestinationKeyID"} {
+		// The rows name keys by one letter, which stands for an alias.
+		if f := reflect.ValueOf(tt.request).Elem().FieldByName(name); f.IsValid() && len(f.String()) == 1 {
+			f.SetString("alias/" + f.String())
+		}
+	}
 	if call.Operation != tt.op || !reflect.DeepEqual(call.Request, tt.request) {
 		t.Errorf("%s %+v", call.Operation.Name, call.Request)
 	}

@@ -171,11 +171,11 @@ func TestExitStatus(t *testing.T) {
 		"no command":              {nil, "", 2, "a command is missing"},
 		"unknown command":         {nil, "frobnicate", 2, `no command "frobnicate"`},
 		"no access key":           {map[string]string{"LOCKSTEP_ADDR": refusing(t)}, "key list", 1, "no access key is set: set LOCKSTEP_ACCESS_KEY_ID"},
-		"in a group":              {nil, "init", 2, `did you mean "lockstep operator init"?`},
+		"in a group":              {nil, "init", 2, `'lockstep operator init'`},
 		"in two groups":           {nil, "unseal", 2, `"lockstep operator unseal"`},
 		"where to begin":          {nil, "", 2, "'lockstep dev'"},
 		"what a group has":        {nil, "alias", 2, "create, delete, list"},
-		"near miss":               {nil, "keys list", 2, `did you mean "key"?`},
+		"near miss":               {nil, "kex list", 2, `did you mean "lockstep key"?`},
 		"unknown below":           {nil, "key frobnicate", 2, "'lockstep key --help'"},
 		"group alone":             {nil, "operator", 2, "a command is missing"},
 		"unknown flag":            {nil, "key list --frob", 2, "unknown flag: --frob"},
@@ -238,7 +238,7 @@ func TestExitStatus(t *testing.T) {
 		"text and file":            {nobody, "encrypt k --in f --plaintext-text t", 2, "exclude"},
 		"wait-timeout of a grant":  {nobody, "grant revoke k g --wait-timeout 1s", 2, "--wait all"},
 		"rotation without a word":  {nobody, "key rotation", 2, "a command is missing"},
-		"near miss below":          {nobody, "key rotation enabel k", 2, `did you mean "enable"?`},
+		"near miss below":          {nobody, "key rotation enabel k", 2, `did you mean "lockstep key rotation enable"?`},
 		"description without text": {nobody, "key update-description k", 2, "TEXT is missing"},
 	}
 	for name, tt := range tests {

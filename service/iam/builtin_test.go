@@ -11,7 +11,7 @@ func TestBuiltInPoliciesWaitForTheLevel(t *testing.T) {
 	const arn = "arn:aws:iam::aws:policy/LockstepAdministrator"
 	w := st.NewWorld(t, st.Options{})
 	ann := w.NewUser(t, "ann", "")
-	role := w.NewRole(t, "r", st.TrustPolicy(st.IAMARN(st.AccountA, "user/ann")), "")
+	role := w.NewRole(t, "r", st.TrustPolicy(st.IAMARN(st.AliceID, "user/ann")), "")
 	for _, want := range []kms.Code{kms.CodeLevelNotTaken, ""} {
 		_, attached := w.As(w.Alice)(kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "ann", PolicyARN: arn})
 		_, bounded := w.As(w.Alice)(kms.OpCreateUser, &kms.CreateUserRequest{Name: "bob", PermissionsBoundary: arn})

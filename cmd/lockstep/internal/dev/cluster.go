@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 )
 
 // secrets holds the key shares and the root access key of a dev cluster. They are stored in dev.json, so that a
@@ -175,7 +176,7 @@ func (d *cluster) saveSecrets(s secrets) error {
 		return err
 	}
 	d.secrets.Store(&s)
-	return platform.ReplaceFile(filepath.Join(d.dir, "dev.json"), append(raw, '\n'), 0o600)
+	return outfile.Replace(filepath.Join(d.dir, "dev.json"), append(raw, '\n'), 0o600)
 }
 
 func (d *cluster) startAll() error {
@@ -223,7 +224,7 @@ func (d *cluster) start(i int) error {
 // inheritedEnvPrefixes lists the LOCKSTEP_* variables, by prefix, that the nodes inherit from this process. These are
 // settings that can have the same value on every node.
 var inheritedEnvPrefixes = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_",
-	"LOCKSTEP_RAFT_", "LOCKSTEP_KEY_STORE_"}
+	"LOCKSTEP_RAFT_", "LOCKSTEP_KEY_STORE_", "LOCKSTEP_PROXY_"}
 
 // nodeEnvironment returns the environment for a node. It copies this process's environment, but drops the LOCKSTEP_*
 // variables that do not match inheritedEnvPrefixes. They would override the node's configuration file.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -61,7 +61,7 @@ dev: true
 		if i >= d.opts.nodes-d.opts.replicas {
 			text += "replica: true\n"
 		}
-		if err := platform.ReplaceFile(n.configPath, []byte(text), 0o600); err != nil {
+		if err := outfile.Replace(n.configPath, []byte(text), 0o600); err != nil {
 			return err
 		}
 		d.nodes = append(d.nodes, n)
@@ -131,7 +131,7 @@ func (d *cluster) writeEnv() error {
 		fmt.Fprintf(&b, "%s=%s\n", kv[0], kv[1])
 	}
 	d.wroteEnv.Store(true)
-	return platform.ReplaceFile(d.opts.envFile, []byte(b.String()), 0o600)
+	return outfile.Replace(d.opts.envFile, []byte(b.String()), 0o600)
 }
 
 // printWelcome prints example commands that can be pasted into another terminal.

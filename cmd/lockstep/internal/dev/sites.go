@@ -14,7 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
@@ -72,7 +72,7 @@ func (d *cluster) saveLayout() error {
 	if err != nil {
 		return err
 	}
-	return platform.ReplaceFile(filepath.Join(d.dir, layoutFile), append(raw, '\n'), 0o600)
+	return outfile.Replace(filepath.Join(d.dir, layoutFile), append(raw, '\n'), 0o600)
 }
 
 func siteName(number int) string { return string(rune('a' + number)) }

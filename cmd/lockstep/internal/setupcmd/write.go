@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/profile"
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -147,7 +148,7 @@ func writeList[T any](file, comment string, entries []T) error {
 	for _, entry := range entries {
 		fmt.Fprintln(b, entry)
 	}
-	return platform.ReplaceFile(file, b.Bytes(), 0o644)
+	return outfile.Replace(file, b.Bytes(), 0o644)
 }
 
 func (p *plan) fillNode(dir string, n node) error {
@@ -173,10 +174,10 @@ func (p *plan) fillNode(dir string, n node) error {
 	if err := api.Save(filepath.Join(dir, apiCertFile), filepath.Join(dir, apiKeyFile)); err != nil {
 		return err
 	}
-	if err := platform.ReplaceFile(filepath.Join(dir, transport.CACertFile), p.ca.CertPEM(), 0o644); err != nil {
+	if err := outfile.Replace(filepath.Join(dir, transport.CACertFile), p.ca.CertPEM(), 0o644); err != nil {
 		return err
 	}
-	return platform.ReplaceFile(filepath.Join(dir, configFile), config, 0o600)
+	return outfile.Replace(filepath.Join(dir, configFile), config, 0o600)
 }
 
 // config returns a node's config.yaml.
