@@ -133,7 +133,7 @@ func (r *Request) auditWithheld(err error) error {
 // Note adds a parameter to the audit record unless value is empty. Long values are truncated in the record.
 func (r *Request) Note(key, value string) {
 	if value != "" {
-		r.parameters = append(r.parameters, audit.Pair{Key: key, Value: value})
+		r.NotePair(audit.Pair{Key: key, Value: value})
 	}
 }
 
@@ -175,11 +175,19 @@ func (r *Request) NoteTrue(key string, chosen bool) {
 	}
 }
 
-// NotePair adds a parameter to the audit record, even if it is empty or false.
-func (r *Request) NotePair(p audit.Pair) { r.parameters = append(r.parameters, p) }
+// NotePair adds a parameter to the audit record, even if it is empty or false. It replaces one with the same key,
+// because strict readers of JSON refuse a name that occurs twice.
+func (r *Request) NotePair(p audit.Pair) {
+	for i := range r.parameters {
+		if r.parameters[i].Key == p.Key {
+			r.parameters[i] = p
+			return
+		}
+	}
+	r.parameters = append(r.parameters, p)
+}
 
-// ReplaceNote is like Note, but first removes an existing parameter with the same key. Handlers use it because the gate
-// may run them more than once for the same request.
+// ReplaceNote is like Note, but an empty value removes the parameter. The gate may run a handler more than once.
 func (r *Request) ReplaceNote(key, value string) {
 	if i := slices.IndexFunc(r.parameters, func(p audit.Pair) bool { return p.Key == key }); i >= 0 {
 		r.parameters = slices.Delete(r.parameters, i, i+1)

@@ -27,6 +27,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/audit"
@@ -478,6 +480,9 @@ func (s sink) Write(b *audit.Batch) error {
 }
 
 func (s sink) writeLine(line []byte) error {
+	if !jsontext.Value(line).IsValid() {
+		s.node.cluster.t.Errorf("an audit record is not strict JSON: %.2000s", line)
+	}
 	f := s.node.countCall(func(*Counts) {})
 	if f.Audit != nil {
 		if err := f.Audit(line); err != nil {
