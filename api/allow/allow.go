@@ -4,7 +4,6 @@
 package allow
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -26,12 +25,9 @@ type Result struct {
 	Resource  string   `json:"resource"`
 	Policy    string   `json:"policy"`
 	Rights    []string `json:"rights"`  // without any, the policy does not exist
-	Checked   bool     `json:"checked"` // whether the caller was permitted to simulate the outcome
+	Changed   bool     `json:"changed"` // false if there was nothing to remove
+	Warning   string   `json:"warning,omitempty"`
 }
-
-// Unchecked is what to tell a person about a Result that is not Checked.
-const Unchecked = "Other policies may decide otherwise. Checking that needs iam:SimulatePrincipalPolicy, and for a " +
-	"key kms:GetKeyPolicy."
 
 // Apply makes the change. It fails if other policies keep it from having its effect; the change then stays.
 func (c Change) Apply(r *names.Resolver) (*Result, error) {
@@ -66,10 +62,21 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = c.check(r, principal, asked); err != nil && kms.CodeOf(err) != kms.CodeAccessDenied {
+	result := &Result{Principal: principal, Resource: t.resource, Policy: t.policy, Rights: wordsOf(rights),
+		Changed: len(rights)+len(had) > 0}
+	switch err := c.check(r, result, asked); {
+	case kms.CodeOf(err) == kms.CodeInvalidState:
 		return nil, err
+	case kms.CodeOf(err) == kms.CodeAccessDenied:
+		result.Warning = "Other policies may decide otherwise, and you lack a permission to check that."
+	case err != nil:
+		result.Warning = "Other policies may decide otherwise, and checking that failed: " + err.Error()
 	}
-	return &Result{principal, t.resource, t.policy, wordsOf(rights), err == nil}, nil
+	if !result.Changed {
+		result.Warning = strings.TrimSpace("Nothing was taken back, because this had not been allowed. " +
+			"" + result.Warning)
+	}
+	return result, nil
 }
 
 func has(rights []right, one right) bool { return slices.Contains(wordsOf(rights), one.word) }
@@ -124,54 +131,4 @@ func (c Change) present(r *names.Resolver) ([]right, error) {
 			"hand. Go on editing it: 'lockstep %s policy get %s %s' prints it.", c.Noun, c.Name, t.policy)
 	}
 	return rights, nil
-}
-
-// check returns an error unless the cluster decides as the change has asked.
-func (c Change) check(r *names.Resolver, principal string, asked []right) error {
-	for _, one := range asked {
-		v, err := names.Call[kms.SimulateAnswer](r, kms.OpSimulatePrincipalPolicy,
-			&kms.SimulateRequest{PrincipalARN: principal, Action: one.actions[0], Resource: c.Target.example})
-		switch {
-		case err != nil:
-			return err
-		case c.Remove && v.Verdict.Decision == "allowed":
-			return c.errStillMay(one, v.Verdict.Source+" "+cmp.Or(v.Verdict.GrantID, v.Verdict.PolicyID))
-		case !c.Remove && v.Verdict.Decision != "allowed":
-			return kms.Errorf(kms.CodeInvalidState, "The policy %s is written, but %s still may not %s. %s",
-				c.Target.policy, c.Name, one.word, strings.TrimSpace(v.Verdict.Reason+" "+v.Verdict.PolicyID))
-		}
-	}
-	if c.Remove && c.Target.folder != "" {
-		return c.checkInnerFolders(r, asked)
-	}
-	return nil
-}
-
-func (c Change) errStillMay(one right, source string) error {
-	return kms.Errorf(kms.CodeInvalidState, "%s may still %s, by the %s. Change that too.", c.Name, one.word, source)
-}
-
-// checkInnerFolders finds the rights that were given on folders inside the target, which a simulation does not meet.
-func (c Change) checkInnerFolders(r *names.Resolver, removed []right) error {
-	all, err := names.Call[kms.ListInlinePoliciesAnswer](r, c.operations().List, &kms.IdentityRequest{Name: c.Name})
-	if err != nil {
-		return err
-	}
-	for _, policy := range all.PolicyNames {
-		if !strings.HasPrefix(policy, folderPolicyPrefix) {
-			continue
-		}
-		answer, err := c.inline(r, policy)
-		if err != nil {
-			return err
-		}
-		rights, resource := c.Target.read(answer.PolicyDocument)
-		inner, inside := strings.CutPrefix(resource, strings.TrimSuffix(c.Target.resource, "*"))
-		for _, one := range rights {
-			if inside && has(removed, one) {
-				return c.errStillMay(one, "right on the inner folder "+strings.TrimSuffix(inner, "*"))
-			}
-		}
-	}
-	return nil
 }

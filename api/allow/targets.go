@@ -55,11 +55,11 @@ func wordsOf(rights []right) []string {
 type Target struct {
 	policy        string // the name of the inline policy
 	resource      string // as the policy names it
-	example       string // a resource for simulations
 	rights, usual []right
 	always        []string // the actions that come with any right
 
-	folder, keys string // for a folder: the pattern of its names, and that of the account's keys
+	folder        string // empty for a key
+	pattern, keys string // what the folder's names match, and what the account's keys do
 }
 
 // Key looks a key up. The policy names it by its ARN, so moving an alias moves no right.
@@ -69,7 +69,7 @@ func Key(r *names.Resolver, typed string) (*Target, error) {
 		return nil, err
 	}
 	k := &answer.Key
-	t := &Target{policy: "key-" + k.KeyID, resource: k.ARN, example: k.ARN, rights: keyRights[k.KeyUsage],
+	t := &Target{policy: "key-" + k.KeyID, resource: k.ARN, rights: keyRights[k.KeyUsage],
 		usual: keyRights[k.KeyUsage], always: []string{kms.OpDescribeKey.Action}}
 	if k.KeySpec != kms.SymmetricDefault && k.KeyUsage != kms.GenerateVerifyMac {
 		t.always = append(t.always, kms.OpGetPublicKey.Action)
@@ -103,9 +103,9 @@ func Folder(r *names.Resolver, folder string) (*Target, error) {
 	}, strings.ToLower(folder))
 	pattern := strings.ReplaceAll(folder, "$", "${$}") + "*"
 	return &Target{policy: fmt.Sprintf("%s%.64s%.4x", folderPolicyPrefix, readable, sha256.Sum256([]byte(folder))),
-		resource: "arn:" + partition + ":kv:*:" + account + ":secret/" + pattern, example: folder + "NAME",
-		rights: folderRights, usual: folderRights[:1],
-		folder: pattern, keys: "arn:" + partition + ":kms:*:" + account + ":key/*"}, nil
+		resource: "arn:" + partition + ":kv:*:" + account + ":secret/" + pattern,
+		rights:   folderRights, usual: folderRights[:1],
+		folder: folder, pattern: pattern, keys: "arn:" + partition + ":kms:*:" + account + ":key/*"}, nil
 }
 
 type document struct {
@@ -131,7 +131,7 @@ func (t *Target) document(rights []right) string {
 	d := document{"2012-10-17", []statement{{"Allow", append(actions, t.always...), t.resource, nil}}}
 	if t.folder != "" {
 		d.Statement = append(d.Statement, statement{"Allow", keyActions, t.keys, map[string]map[string]string{
-			"Bool": {"kv:ViaSecret": "true"}, "StringLike": {"kms:EncryptionContext:kv:name": t.folder}}})
+			"Bool": {"kv:ViaSecret": "true"}, "StringLike": {"kms:EncryptionContext:kv:name": t.pattern}}})
 	}
 	text, _ := json.MarshalIndent(d, "", "  ") // Encoding strings cannot fail.
 	return string(text)

@@ -1,10 +1,12 @@
 package console
 
 import (
+	"fmt"
 	"path"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/allow"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -19,7 +21,7 @@ func allowKey(v *visit, id, page string) error {
 	if err != nil {
 		return err
 	}
-	return changeRights(v, target, page)
+	return changeRights(v, target, "key", id, page)
 }
 
 func allowFolder(v *visit) error {
@@ -28,10 +30,10 @@ func allowFolder(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return changeRights(v, target, v.SecretPage(folder))
+	return changeRights(v, target, "secret", folder, v.SecretPage(folder))
 }
 
-func changeRights(v *visit, target *allow.Target, page string) error {
+func changeRights(v *visit, target *allow.Target, group, argument, page string) error {
 	do := v.Field("do")
 	if do != "allow" && do != "disallow" {
 		return errUnknownForm()
@@ -45,24 +47,20 @@ func changeRights(v *visit, target *allow.Target, page string) error {
 	if noun != "user" && noun != "role" || len(c.Rights) == 0 {
 		return kms.Errorf(kms.CodeValidation, "Name a user or a role, and tick at least one right.")
 	}
-	r := v.names()
-	r.Do = func(op *kms.Operation, request any) (any, error) {
-		if op.Mutates {
-			v.showEquivalent(op, request)
-		}
-		return v.do(op, request)
-	}
-	result, err := c.Apply(r)
+	result, err := c.Apply(v.names())
 	if err != nil {
 		return err
 	}
-	done := "The " + noun + " " + path.Base(arn) + " may " + strings.Join(result.Rights, " and ") + "."
+	done := "The " + noun + " " + path.Base(arn) + " may now " + strings.Join(result.Rights, " and ") + "."
 	if len(result.Rights) == 0 {
-		done = "The " + noun + " " + path.Base(arn) + " no longer has these rights."
+		done = "The " + noun + " " + path.Base(arn) + " has none of the rights that this form gives."
 	}
-	if !result.Checked {
-		done += " " + allow.Unchecked
+	done = strings.TrimSpace(done + " " + result.Warning)
+	command := fmt.Sprintf("lockstep %s %s %s --%s %s --to %s", group, do, text.ShellWord(argument), noun,
+		text.ShellWord(path.Base(arn)), text.ShellWord(strings.Join(c.Rights, ",")))
+	if v.Region() != v.door.Regions[0] {
+		command += " --region " + text.ShellWord(v.Region())
 	}
-	v.redirect(page, flashMessage{Text: done, Same: v.Same})
+	v.redirect(page, flashMessage{Text: done, Same: []equivalentCommand{{Name: group + " " + do, Command: command}}})
 	return nil
 }

@@ -31,7 +31,8 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpRekeyStatus:       "operator rekey status",
 		kms.OpDestructionStatus: "operator destruction status",
 		kms.OpLookupEvents: "audit search --event {EventName} --principal {Principal} --key {KeyID} --error {ErrorCode} --source {SourceIPAddress} " +
-			"--account {AccountID} --request-id {RequestID} --event-id {EventID} --since {StartTime} --until {EndTime} --read-only={ReadOnly}" +
+			"--account {AccountID} --request-id {RequestID} --event-id {EventID} --since {StartTime} --until " +
+			"{EndTime} --read-only={ReadOnly}" +
 			" --principal {UserName}",
 
 		kms.OpSearchKeys: "key search {Query} --state {KeyState} --key-spec {KeySpec}",

@@ -11,8 +11,6 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -131,8 +129,7 @@ func retryAfter(e *kms.Error) string {
 
 // Answer writes v as a JSON response, with the epoch and index of the state that v was read from.
 func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, v any) {
-	// Audit records are passed on as they were written, and earlier releases wrote some with a name twice.
-	body, err := json.Marshal(v, jsontext.AllowDuplicateNames(true))
+	body, err := json.Marshal(v)
 	if err != nil {
 		d.Error(w, q, err)
 		return

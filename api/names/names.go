@@ -5,6 +5,7 @@
 package names
 
 import (
+	"cmp"
 	"path"
 	"strings"
 
@@ -34,6 +35,7 @@ func Alias(typed string) string {
 
 // Action returns the policy action for a spelling such as decrypt or generate-data-key, and whether there is one.
 func Action(typed string) (string, bool) {
+	typed = cmp.Or(map[string]string{"read": kms.OpGetSecret.Action, "write": kms.OpPutSecret.Action}[typed], typed)
 	for _, action := range append(vocabulary.Actions(), kms.ActionReadAudit) {
 		if _, name, _ := strings.Cut(action, ":"); Alike(typed, action) || Alike(typed, name) {
 			return action, true
@@ -137,10 +139,24 @@ func (r *Resolver) ownPolicy(name string) (string, error) {
 	return "", nil
 }
 
+// KeyARN replaces an alias with the ARN of its key, for where the API takes no alias.
+func (r *Resolver) KeyARN(key string) (string, error) {
+	if ref, err := kms.ParseKeyRef(key); err != nil || ref.Alias == "" {
+		return key, nil
+	}
+	answer, err := Call[kms.KeyAnswer](r, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
+	if err != nil {
+		return "", err
+	}
+	return answer.Key.ARN, nil
+}
+
 // Resource returns the resource of a simulation. The action tells what a bare name is the name of.
 func (r *Resolver) Resource(action, typed string) (string, error) {
 	service, _, _ := strings.Cut(action, ":")
 	switch {
+	case service == "kms" && strings.Contains(typed, ":alias/") && !strings.HasSuffix(action, "Alias"):
+		return r.KeyARN(typed)
 	case typed == "" || typed == "*" || isARN(typed):
 		return typed, nil
 	case service == "kv":

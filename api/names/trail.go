@@ -1,6 +1,7 @@
 package names
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -45,10 +46,13 @@ func isID(typed string) bool {
 	return len(typed) >= 20 && slices.Contains([]string{"AKIA", "ASIA", "AIDA", "AROA"}, typed[:4])
 }
 
-// Doubts returns sentences about the filters of a search that found nothing, if they look like slips.
+// Doubts returns sentences about the filters of a search that found nothing, where a slip may be the cause.
 func Doubts(q *kms.LookupEventsRequest) (all []string) {
 	if _, known := kms.OperationByName(q.EventName); q.EventName != "" && !known {
 		all = append(all, fmt.Sprintf("%.60q is not an operation, so check the event's spelling.", q.EventName))
+	}
+	if who := cmp.Or(q.Principal, q.UserName); who != "" {
+		all = append(all, fmt.Sprintf("The caller was sought as %.200q.", who))
 	}
 	if q.ErrorCode != "" && !slices.Contains(kms.Codes(), kms.Code(q.ErrorCode)) {
 		all = append(all, fmt.Sprintf("%.60q is not an error code, such as access_denied.", q.ErrorCode))
@@ -118,7 +122,7 @@ func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
 	if found, err := r.occurs(*q); found || err != nil {
 		return err
 	}
-	return kms.Errorf(kms.CodeNotFound, "Neither this account nor its trail knows %s. Name a user, a role, a "+
+	return kms.Errorf(kms.CodeNotFound, "No user, role or caller %s was found. Name a user, a role, a "+
 		"person's mail address, an access key id or an ARN.", kms.Printable(typed))
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -30,7 +32,8 @@ func encode(buf []byte, result *gate.Result) ([]byte, error) {
 	if answer == nil {
 		answer = struct{}{}
 	}
-	body, err := json.Marshal(answer)
+	// Audit records are passed on as they were written, and earlier releases wrote some with a name twice.
+	body, err := json.Marshal(answer, jsontext.AllowDuplicateNames(true))
 	if err != nil || awaiting == nil && len(result.AwaitingSites) == 0 {
 		return body, err
 	}

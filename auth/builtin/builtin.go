@@ -39,8 +39,11 @@ func onlyDescribes(o *kms.Operation) bool {
 		o != kms.OpSaveSnapshot && o != kms.OpGetParametersForImport
 }
 
+// managesKeys includes looking identities up, which naming them in a grant or a key's policy needs.
 func managesKeys(o *kms.Operation) bool {
-	return o.Source == kms.OpCreateKey.Source && !o.Used || o == kms.OpGetResources
+	lookUps := []*kms.Operation{kms.OpGetResources, kms.OpGetUser, kms.OpGetRole, kms.OpListUsers, kms.OpListRoles,
+		kms.OpSimulatePrincipalPolicy}
+	return o.Source == kms.OpCreateKey.Source && !o.Used || slices.Contains(lookUps, o)
 }
 
 // runsCluster leaves out the operations that decide who has an account, and to which one a login leads.

@@ -232,6 +232,7 @@ func keySupportOf(key string) keySupport {
 // the Service Authorization Reference, by service and keySupport. The names are in lower case and separated by spaces.
 // Keys that end in a name of the author's choice, such as aws:PrincipalTag/Team, are left out.
 var conditionKeys = map[string][]string{
+	"xks": {" awsprincipalarn awssourcevpc awssourcevpce kmskeyarn kmsoperation kmsrequestid kmsviaservice ", ""},
 	"iam": {" permissionsboundary policyarn ", ""},
 	"kv":  {" viasecret ", ""},
 	"sts": {" externalid rolesessionname transitivetagkeys ", " sourceidentity "},

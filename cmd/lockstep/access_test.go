@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -24,7 +25,9 @@ type person struct {
 func newRoot(t *testing.T) person {
 	t.Parallel()
 	cluster := st.New(t)
-	cluster.TakeLevel()
+	for cluster.State().Level() < fsm.NewestLevel {
+		cluster.TakeLevel()
+	}
 	s := httptest.NewServer(handler(&node{}, cluster.Node(st.Options{}).Service))
 	t.Cleanup(s.Close)
 	return person{t, map[string]string{"LOCKSTEP_ADDR": s.URL, "LOCKSTEP_ACCESS_KEY_ID": cluster.Root.AccessKeyID,
@@ -89,6 +92,10 @@ func TestAllow(t *testing.T) {
 	shop.isDenied("encrypt other", "key disable orders", "secret get kv/shopping/db", "secret list kv/",
 		"secret put kv/shop/db a=c", "key allow orders --user shop")
 	admin.gets(0, "who-can orders decrypt", "user/shop")
+	admin.gets(0, "who-can kv/shop/db read", "user/shop")
+	if out := admin.does("who-can kv/shop/db write"); strings.Contains(out, "user/shop") {
+		t.Errorf("a reader is listed among the writers:\n%s", out)
+	}
 	admin.gets(0, "policy explain --principal shop --action GetSecret --resource kv/shop/db", "(allowed)")
 
 	admin.gets(0, "secret allow kv/shop/ --user shop --to write", "read, write")
@@ -109,7 +116,7 @@ func TestAllowSaysWhatItCouldNotDo(t *testing.T) {
 	root := newRoot(t)
 	root.createsRole("app")
 	root.does("key create --alias k", "secret allow kv/a/b/ --role app")
-	root.gets(1, "secret disallow kv/a/ --role app", "inner folder b/")
+	root.gets(1, "secret disallow kv/a/ --role app", "inner folder kv/a/b/")
 	root.gets(1, "secret disallow kv/a/b/c/ --role app", "may still read")
 	root.gets(1, "secret allow kv/a --role app", "ends with a slash")
 	root.gets(1, "secret allow kv/*/ --role app", "no wildcard")
@@ -117,9 +124,16 @@ func TestAllowSaysWhatItCouldNotDo(t *testing.T) {
 	root.gets(1, "key disallow k --user app", "no user/app")
 	root.gets(2, "key allow k --role app --role other", "one identity")
 
+	root.gets(1, "key disallow k --role app --wait all", "no node was awaited")
+	root.does("user create u", "secret put kv/x/db a=b --key k")
+	root.piping(string(st.Permit("kms:GenerateDataKey kv:GetSecret", "arn:*:kms:*:*:* arn:*:kv:*:*:secret/kv/x/db"))).
+		does("user policy put u own")
+	root.gets(1, "key disallow k --user u", "may still encrypt")
+	root.gets(1, "secret disallow kv/x/ --user u", "may still read")
 	policy := strings.Fields(root.does("role policy list app"))[1]
 	root.piping(`{"Statement":{"Effect":"Deny","Action":"kms:*","Resource":"*"}}`).does("role policy put app " + policy)
 	root.gets(1, "key allow k --role app", "still may not encrypt")
+	root.gets(1, "secret allow kv/x/ --role app", "because of its key")
 	root.gets(1, "secret allow kv/a/b/ --role app", "edited by hand")
 }
 
@@ -129,7 +143,7 @@ func TestBuiltInPolicies(t *testing.T) {
 	for policy, may := range map[string][]string{
 		"LockstepAuditor":          {"audit search", "user list", "secret describe kv/a", "who-can k decrypt"},
 		"LockstepOperator":         {"operator members", "setting put revocation_bound 30s", "audit search"},
-		"LockstepKeyAdministrator": {"key create --alias new", "key rotate k", "key schedule-deletion new"},
+		"LockstepKeyAdministrator": {"key create --alias new", "key rotate k", "who-can k decrypt"},
 	} {
 		who := root.hires(policy + " --policy " + policy)
 		who.does(may...)
@@ -156,7 +170,7 @@ func TestNames(t *testing.T) {
 	}
 	root.gets(1, "user delete "+st.IAMARN("999999999999", "user/apps/shop"), "not a user of this account")
 	root.gets(1, "user get role/shop", "not a user")
-	root.gets(1, "audit search --principal shpo", "knows shpo")
+	root.gets(1, "audit search --principal shpo", "shpo was found")
 	root.gets(1, "grant create orders --operation Decrypt --grantee shpo", "no user or role")
 	root.gets(0, "audit search --event Encrpyt", "spelling")
 	root.gets(0, "who-can orders kms:Decrpyt", "no request has the action")
@@ -182,7 +196,8 @@ func TestNames(t *testing.T) {
 
 func TestEmptyGuards(t *testing.T) {
 	root := newRoot(t)
-	for _, line := range []string{"file decrypt --key=", "decrypt --key=", "re-encrypt k --from=", "file decrypt --out=",
+	for _, line := range []string{"file decrypt --key=", "decrypt --key=", "re-encrypt k --from=",
+		"file decrypt --out=",
 		"user create u --boundary=", "key create --policy=", "key allow k --user u --to=", "key disable k --wait=",
 		"key disable k --profile=", "operator init --recipient=", "assume-role r --policy-file=",
 		"operator snapshot merge f --key=", "audit verify f --checkpoint=", "key delete-material k --material-id="} {
@@ -204,5 +219,32 @@ func TestPublicKeyDestroysNoFile(t *testing.T) {
 	root.gets(0, "key public-key s --out "+other, ".~1~")
 	if kept, _ := os.ReadFile(other + ".~1~"); string(kept) != "precious" {
 		t.Errorf("kept %q", kept)
+	}
+}
+
+func TestDoctorNoticesTheRootKey(t *testing.T) {
+	root := newRoot(t)
+	admin := root.hires("admin --policy LockstepAdministrator")
+	notices := func(p person) bool {
+		_, out, _ := lockstep(t, p.env, "", "doctor", "-o", "json")
+		return strings.Contains(out, "root_key")
+	}
+	if !notices(root) || notices(admin) {
+		t.Error("doctor misjudges a root that has only made its successor")
+	}
+	if root.does("key create"); !notices(admin) {
+		t.Error("doctor misses the root's work")
+	}
+}
+
+func TestTablesLeaveSignaturesOut(t *testing.T) {
+	t.Parallel()
+	ofRelease3 := []byte(`{"requestParameters":{"policyArn":"a","policyArn":"a"}}`)
+	page := &kms.LookupEventsAnswer{Events: []json.RawMessage{[]byte(`{"eventName":"AuditHead"}`), ofRelease3}}
+	for flags, shown := range map[string]bool{"": false, "--event AuditHead": true, "-o json": true} {
+		p := person{t: t, env: serve(t, &node{answers: map[*kms.Operation]any{kms.OpLookupEvents: page}})}
+		if out := p.does("audit search " + flags); strings.Contains(out, "AuditHead") != shown {
+			t.Errorf("with %q:\n%s", flags, out)
+		}
 	}
 }

@@ -82,7 +82,8 @@ func TestAuditReport(t *testing.T) {
 func TestAuditReportsOtherAccounts(t *testing.T) {
 	foreign := json.RawMessage(`{"eventTime":"2026-01-02T03:04:05.678Z","eventName":"Decrypt","userIdentity":{"type":"AWSAccount","principalId":"AIDAX","accountId":"222222222222"}}`)
 	n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&kms.LookupEventsAnswer{Events: []json.RawMessage{foreign}}}}}
-	if code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "report", testARN); code != 0 || !strings.Contains(stdout, "222222222222 AIDAX") {
+	if code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "report", testARN); code != 0 ||
+		!strings.Contains(stdout, "222222222222 AIDAX") {
 		t.Errorf("%d %s", code, stdout)
 	}
 }

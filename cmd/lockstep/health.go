@@ -15,8 +15,8 @@ func (a commands) health() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use: "health", Short: "Exit 0 when a node serves, or with --all when one may be stopped", Args: cobra.NoArgs,
-		Long: `Asks the first address's node whether it can serve cryptography now: exit status 0 if it can, else 1. That is
-for container health checks.
+		Long: `Asks the first address's node whether it can serve cryptography now: exit status 0 if it can, else 1.
+That is for container health checks.
 
 With --all, the exit status is 0 only when every member serves, every voter votes, and there are at least three
 voters, so that one node may be stopped. That needs the address of each member, or an identity that may list them.`,

@@ -79,14 +79,16 @@ func TestImportWrapsHere(t *testing.T) {
 			n, key := importer(t)
 			code, stdout, stderr := lockstep(t, serve(t, n), material, "key", "import", "k", "--material", "-",
 				"--wrapping-algorithm", string(algorithm), "--wrapping-key-spec", "RSA_2048", "--type", "NEW_KEY_MATERIAL", "--description", "ours")
-			if code != 0 || !strings.Contains(stdout, "MATERIAL  0c0d") {
+			if code != 0 || !strings.Contains(stdout, "MATERIAL ID  0c0d") {
 				t.Fatalf("%d %q %q", code, stdout, stderr)
 			}
-			if r := n.calls[0].Request.(*kms.GetParametersForImportRequest); r.KeyID != "k" || r.WrappingAlgorithm != algorithm || r.WrappingKeySpec != kms.RSA2048 {
+			if r := n.calls[0].Request.(*kms.GetParametersForImportRequest); r.KeyID != "alias/k" ||
+				r.WrappingAlgorithm != algorithm || r.WrappingKeySpec != kms.RSA2048 {
 				t.Errorf("%+v", r)
 			}
 			r := n.calls[1].Request.(*kms.ImportKeyMaterialRequest)
-			if r.KeyID != "k" || string(r.ImportToken) != "the token" || r.ExpirationModel != kms.MaterialDoesNotExpire || r.ValidTo != nil ||
+			if r.KeyID != "alias/k" || string(r.ImportToken) != "the token" ||
+				r.ExpirationModel != kms.MaterialDoesNotExpire || r.ValidTo != nil ||
 				r.ImportType != kms.ImportNewMaterial || r.KeyMaterialDescription != "ours" {
 				t.Errorf("%+v", r)
 			}

@@ -100,7 +100,8 @@ func TestDescribeShowsEverything(t *testing.T) {
 		MultiRegionConfiguration: &kms.MultiRegionConfiguration{MultiRegionKeyType: "PRIMARY", PrimaryKey: kms.RegionalKey{ARN: "arn-1", Region: "us-east-1"},
 			ReplicaKeys: []kms.RegionalKey{{ARN: "arn-2", Region: "eu-west-1"}}}}}}}
 	code, stdout, _ := lockstep(t, serve(t, n), "", "key", "describe", "k")
-	for _, want := range []string{"ALGORITHMS        RSASSA_PSS_SHA_256, RSASSA_PSS_SHA_384\n", "MATERIAL          0a0b\n", "MATERIAL EXPIRES  2026-02-01T03:04:05Z\n",
+	for _, want := range []string{"ALGORITHMS        RSASSA_PSS_SHA_256, RSASSA_PSS_SHA_384\n",
+		"MATERIAL ID       0a0b\n", "MATERIAL EXPIRES  2026-02-01T03:04:05Z\n",
 		"DELETED ON        2026-02-01T03:04:05Z\n", "DELETION WINDOW   7 days\n", "MANAGED BY ", "MULTI-REGION      PRIMARY\n", "PRIMARY KEY       arn-1\n", "REPLICA KEY       arn-2\n",
 		"LAST USE          2026-01-02T03:04:05Z Decrypt by arn:aws:iam::000000000000:user/ann\n", "CALLER            2026-01-02T03:04:05Z"} {
 		if code != 0 || !strings.Contains(stdout, want) {

@@ -140,14 +140,14 @@ func (r *Request) Note(key, value string) {
 // NoteDocument is like Note, but for a policy document.
 func (r *Request) NoteDocument(key string, document kms.PolicyDocument) {
 	if document != "" {
-		r.parameters = append(r.parameters, audit.Document(key, string(document)))
+		r.NotePair(audit.Document(key, string(document)))
 	}
 }
 
 // NoteMap adds an object to the audit record unless it is empty. The object must already have been validated.
 func (r *Request) NoteMap(key string, object map[string]string) {
 	if len(object) > 0 {
-		r.parameters = append(r.parameters, audit.Pair{Key: key, Object: object})
+		r.NotePair(audit.Pair{Key: key, Object: object})
 	}
 }
 
@@ -159,19 +159,19 @@ func NoteList[T ~string](r *Request, key string, words []T) {
 // NoteEntries adds an array of objects to the audit record unless it is empty.
 func (r *Request) NoteEntries(key string, entries []audit.Pair) {
 	if len(entries) > 0 {
-		r.parameters = append(r.parameters, audit.Entries(key, entries))
+		r.NotePair(audit.Entries(key, entries))
 	}
 }
 
 // NoteInt adds a number to the audit record.
 func (r *Request) NoteInt(key string, n int) {
-	r.parameters = append(r.parameters, audit.Int(key, int64(n)))
+	r.NotePair(audit.Int(key, int64(n)))
 }
 
 // NoteTrue adds a boolean option to the audit record if the caller set it to true.
 func (r *Request) NoteTrue(key string, chosen bool) {
 	if chosen {
-		r.parameters = append(r.parameters, audit.Bool(key, true))
+		r.NotePair(audit.Bool(key, true))
 	}
 }
 

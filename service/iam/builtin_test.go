@@ -3,6 +3,7 @@ package iam_test
 import (
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -10,6 +11,9 @@ import (
 func TestBuiltInPoliciesWaitForTheLevel(t *testing.T) {
 	const arn = "arn:aws:iam::aws:policy/LockstepAdministrator"
 	w := st.NewWorld(t, st.Options{})
+	for w.State().Level() < 3 {
+		w.TakeLevel()
+	}
 	ann := w.NewUser(t, "ann", "")
 	role := w.NewRole(t, "r", st.TrustPolicy(st.IAMARN(st.AliceID, "user/ann")), "")
 	for _, want := range []kms.Code{kms.CodeLevelNotTaken, ""} {
@@ -20,7 +24,7 @@ func TestBuiltInPoliciesWaitForTheLevel(t *testing.T) {
 		for _, err := range []error{attached, bounded, assumed} {
 			st.Want(t, "naming a built-in policy", err, want)
 		}
-		if want != "" {
+		for w.State().Level() < fsm.NewestLevel {
 			w.TakeLevel()
 		}
 	}

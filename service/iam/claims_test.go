@@ -21,7 +21,8 @@ func TestClaimsOfEveryTypeCanBeTested(t *testing.T) {
 		`{"NumericGreaterThan":{"ISSUER:acr":"1"}}`:         "",
 		`{"StringLike":{"ISSUER:azp":"?*"}}`:                "",
 	} {
-		role := w.NewRole(t, "r"+strconv.Itoa(len(condition)), st.WebTrust(st.AliceID, issuer.URL(), condition), "")
+		role := "r" + strconv.Itoa(len(condition))
+		w.NewRole(t, role, st.WebTrust(st.AliceID, issuer.URL(), condition), "")
 		_, err := w.Login(w.Node, role, token)
 		st.Want(t, condition, err, want)
 	}

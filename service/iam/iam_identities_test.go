@@ -236,6 +236,11 @@ func TestIdentityLimits(t *testing.T) {
 		}
 		servicetest.Want(t, "too large", put("a", padded(everything, size+1, 0)), kms.CodeLimitExceeded)
 		servicetest.Want(t, "the largest", put("a", padded(everything, size, 100)), "")
+		if k.Put == kms.OpPutUserPolicy { // A user has room for five of the largest.
+			for _, name := range []string{"v", "w", "x", "y"} {
+				servicetest.Want(t, "one more", put(name, padded(everything, size, 0)), "")
+			}
+		}
 		servicetest.Want(t, "another", put("b", padded(everything, 200, 0)), kms.CodeLimitExceeded)
 		servicetest.Want(t, "smaller", put("a", padded(everything, size-200, 100)), "")
 		servicetest.Want(t, "another", put("b", padded(everything, 200, 100)), "")

@@ -418,7 +418,8 @@ func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest)
 	}
 }
 
-// maxInlineTotal gives a user as much room as a role, which is more than at AWS, because 'lockstep key allow' writes one
+// maxInlineTotal gives a user as much room as a role, which is more than at AWS, because 'lockstep key allow' writes
+// one
 // policy for each key.
 func maxInlineTotal(s *identityType) int {
 	if s == user {

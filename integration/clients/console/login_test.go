@@ -110,7 +110,8 @@ func TestLoginAndTheAWSCommand(t *testing.T) {
 		_, err := c.Shell(t, `lockstep audit search --event ListKeys -o json | grep admin/jane.doe@example.com`)
 		return err
 	})
-	person.sees("lockstep logout", "is logged out")
+	person.sees(`copy=$(lockstep credentials --token); lockstep logout; LOCKSTEP_SESSION_TOKEN=$copy lockstep whoami`,
+		"is logged out", "unauthenticated")
 	person.sees(listKeys, "you are not logged in")
 
 	address, wait = person.start(`mkfifo typed; lockstep login --paste --duration 15m <>typed 2>shown`, "shown")

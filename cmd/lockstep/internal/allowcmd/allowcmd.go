@@ -3,6 +3,7 @@ package allowcmd
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -14,14 +15,14 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-const takesBack = `Takes back what 'allow' gave: all of it, or the rights of --to. It fails if another policy or a grant
-still allows the same without a condition, and names that.`
+const takesBack = `Takes back what 'allow' gave: all of it, or the rights of --to. It fails if it finds that another
+policy or a grant still allows the same. It does not find those with a condition.`
 
 // Key returns the command that allows the use of a key.
 func Key(a *cli.App) *cobra.Command {
 	return build(a, allow.Key, &cobra.Command{Use: "allow KEY", Short: "Let a user or role use a key",
-		Long: `Lets a user or role describe a key and do its cryptography, by an inline policy. The right stays with the key
-if its alias is moved. --to adds only some rights to those that were allowed before:
+		Long: `Lets a user or role describe a key and do its cryptography, by an inline policy. The right stays
+with the key if its alias is moved. --to adds only some rights to those that were allowed before:
 
 - encrypt, which includes data keys, and decrypt
 - sign and verify
@@ -59,7 +60,12 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 	users := cmd.Flags().StringArray("user", nil, "`NAME` of the user")
 	roles := cmd.Flags().StringArray("role", nil, "`NAME` of the role")
 	cmd.Flags().StringSliceVar(&c.Rights, "to", nil, "only these `rights`, separated by commas")
-	cmd.Args = cli.Exactly(strings.Fields(cmd.Use)[1])
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 1 {
+			return errors.New("there is an argument too many: name the identity with --user or --role")
+		}
+		return cli.Exactly(strings.Fields(cmd.Use)[1])(cmd, args)
+	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		who := slices.Concat(*users, *roles)
 		if len(who) != 1 {
@@ -81,12 +87,16 @@ func build(a *cli.App, find func(*names.Resolver, string) (*allow.Target, error)
 		if err != nil {
 			return err
 		}
-		if !result.Checked {
-			a.Remark(allow.Unchecked)
+		if !result.Changed && cmd.Flag("wait").Value.String() == "all" {
+			return errors.New("there was nothing to take back, so no node was awaited: an earlier change holds " +
+				"everywhere once revocation_bound, and the bound of each site, has passed")
+		}
+		if result.Warning != "" && !a.WantsJSON() {
+			a.Remark(result.Warning)
 		}
 		return a.PrintChanged(result, meta, func(w io.Writer) {
-			cli.Pairs(w, "WHO", result.Principal, "MAY", cmp.Or(cli.JoinWords(result.Rights), "nothing"),
-				"WITH", result.Resource)
+			rights := cmp.Or(cli.JoinWords(result.Rights), "nothing by 'allow'")
+			cli.Pairs(w, "WHO", result.Principal, "ALLOWED", rights, "ON", result.Resource)
 			if len(result.Rights) > 0 {
 				cli.Row(w, "POLICY", result.Policy)
 			}

@@ -29,7 +29,8 @@ operator account that may lockstep:ReadAudit see the records of all accounts, an
 The table shows the trail's own signatures only with --event AuditHead.
 
 ` + timeHelp,
-		Example: "  lockstep audit search --key alias/payments --since 1h\n  lockstep audit search --error access_denied --since 2026-11-26 --all\n  lockstep audit search --principal shop --event Decrypt -o json",
+		Example: "  lockstep audit search --key alias/payments --since 1h\n  lockstep audit search --error " +
+			"access_denied --since 2026-11-26 --all\n  lockstep audit search --principal shop --event Decrypt -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
 				return cli.UsageErrorf("--limit is at least 1")

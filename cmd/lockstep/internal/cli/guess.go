@@ -38,10 +38,10 @@ var hints = []struct{ guesses, hint string }{
 	{"secret enable", "a mount is made by 'lockstep mount enable PATH --type kv'"},
 	{"secret metadata", "the versions are shown by 'lockstep secret describe NAME'"},
 	{"secret write|secret create|secret set|write|create secret", "use 'lockstep secret put NAME FIELD=VALUE'"},
-	{"read", "use 'lockstep secret get NAME'"},
+	{"read|secretsmanager", "use 'lockstep secret get NAME'"},
 	{"policy write|policy put", "use 'lockstep policy create NAME FILE'"},
 	{"policy attach", "use 'lockstep user policy attach NAME POLICY', or the same for a role or group"},
-	{"token lookup|auth whoami", "use 'lockstep whoami'"},
+	{"token lookup|auth whoami|get-caller-identity", "use 'lockstep whoami'"},
 	{"token", "credentials come from 'lockstep access-key create USER' or 'lockstep assume-role ROLE'"},
 	{"auth can-i|can-i", "use 'lockstep policy explain' or 'lockstep who-can KEY ACTION'"},
 	{"auth", "logins are set up by 'lockstep oidc-provider create URL'"},
@@ -128,9 +128,11 @@ func candidates(group *cobra.Command, words []string) [][]*cobra.Command {
 	for _, cmd := range group.Commands() {
 		below = append(below, child(cmd, words[0]))
 	}
-	group.SuggestionsMinimumDistance = 2
-	if all := group.SuggestionsFor(words[0]); len(all) > 0 {
-		near = append(near, child(group, all[0]))
+	for distance := 1; distance <= 2 && near == nil; distance++ {
+		group.SuggestionsMinimumDistance = distance
+		for _, name := range group.SuggestionsFor(words[0]) {
+			near = append(near, child(group, name))
+		}
 	}
 	if slices.Contains([]string{"add", "new", "generate"}, verb) {
 		near = []*cobra.Command{child(group, "create")}

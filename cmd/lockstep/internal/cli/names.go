@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/names"
+	"github.com/lockstep-kms/lockstep/auth/builtin"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -109,7 +110,7 @@ func (a *App) resolve(r *names.Resolver, placeholder, typed string) (string, err
 		}
 		return r.Identity("role", typed)
 	case "POLICY":
-		return r.Policy(typed)
+		return a.ResolvePolicy(r, typed)
 	case "PRINCIPAL":
 		return r.Principal(typed)
 	case "ACTION":
@@ -120,6 +121,15 @@ func (a *App) resolve(r *names.Resolver, placeholder, typed string) (string, err
 		return action, nil
 	}
 	return typed, nil
+}
+
+// ResolvePolicy is like r.Policy, and says so if the account's own policy has taken a built-in one's name.
+func (a *App) ResolvePolicy(r *names.Resolver, typed string) (string, error) {
+	arn, err := r.Policy(typed)
+	if err == nil && builtin.Named(typed) != nil && !strings.Contains(arn, "::"+builtin.Account+":") {
+		a.Remark("Warning: " + typed + " is this account's own policy, and not the built-in one of that name.")
+	}
+	return arn, err
 }
 
 // Resolver returns a resolver that connects when it first has to ask. The options apply to its changes.
@@ -149,6 +159,8 @@ func untyped[Request, Answer any](method Method[Request, Answer]) untypedMethod 
 // methods has the operations that the packages names and allow call.
 var methods = map[*kms.Operation]untypedMethod{
 	kms.OpGetCallerIdentity:       untyped(NoRequest((*client.Client).GetCallerIdentity)),
+	kms.OpListSecrets:             untyped((*client.Client).ListSecrets),
+	kms.OpDescribeSecret:          untyped((*client.Client).DescribeSecret),
 	kms.OpGetUser:                 untyped((*client.Client).GetUser),
 	kms.OpGetRole:                 untyped((*client.Client).GetRole),
 	kms.OpGetGroup:                untyped((*client.Client).GetGroup),

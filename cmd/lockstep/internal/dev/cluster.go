@@ -317,7 +317,7 @@ func (d *cluster) close() error {
 	d.spawner.close()
 	var errs []error
 	if d.wroteEnv.Load() { // If this cluster never wrote the env file, the file may belong to another dev cluster.
-		if err := os.Remove(d.opts.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := outfile.Remove(d.opts.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}

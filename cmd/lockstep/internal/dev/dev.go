@@ -23,6 +23,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/outfile"
 	"github.com/lockstep-kms/lockstep/internal/nonblock"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -134,7 +135,7 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	defer func() { err = errors.Join(err, d.close()) }()
 	if o.envFile != "" {
 		// The env file signals readiness, so remove any file left from an earlier run.
-		if err := os.Remove(o.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := outfile.Remove(o.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("removing the old env file: %w", err)
 		}
 	}

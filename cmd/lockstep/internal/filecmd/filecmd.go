@@ -33,7 +33,7 @@ age-plugin-lockstep too.`,
 }
 
 const outputHelp = `The file of --out appears, with mode 0600, only when it is whole. One that exists keeps its
-owner, and its mode unless everybody may read it. What it held is kept as FILE.~N~, unless you give --overwrite.`
+owner, group and mode, but is closed to others. What it held is kept as FILE.~N~, unless you give --overwrite.`
 
 func (a commands) newJob(cmd *cobra.Command, contextHelp string, args ...string) *job {
 	j := &job{app: a.App}

@@ -35,7 +35,8 @@ func (a commands) simulationCommand(use, short, long string, table func(io.Write
 Condition keys have values if they are given with --context, or if they follow from the principal or the key.
 Statements that have no Sid are counted from 0.`,
 		Example: fmt.Sprintf(`  lockstep policy %s --principal ann --action kms:Encrypt --resource alias/app
-  lockstep policy %s --principal role/shop --action kms:Decrypt --resource alias/app --context aws:SourceIp=10.0.0.1`, use, use)}
+  lockstep policy %s --principal role/shop --action decrypt --resource app --context aws:SourceIp=10.0.0.1`,
+			use, use)}
 	f := cmd.Flags()
 	f.StringVar(&r.PrincipalARN, "principal", "", "the user or role, by name or ARN")
 	f.StringVar(&r.Action, "action", "", "action to test, such as kms:Encrypt")
@@ -117,10 +118,12 @@ func (a commands) whoCan() *cobra.Command {
 	cmd := &cobra.Command{Use: "who-can KEY ACTION", Short: "List who may do something with a key, and what allows it",
 		Long: `Lists the users and roles of the account that may do ACTION with a key, and what allows it. Principals of other
 accounts that the key policy names come last: they also need permission from their own policies.
+For an action on secrets, such as read, give a secret's name as KEY; rights on its key are not judged.
 
 ` + cli.KeyHelp,
-		Example: "  lockstep who-can alias/app kms:Decrypt\n  lockstep who-can alias/app kms:ScheduleKeyDeletion -o json"}
-	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpWhoCan, (*client.Client).WhoCan), r,
+		Example: "  lockstep who-can app decrypt\n  lockstep who-can kv/shop/db read\n" +
+			"  lockstep who-can alias/app kms:ScheduleKeyDeletion -o json"}
+	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpWhoCan, callWhoCan), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.KeyID, &r.Action),
 		func(all *kms.WhoCanAnswer) (*[]kms.Verdict, *string) {
 			// The field Others lists principals outside the account. cli.List collects only the field Allowed across

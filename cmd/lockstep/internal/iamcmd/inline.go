@@ -21,7 +21,8 @@ func (a commands) policies(k *identityKind) *cobra.Command {
 
 func (a commands) inlinePut(k *identityKind) *cobra.Command {
 	r := &kms.PutInlinePolicyRequest{}
-	cmd := &cobra.Command{Use: "put NAME POLICY-NAME [FILE]", Short: "Write an inline policy of a " + k.noun, Args: cli.Between(2, 3, "NAME", "POLICY-NAME", "FILE"),
+	cmd := &cobra.Command{Use: "put NAME POLICY-NAME [FILE]", Short: "Write an inline policy of a " + k.noun,
+		Args: cli.Between(2, 3, "NAME", "POLICY-NAME", "FILE"),
 		Long: "Writes the inline policy of the name POLICY-NAME from the JSON document in FILE or on standard input.",
 		Example: fmt.Sprintf("  lockstep %s policy put %s use-app policy.json\n  lockstep %s policy put %s use-app < policy.json",
 			k.noun, k.exampleName, k.noun, k.exampleName)}
@@ -49,6 +50,9 @@ func (a commands) inlineList(k *identityKind) *cobra.Command {
 			cli.Row(w, "POLICY")
 			for _, name := range answer.PolicyNames {
 				cli.Row(w, name)
+			}
+			if a.Width() > 0 {
+				fmt.Fprintf(w, "For managed policies, see 'lockstep %s policy attached %s'.\n", k.noun, r.Name)
 			}
 		})
 }

@@ -91,7 +91,8 @@ func (a commands) policyDelete() *cobra.Command {
 
 func (a commands) policyTag() *cobra.Command {
 	r := &kms.TagPolicyRequest{}
-	cmd := &cobra.Command{Use: "tag POLICY TAG=VALUE...", Short: "Set tags of a managed policy", Args: cli.AtLeast("POLICY", "TAG=VALUE"),
+	cmd := &cobra.Command{Use: "tag POLICY TAG=VALUE...", Short: "Set tags of a managed policy",
+		Args:    cli.AtLeast("POLICY", "TAG=VALUE"),
 		Example: "  lockstep policy tag " + examplePolicyARN + " team=payments"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpTagPolicy, (*client.Client).TagPolicy), r,
 		func(args []string) (err error) {
@@ -103,7 +104,8 @@ func (a commands) policyTag() *cobra.Command {
 
 func (a commands) policyUntag() *cobra.Command {
 	r := &kms.UntagPolicyRequest{}
-	cmd := &cobra.Command{Use: "untag POLICY TAG...", Short: "Remove tags from a managed policy", Args: cli.AtLeast("POLICY", "TAG"),
+	cmd := &cobra.Command{Use: "untag POLICY TAG...", Short: "Remove tags from a managed policy",
+		Args:    cli.AtLeast("POLICY", "TAG"),
 		Example: "  lockstep policy untag " + examplePolicyARN + " team"}
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagPolicy, (*client.Client).UntagPolicy), r,
 		func(args []string) error {
@@ -142,7 +144,8 @@ func printPolicyVersions(w io.Writer, versions ...kms.PolicyVersionEntry) {
 
 func (a commands) versionCreate() *cobra.Command {
 	r := &kms.CreatePolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "create POLICY [FILE]", Short: "Create a new version of a managed policy", Args: cli.Between(1, 2, "POLICY", "FILE"),
+	cmd := &cobra.Command{Use: "create POLICY [FILE]", Short: "Create a new version of a managed policy",
+		Args:    cli.Between(1, 2, "POLICY", "FILE"),
 		Long:    "Makes a version of a managed policy from the JSON document in FILE or on standard input.",
 		Example: "  lockstep policy version create " + examplePolicyARN + " policy.json --set-default --wait all"}
 	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
@@ -156,7 +159,8 @@ func (a commands) versionCreate() *cobra.Command {
 
 func (a commands) versionGet() *cobra.Command {
 	r := &kms.GetPolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "get POLICY [VERSION]", Short: "Show the document of a managed policy", Args: cli.Between(1, 2, "POLICY", "VERSION"),
+	cmd := &cobra.Command{Use: "get POLICY [VERSION]", Short: "Show the document of a managed policy",
+		Args: cli.Between(1, 2, "POLICY", "VERSION"),
 		Long: "Shows the document of a version of a managed policy, or of the default one.",
 		Example: "  lockstep policy version get " + examplePolicyARN +
 			" > policy.json\n  lockstep policy version get " + examplePolicyARN + " v2"}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +16,7 @@ import (
 // newUser holds the flags of 'user create'.
 type newUser struct {
 	kms.CreateUserRequest
-	policy    string
+	policies  []string
 	accessKey bool
 }
 
@@ -33,14 +34,14 @@ func (a commands) userCreate() *cobra.Command {
   lockstep user create ci --path /machines/ --tag team=payments --boundary limits`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			u.Name = args[0]
-			if u.policy != "" {
-				if u.policy, err = a.Resolver(cmd.Context()).Policy(u.policy); err != nil {
+			for i, typed := range u.policies {
+				if u.policies[i], err = a.ResolvePolicy(a.Resolver(cmd.Context()), typed); err != nil {
 					return err
 				}
 			}
 			return cli.Run(cmd.Context(), a.App, a.createUser, u, func(w io.Writer, made *createdUser) {
 				describeIdentity(w, &made.User)
-				cli.NonZeroPairs(w, "POLICY", u.policy)
+				cli.NonZeroPairs(w, "POLICY", cli.JoinWords(u.policies))
 				if u.accessKey {
 					cli.Pairs(w, "ACCESS KEY ID", made.AccessKey.AccessKeyID,
 						"SECRET ACCESS KEY", string(made.SecretAccessKey))
@@ -50,7 +51,7 @@ func (a commands) userCreate() *cobra.Command {
 	pathVar(cmd, &u.Path)
 	tagVar(cmd, &u.Tags)
 	boundaryVar(cmd, &u.PermissionsBoundary)
-	cmd.Flags().StringVar(&u.policy, "policy", "", "managed policy to attach, such as LockstepAdministrator")
+	cmd.Flags().StringArrayVar(&u.policies, "policy", nil, "`policy` to attach, such as LockstepAuditor; repeatable")
 	cmd.Flags().BoolVar(&u.accessKey, "access-key", false, "create an access key too; prints its secret, once")
 	return cli.Calls(a.WriteFlags(cmd), kms.OpCreateUser.Name)
 }
@@ -58,14 +59,17 @@ func (a commands) userCreate() *cobra.Command {
 func (a commands) createUser(c *client.Client, ctx context.Context, u *newUser, opts ...client.Option) (
 	made *createdUser, err error) {
 	made = &createdUser{}
-	if made.UserAnswer, err = c.CreateUser(ctx, &u.CreateUserRequest, opts...); err != nil {
+	made.UserAnswer, err = c.CreateUser(ctx, &u.CreateUserRequest, opts...)
+	if kms.CodeOf(err) == kms.CodeAlreadyExists && u.accessKey {
+		return nil, fmt.Errorf("%w; it gets an access key from 'lockstep access-key create %s'", err, u.Name)
+	} else if err != nil {
 		return nil, err
 	}
-	if u.policy != "" {
-		q := &kms.AttachPolicyRequest{Name: u.Name, PolicyARN: u.policy}
-		if err := c.AttachUserPolicy(ctx, q, a.ForStep("policy", opts)...); err != nil {
-			return nil, fmt.Errorf("the user exists, but has no policy and no access key yet; go on with 'lockstep "+
-				"user policy attach %s %s': %w", u.Name, u.policy, err)
+	for i, arn := range u.policies {
+		q := &kms.AttachPolicyRequest{Name: u.Name, PolicyARN: arn}
+		if err := c.AttachUserPolicy(ctx, q, a.ForStep(strconv.Itoa(i), opts)...); err != nil {
+			return nil, fmt.Errorf("the user exists, but lacks a policy and has no access key; go on with 'lockstep "+
+				"user policy attach %s %s': %w", u.Name, arn, err)
 		}
 	}
 	if u.accessKey {

@@ -24,7 +24,8 @@ type assumeOptions struct {
 
 func (a commands) assumeRole() *cobra.Command {
 	o := &assumeOptions{}
-	cmd := &cobra.Command{Use: "assume-role ROLE", Short: "Get temporary credentials for a role", Args: cli.Exactly("ROLE"),
+	cmd := &cobra.Command{Use: "assume-role ROLE", Short: "Get temporary credentials for a role",
+		Args: cli.Exactly("ROLE"),
 		Long: `Gets temporary credentials for a role. The role's trust policy must allow you to assume it. Without an identity of
 your own, use the token of an OpenID Connect issuer (--web-identity-token-file). With a client certificate you get the role that
 the certificate is mapped to, and the session has the certificate's serial number as its name.

@@ -19,7 +19,7 @@ func (a commands) aliasCreate() *cobra.Command {
 	r := &kms.CreateAliasRequest{}
 	cmd := &cobra.Command{Use: "create alias/NAME KEY", Short: "Create an alias", Example: "  lockstep alias create alias/app 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAlias, (*client.Client).CreateAlias), r,
-		cli.ArgsInto(&r.AliasName, &r.TargetKeyID), describeAlias)
+		a.aliasArgs(cmd, &r.AliasName, &r.TargetKeyID), describeAlias)
 }
 
 func (a commands) aliasUpdate() *cobra.Command {
@@ -27,7 +27,16 @@ func (a commands) aliasUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update alias/NAME KEY", Short: "Move an alias to another key",
 		Example: "  lockstep alias update alias/app 6f1b7d0c-0f0a-4f4e-8a54-0d8f2c9f1e11 --wait all"}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAlias, (*client.Client).UpdateAlias), r,
-		cli.ArgsInto(&r.AliasName, &r.TargetKeyID), describeAlias)
+		a.aliasArgs(cmd, &r.AliasName, &r.TargetKeyID), describeAlias)
+}
+
+// aliasArgs reads an alias and its target, which may be named by another alias.
+func (a commands) aliasArgs(cmd *cobra.Command, alias, target *string) func([]string) error {
+	return func(args []string) (err error) {
+		*alias = args[0]
+		*target, err = a.Resolver(cmd.Context()).KeyARN(args[1])
+		return err
+	}
 }
 
 func (a commands) aliasDelete() *cobra.Command {

@@ -67,7 +67,8 @@ browser shows a code for you to paste. BROWSER names the program to open.`,
 func (o *loginOptions) check() error {
 	switch {
 	case o.role == "":
-		return cli.UsageErrorf("ROLE is missing, and the profile names none")
+		return cli.UsageErrorf("ROLE is missing: name the role to take after signing in at your identity provider; " +
+			"a cluster without a provider has only access keys")
 	case o.duration != 0 && (o.duration < 15*time.Minute || o.duration > 12*time.Hour):
 		return cli.UsageErrorf("--duration is from 15m to 12h")
 	case o.console != "" && !profile.IsURL(o.console):

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -30,6 +31,8 @@ type node struct {
 	mu        sync.Mutex
 	lasts     time.Duration
 	noConsole bool
+	refusal   kms.Code // of the page for logins
+	revoked   []string
 	identity  string // what the last whoami presented
 }
 
@@ -47,7 +50,11 @@ func (n *node) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	switch q.URL.Path {
 	case "/v1/sys/health":
 		fmt.Fprint(w, `{"initialized":true,"can_serve_crypto":true,"can_write":true}`)
+	case "/v1/revoke-own-session":
+		n.revoked = append(n.revoked, q.Header.Get("Authorization"))
+		fmt.Fprint(w, `{}`)
 	case loginPath:
+		w.Header().Set("Lockstep-Refusal", string(n.refusal))
 		if n.noConsole {
 			http.NotFound(w, q)
 		}
@@ -244,6 +251,15 @@ func TestLoginAndLogout(t *testing.T) {
 	p.sees("credentials --token", "FAILED: your login has expired")
 	p.sees("logout", "out of the role admin", "out of the role reader")
 	p.presents("whoami", n, "prod")
+	n.set(func() {
+		// The administrator's last session has expired, but the one that it replaced has not.
+		if !slices.Contains(n.revoked, "Bearer admin") || !slices.Contains(n.revoked, "Bearer reader") {
+			t.Errorf("logout revoked %q", n.revoked)
+		}
+		n.refusal = kms.CodeInvalidIdentityToken
+	})
+	p.sees("login admin", "FAILED: this account has no identity provider")
+	n.set(func() { n.refusal = "" })
 	n.set(func() { n.noConsole = true })
 	p.sees("login admin", "console: false")
 }

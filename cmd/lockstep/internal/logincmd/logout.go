@@ -36,7 +36,9 @@ be reached, the logins are still deleted, and the exit status is 1.`,
 			}
 			removed, err := a.Store().RemoveLogins(selected)
 			for _, l := range removed {
-				err = errors.Join(err, a.revoke(cmd.Context(), l))
+				for _, session := range l.LiveSessions() {
+					err = errors.Join(err, a.revoke(cmd.Context(), *l, session))
+				}
 			}
 			if err != nil {
 				return err
@@ -67,11 +69,9 @@ func (a commands) printLogout(removed []*profile.Login) error {
 }
 
 // revoke ends a login's session at its cluster. A session that the cluster no longer accepts has ended already.
-func (a commands) revoke(ctx context.Context, l *profile.Login) error {
-	if l.Expired() {
-		return nil
-	}
-	c, err := a.ConnectAs(l)
+func (a commands) revoke(ctx context.Context, l profile.Login, session kms.SessionAnswer) error {
+	l.Session = session
+	c, err := a.ConnectAs(&l)
 	if err == nil {
 		err = c.RevokeOwnSession(ctx)
 	}

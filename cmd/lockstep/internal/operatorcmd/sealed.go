@@ -78,12 +78,14 @@ func (a commands) unsealOne(ctx context.Context, c *client.Client, r client.Unse
 	for _, m := range slices.DeleteFunc(s.sealed, func(m kms.Member) bool { return m == s.target }) {
 		result.StillSealed = append(result.StillSealed, m.Name)
 	}
-	for _, addr := range s.silent {
-		if addr != s.target.APIAddr {
-			a.Remark(text.ShellWord(addr) + " does not answer, so it may be sealed.")
-		}
-	}
+	a.remarkSilent(slices.DeleteFunc(s.silent, func(addr string) bool { return addr == s.target.APIAddr }))
 	return a.Print(result, result.print)
+}
+
+func (a commands) remarkSilent(addrs []string) {
+	for _, addr := range addrs {
+		a.Remark(text.ShellWord(addr) + " does not answer, so it may be sealed.")
+	}
 }
 
 // awaitUnsealed is like stillSealedMembers for a caller without an identity, who knows only the addresses. It waits

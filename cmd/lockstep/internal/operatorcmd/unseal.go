@@ -68,6 +68,7 @@ shares, it fails if one of them answers that it still waits for shares.`,
 			if err != nil {
 				return err
 			}
+			a.remarkSilent(a.surveySeals(cmd.Context()).silent)
 			var sealed []kms.Member
 			if !result.Sealed && a.HasIdentity() {
 				sealed = stillSealedMembers(cmd.Context(), c)

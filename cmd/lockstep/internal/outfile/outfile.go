@@ -34,7 +34,7 @@ type File struct {
 // Create begins a file. A new one gets the mode. One that exists keeps its own, unless that opens to everybody what
 // the mode keeps private.
 func Create(name string, mode fs.FileMode) (*File, error) {
-	old, err := os.Stat(name) // This comes first, because the system refuses to follow links that others have planted.
+	old, err := os.Stat(name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -45,9 +45,9 @@ func Create(name string, mode fs.FileMode) (*File, error) {
 	if f.target, err = follow(name); err != nil {
 		return nil, err
 	}
-	inherits := old != nil && !f.isPlanted()
-	if inherits && old.Mode().Perm()&0o007&^mode == 0 {
-		f.mode = old.Mode().Perm()
+	inherits := old != nil && !isPlanted(f.target)
+	if inherits {
+		f.mode = inheritedMode(old, mode)
 	}
 	if !isMountPoint(f.target) {
 		if err = f.createNext(inherits); err == nil {
@@ -62,6 +62,29 @@ func Create(name string, mode fs.FileMode) (*File, error) {
 		return nil, err
 	}
 	return f, nil
+}
+
+// inheritedMode closes a file to everybody else if the mode does. A group that the file was given keeps its rights.
+func inheritedMode(old fs.FileInfo, mode fs.FileMode) fs.FileMode {
+	switch _, group := ownerOf(old); {
+	case old.Mode()&0o007&^mode == 0:
+		return old.Mode().Perm()
+	case group != os.Getegid():
+		return old.Mode()&0o770 | mode&0o007
+	}
+	return mode
+}
+
+// Remove removes the file that a name leads to, and leaves a link in its place.
+func Remove(name string) error {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	target, err := follow(name)
+	if err != nil {
+		return err
+	}
+	return os.Remove(target)
 }
 
 // follow returns the file that a name leads to. Unlike filepath.EvalSymlinks, it also follows a link to a file that
@@ -80,6 +103,9 @@ func follow(name string) (string, error) {
 		if err != nil {
 			return filepath.Join(dir, base), nil
 		}
+		if isPlanted(filepath.Join(dir, base)) {
+			return "", fmt.Errorf("%s is another user's link in a shared folder: write to another file", name)
+		}
 		if name = to; !filepath.IsAbs(to) {
 			name = dir + string(filepath.Separator) + to // Join would drop a ".." together with a link before it.
 		}
@@ -87,13 +113,15 @@ func follow(name string) (string, error) {
 	return "", fmt.Errorf("%s is in a loop of links", name)
 }
 
-// isPlanted reports whether another user has made the file in a folder such as /tmp, perhaps to be given its content.
-func (f *File) isPlanted() bool {
-	dir, err := os.Stat(filepath.Dir(f.target))
-	if err != nil {
+// isPlanted reports whether another user has made a file or link in a folder such as /tmp, perhaps to be given what is
+// written there.
+func isPlanted(name string) bool {
+	info, infoErr := os.Lstat(name)
+	dir, dirErr := os.Stat(filepath.Dir(name))
+	if infoErr != nil || dirErr != nil {
 		return true
 	}
-	user, _ := ownerOf(f.old)
+	user, _ := ownerOf(info)
 	dirUser, _ := ownerOf(dir)
 	return dir.Mode()&fs.ModeSticky != 0 && dir.Mode()&0o002 != 0 && user != os.Geteuid() && user != dirUser
 }

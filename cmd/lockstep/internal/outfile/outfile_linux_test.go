@@ -46,7 +46,7 @@ func TestOwnerAndMode(t *testing.T) {
 	for _, tt := range []struct {
 		dir, before, after fs.FileMode
 		owner              int
-	}{{0o755, 0o640, 0o640, service}, {0o755, 0o644, 0o600, service}, {0o777 | fs.ModeSticky, 0o660, 0o600, 0}} {
+	}{{0o755, 0o640, 0o640, service}, {0o755, 0o644, 0o640, service}, {0o777 | fs.ModeSticky, 0o660, 0o600, 0}} {
 		name := filepath.Join(t.TempDir(), "file")
 		must(t, os.WriteFile(name, []byte("old"), 0o600))
 		must(t, os.Chmod(name, tt.before))
@@ -56,6 +56,11 @@ func TestOwnerAndMode(t *testing.T) {
 		must(t, os.Chmod(filepath.Dir(name), tt.dir))
 		must(t, Replace(name, []byte("new"), 0o600))
 		want(t, name, "new", tt.after, tt.owner)
+		must(t, os.Symlink(name, name+".link"))
+		must(t, os.Lchown(name+".link", service, service))
+		if err := Replace(name+".link", nil, 0o600); (err == nil) != (tt.owner == service) {
+			t.Errorf("through another user's link in a folder of mode %v: %v", tt.dir, err)
+		}
 	}
 }
 

@@ -27,6 +27,8 @@ type Login struct {
 	Made    time.Time `json:"made"`
 
 	Session kms.SessionAnswer `json:"session"`
+	// Earlier has the sessions that this login has replaced, so that a logout can revoke their copies too.
+	Earlier []kms.SessionAnswer `json:"earlier,omitempty"`
 
 	file string
 }
@@ -60,6 +62,14 @@ func (l *Login) Is(r Role) bool {
 
 // Expired reports whether the session has ended by this machine's clock.
 func (l *Login) Expired() bool { return !time.Now().Before(l.Session.Expiration) }
+
+const maxEarlier = 16
+
+// LiveSessions returns the login's present and earlier sessions that have not expired, the newest first.
+func (l *Login) LiveSessions() []kms.SessionAnswer {
+	return slices.DeleteFunc(append([]kms.SessionAnswer{l.Session}, l.Earlier...),
+		func(s kms.SessionAnswer) bool { return !time.Now().Before(s.Expiration) })
+}
 
 // Touches reports whether the login was made under the profile's file. One that was made without a profile must
 // also be for any of the addresses.
@@ -95,6 +105,15 @@ func (s Store) SaveLogin(l *Login) error {
 	sum := sha256.Sum256(key)
 	l.file = filepath.Join(string(s), "logins", hex.EncodeToString(sum[:16])+".json")
 	l.Version, l.Made = loginVersion, time.Now()
+	replaces := func(old *Login) bool {
+		return old.Touches(l.Profile, l.Addrs) && old.Is(Role{l.Account(), l.Asked.Name})
+	}
+	for _, old := range s.Logins() {
+		if replaces(old) && Covers(old.Addrs, l.Addrs) {
+			l.Earlier = append(l.Earlier, old.LiveSessions()...)
+		}
+	}
+	l.Earlier = l.Earlier[:min(len(l.Earlier), maxEarlier)]
 	content, err := json.Marshal(l)
 	if err != nil {
 		return err
@@ -104,8 +123,7 @@ func (s Store) SaveLogin(l *Login) error {
 		return err
 	}
 	_, err = s.RemoveLogins(func(old *Login) bool {
-		return old.file != l.file && old.Touches(l.Profile, l.Addrs) &&
-			(old.Expired() || old.Is(Role{l.Account(), l.Asked.Name}))
+		return old.file != l.file && (replaces(old) || old.Touches(l.Profile, l.Addrs) && len(old.LiveSessions()) == 0)
 	})
 	return err
 }

@@ -76,7 +76,11 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		d.Hidden = append(d.Hidden, hidden)
 	}
 	d.Hidden = append(d.Hidden, judgeLockedKeys(ctx, r, to)...)
-	d.Checklist = append(openItems(r, members), rootInUse(ctx, to, time.Now())...)
+	root, err := rootInUse(ctx, to, time.Now())
+	if err != nil {
+		d.Hidden = append(d.Hidden, "whether the root's access key is in use: "+cli.OneLine(err))
+	}
+	d.Checklist = append(openItems(r, members), root...)
 	if l := r.Level; l != nil && l.Held && l.Next != 0 {
 		r.Warn("level", "level %d is held: what it adds is refused", l.Next)
 	}

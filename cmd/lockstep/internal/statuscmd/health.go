@@ -100,7 +100,8 @@ func reasonsToWait(nodes []status.Node, members []kms.Member) []string {
 	case len(heard) == 0:
 		add("no node answers")
 	case len(heard) < count:
-		add("only %d of %d members answer at these addresses", len(heard), count)
+		add("only %d of %d members answer; if others run, give their addresses too",
+			len(heard), count)
 	case voting < voters:
 		add("only %d of %d voters vote", voting, voters)
 	case voters < 3:
