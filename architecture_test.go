@@ -140,7 +140,7 @@ var privileges = []privilege{
 			"service/gate.Request.BackgroundForCaller", "service/gate.Request.Aside"},
 		[]string{"service/gate/arrival.go", "service/gate/background.go", "service/iam/recovery.go",
 			"service/iam/revocations.go", "service/iam/usage.go", "service/keys/arrival.go",
-			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go",
+			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go", "service/objects/fetches.go",
 			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go"},
 	},
 	{
@@ -161,7 +161,8 @@ var privileges = []privilege{
 	{
 		"delete the record of key material or of a secret's value",
 		[]string{"service/gate.Change.Destroy"},
-		[]string{"service/keys/import.go:deleteMaterial", "service/secrets/versions.go:destroyValue"},
+		[]string{"service/keys/import.go:deleteMaterial", "service/secrets/versions.go:destroyValue",
+			"service/objects/states.go:Erase"},
 	},
 	{
 		"destroy key material",
@@ -173,6 +174,16 @@ var privileges = []privilege{
 		"decide that a key or its material is due to be destroyed",
 		[]string{"service/keys.DestroyStep", "service/keys.ExpireStep"},
 		[]string{"service/keys/schedule/schedule.go:nextStep"},
+	},
+	{
+		"read a KMIP object's value",
+		[]string{"service/catalog.View.Object"},
+		[]string{"service/objects", "service/keys/schedule/objects.go:eraseObject"},
+	},
+	{
+		"erase a KMIP object",
+		[]string{"service/objects.Erase"},
+		[]string{"service/keys/schedule/objects.go:eraseObject"},
 	},
 	{
 		"destroy a secret's value",

@@ -50,6 +50,8 @@ type Principal struct {
 	Role      string   // the role's ARN, for TypeAssumedRole
 	Federated string   // the provider's ARN, for TypeWebIdentity
 
+	KMIP *kms.KMIPClient // nil unless the caller came through the KMIP door
+
 	identityDocuments []*policy.Document // the distinct documents of Identity
 	sessionPolicies   []Policy           // session policies
 	sessionDocuments  []*policy.Document // the documents of sessionPolicies
@@ -105,6 +107,7 @@ type Request struct {
 	Signed     bool     // the door accepts only SigV4 signatures
 	Account    string   // the account whose trust anchors apply, if the door knows it without a header
 	Untyped    bool     // the door ignores Content-Type, so the signature need not cover it
+	KMIP       bool     // the door accepts only the certificates of KMIP clients
 }
 
 // Credential is an access key as stored in the Directory. It is immutable and may be shared.
@@ -140,6 +143,8 @@ type Directory interface {
 	// SigningKeys returns the cache of SigV4 signing keys, which are derived from access key secrets. The cache lives
 	// only as long as those secrets stay decrypted. A nil result disables caching.
 	SigningKeys() *sigv4.Keys
+	// KMIPClient returns the principal of an enabled user that is a KMIP client.
+	KMIPClient(account, name string) (*Principal, bool)
 	// Anchors returns the trust anchors of an account.
 	Anchors(account string) []*Anchor
 	// AssumedByCertificate returns the principal of a client certificate that a trust anchor maps to a role. It returns

@@ -31,7 +31,7 @@ func NewAuthenticator(o Options) Authenticator {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	c := &schemeDispatcher{schemes: map[string]scheme{
+	c := &schemeDispatcher{now: o.Now, schemes: map[string]scheme{
 		"basic":         authenticateBasic,
 		"bearer":        bearer{o.Now}.authenticate,
 		schemeSignature: signature{o.Now, o.Regions}.authenticate,
@@ -49,6 +49,7 @@ const schemeSignature = "aws4-hmac-sha256"
 
 // schemeDispatcher dispatches a request to the scheme that the request uses.
 type schemeDispatcher struct {
+	now         Clock
 	schemes     map[string]scheme  // by the lower-case name in the Authorization header
 	certificate *certAuthenticator // nil if client certificates are not accepted
 }
@@ -56,6 +57,9 @@ type schemeDispatcher struct {
 // Authenticate implements Authenticator. A request with several sets of credentials is invalid, even if some use an
 // unknown scheme. A request with only an unknown scheme fails authentication.
 func (c *schemeDispatcher) Authenticate(dir Directory, r *Request) (*Principal, error) {
+	if r.KMIP {
+		return authenticateKMIP(dir, r, c.now())
+	}
 	headers := r.Header["Authorization"]
 	presented := len(headers)
 	presigned := isPresigned(r.RawQuery)

@@ -204,3 +204,5 @@ func parse(t testing.TB, kind policy.Kind, text string) *policy.Document {
 	}
 	return d
 }
+
+func (*directory) KMIPClient(_, _ string) (*Principal, bool) { return nil, false }

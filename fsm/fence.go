@@ -15,7 +15,7 @@ func (t *tables) blocksForRestore(txn *Txn) bool {
 		return false
 	}
 	return slices.ContainsFunc(txn.Writes, func(w Write) bool {
-		return !w.Delete && (w.Kind == KindMaterial || w.Kind == KindSecretValue)
+		return !w.Delete && w.Kind.Irreplaceable()
 	})
 }
 

@@ -28,7 +28,7 @@ func (s *state) trackSecret(kind Kind, id ID, e *entry, added bool) {
 		s.valueTombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
 	case kind == KindSecretValue && e.deleted():
 		s.valueTombstones.Delete(tombstone{e.stamp, kind, id})
-	case (kind == KindSecret || kind == KindSecretValue) && e.numMemberships() > 0:
+	case (kind == KindSecret || kind == KindSecretValue || kind == KindObject) && e.numMemberships() > 0:
 		change := int64(len(e.body()))
 		if !added {
 			change = -change
@@ -41,7 +41,7 @@ func (s *state) trackSecret(kind Kind, id ID, e *entry, added bool) {
 	}
 }
 
-// SecretBytes returns the total size of the bodies of the live secrets and secret values whose first scope is id.
+// SecretBytes returns the total size of the bodies of the live secrets, values and objects whose first scope is id.
 func (v *View) SecretBytes(id ScopeID) int64 {
 	bytes, _ := v.t.secretBytes.Get(id)
 	return bytes

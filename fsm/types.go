@@ -39,6 +39,7 @@ const (
 	KindAuthMount     Kind = 24
 	KindRevocations   Kind = 25
 	KindKeyStore      Kind = 26
+	KindObject        Kind = 27
 )
 
 // numKinds is one more than the highest kind, so that arrays can be indexed by kind.
@@ -57,6 +58,7 @@ var kindNames = [...]string{
 	KindMount:     "mount",
 	KindAuthMount: "auth mount", KindRevocations: "list of revoked sessions",
 	KindKeyStore: "key store",
+	KindObject:   "KMIP object",
 }
 
 // String returns the kind's name, for messages.
@@ -89,6 +91,11 @@ func (k Kind) Clear() bool {
 		return true
 	}
 	return false
+}
+
+// Irreplaceable reports whether records of this kind hold key material or a value, which nobody could make again.
+func (k Kind) Irreplaceable() bool {
+	return k == KindMaterial || k == KindSecretValue || k == KindObject
 }
 
 // ID names a record within its kind: 1 to MaxID raw bytes, opaque to this package.

@@ -45,6 +45,8 @@ type Identity struct {
 	// Changed has the time of the last change of each part that gives rights, for merges. The parts are "inline NAME",
 	// "policy NAME", "group NAME", "boundary" and "trust". The part "" stands for all.
 	Changed map[string]int64 `cbor:"18,keyasint,omitempty"`
+
+	KMIP *KMIPClient `cbor:"23,keyasint,omitempty"` // users only
 }
 
 // Key returns a string that identifies i within its account, for use in its record id. Names that differ only in case

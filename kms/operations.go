@@ -323,7 +323,8 @@ var (
 )
 
 // Operations lists the operations on keys, the cluster, identities and secrets.
-var Operations = slices.Concat(keyOperations, identityOperations, secretOperations, mountOperations)
+var Operations = slices.Concat(keyOperations, identityOperations, secretOperations, mountOperations,
+	kmipAdminOperations)
 
 var keyOperations = []*Operation{
 	OpCreateKey, OpListKeys, OpDescribeKey, OpGetKeyLastUsage, OpGetKeyPolicy, OpListKeyPolicies, OpListResourceTags,

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	"github.com/lockstep-kms/lockstep/service/merge"
 	"github.com/lockstep-kms/lockstep/service/mounts"
+	"github.com/lockstep-kms/lockstep/service/objects"
 	"github.com/lockstep-kms/lockstep/service/operator"
 	"github.com/lockstep-kms/lockstep/service/secrets"
 )
@@ -35,6 +36,7 @@ func New(c gate.Config) *Service {
 	operator.Bind(t)
 	secrets.Bind(t)
 	mounts.Bind(t)
+	objects.Bind(t)
 	merge.Bind(t)
 	return &Service{Gate: gate.New(c, t)}
 }
@@ -75,7 +77,10 @@ func (s *Service) WriteUsage(ctx context.Context) error {
 	if err := keys.WriteUsage(ctx, s.Gate); err != nil {
 		return err
 	}
-	return iam.WriteUsage(ctx, s.Gate)
+	if err := iam.WriteUsage(ctx, s.Gate); err != nil {
+		return err
+	}
+	return objects.WriteFetches(ctx, s.Gate)
 }
 
 // NewRootAccessKey replaces all access keys of an account's root user with one new access key. The caller must present

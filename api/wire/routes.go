@@ -38,7 +38,7 @@ func Routes() []Route { return append(operationRoutes(), SystemRoutes()...) }
 
 func operationRoutes() []Route {
 	return slices.Concat(cryptoRoutes(), batchRoutes(), secretRoutes(), mountRoutes(), keyRoutes(), aliasRoutes(),
-		storeRoutes(),
+		storeRoutes(), kmipRoutes(),
 		clusterRoutes(), identityRoutes())
 }
 

@@ -27,7 +27,7 @@ func All() *policy.Vocabulary {
 			"kms:wrappingalgorithm":     toStrings(kms.WrappingAlgorithms),
 			"kms:wrappingkeyspec":       toStrings(kms.WrappingKeySpecs),
 		}}
-	for _, op := range kms.Operations {
+	for _, op := range slices.Concat(kms.Operations, kms.KMIPOperations) {
 		action := policy.Action{Name: op.Action}
 		switch op.Resource {
 		case kms.ResourceKey:

@@ -42,6 +42,7 @@ var Table = []*Feature{
 	Rejoins,
 	BoundedStorage,
 	Lineage,
+	KMIP,
 	RestoredBounds,
 	BuiltinPolicies,
 }
@@ -197,6 +198,11 @@ var KeyStores = &Feature{Name: "External key stores", Level: 3, Records: []fsm.K
 
 // Lineage lets a merge tell which writes of another history the cluster never had.
 var Lineage = &Feature{Name: "Where histories parted", Level: fsm.LineageLevel, Schemas: []string{"fsm.Lineage"}}
+
+// KMIP covers the objects of KMIP's clients, and the certificates of those.
+var KMIP = &Feature{Name: "KMIP's clients and objects", Level: 4, Records: []fsm.Kind{fsm.KindObject},
+	Fields: []string{"kms.Identity.KMIP", "kms.KMIPClient.Scope", "kms.KMIPClient.Certificates",
+		"kms.PinnedCertificate.SHA256", "kms.PinnedCertificate.Added", "kms.PinnedCertificate.Expires"}}
 
 // BoundedStorage makes the state drop the bodies of tombstones, and tombstones of any kind when there are many.
 var BoundedStorage = &Feature{Name: "Bounded tombstones of all kinds", Level: fsm.StorageLevel,

@@ -14,7 +14,8 @@ import (
 // change: a later kind follows them.
 var (
 	lostOrder = []fsm.Kind{
-		fsm.KindKey, fsm.KindSecret, fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy,
+		fsm.KindKey, fsm.KindSecret, fsm.KindObject,
+		fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy,
 		fsm.KindProvider, fsm.KindAlias, fsm.KindGrant, fsm.KindMount, fsm.KindAuthMount,
 	}
 	revivedOrder = []fsm.Kind{

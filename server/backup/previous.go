@@ -73,7 +73,12 @@ func (k *Keeper) liftAbandonedFence(ctx context.Context) {
 	v := k.FSM.View()
 	fence, stands := v.Get(fsm.KindRestore, fsm.FenceID)
 	age := (time.Duration(k.LogNow()-fence.Stamp) * time.Millisecond).Abs()
-	records := v.Count(fsm.KindKey) + v.Count(fsm.KindMaterial) + v.Count(fsm.KindSecretValue)
+	records := v.Count(fsm.KindKey)
+	for _, kind := range fsm.Kinds() {
+		if kind.Irreplaceable() {
+			records += v.Count(kind)
+		}
+	}
 	if stands && age > fenceTime+time.Duration(records)*fenceTimePerRecord {
 		k.liftFence(ctx, []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: fence.Revision}})
 	}

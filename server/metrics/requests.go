@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -76,7 +77,7 @@ func newLabelIndex[T comparable](values []T, name func(T) string) labelIndex[T] 
 }
 
 func operations() labelIndex[*kms.Operation] {
-	all := append(append([]*kms.Operation{}, kms.Operations...), kms.AWSOperations...)
+	all := slices.Concat(kms.Operations, kms.AWSOperations, kms.KMIPOperations)
 	all = append(all, kms.OpRevokeOwnSession)
 	return newLabelIndex(all, func(o *kms.Operation) string { return o.Name })
 }

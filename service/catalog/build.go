@@ -32,6 +32,7 @@ type builder struct {
 	secrets        *btree.Map[string, fsm.ID]
 	mounts         *btree.Map[string, *mountEntry]
 	stores         *btree.Map[string, *storeEntry]
+	objects        *btree.Map[string, *kms.Object] // by objectKeys
 	unreadable     *btree.Map[string, struct{}]
 	due            ordered.Set[dueItem]
 	waiting        ordered.Set[dueItem]
@@ -67,6 +68,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		secrets:     btree.NewMap[string, fsm.ID](treeDegree),
 		mounts:      btree.NewMap[string, *mountEntry](treeDegree),
 		stores:      btree.NewMap[string, *storeEntry](treeDegree),
+		objects:     btree.NewMap[string, *kms.Object](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),
 		due:         ordered.New(dueLess, treeDegree),
 		waiting:     ordered.New(dueLess, treeDegree),
@@ -409,6 +411,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		secrets:     b.secrets.Copy(),
 		mounts:      b.mounts.Copy(),
 		stores:      b.stores.Copy(),
+		objects:     b.objects.Copy(),
 		unreadable:  b.unreadable.Copy(),
 		due:         b.due.Copy(),
 		waiting:     b.waiting.Copy(),

@@ -160,6 +160,9 @@ func Write(b *seal.Barrier, ref fsm.Ref, revision uint64, body any, scopes ...fs
 	if s, ok := body.(*kms.KeyStore); ok {
 		size += len(s.Name) + len(s.Endpoint) + len(s.Path) + len(s.ErrorMessage)
 	}
+	if o, ok := body.(*kms.Object); ok {
+		size += ObjectSize(o)
+	}
 	plain, err := Marshal(body, size)
 	if err != nil {
 		return fsm.Write{}, err
@@ -176,13 +179,15 @@ func encryptRecord(b *seal.Barrier, ref fsm.Ref, revision uint64, plain []byte, 
 	return w, err
 }
 
-// WipeBody overwrites the credential in a record's body, if it has one.
+// WipeBody overwrites the credential or value in a record's body, if it has one.
 func WipeBody(body any) {
 	switch body := body.(type) {
 	case *kms.Credential:
 		secret.Wipe(body.Secret)
 	case *kms.KeyStore:
 		secret.Wipe(body.Secret)
+	case *kms.Object:
+		secret.Wipe(body.Value)
 	case *kms.Provider:
 		secret.Wipe(body.ClientSecret)
 	}

@@ -127,6 +127,16 @@ var kinds = []*Kind{
 		lost:        describeSecretLoss,
 		revived:     describeSecretRevival,
 	}),
+	encrypted(Kind{ID: fsm.KindObject,
+		Merge: Merge{Adds: "unless it was deleted here and is not named"},
+		Limit: Limit{CountedIn: kms.OpCreateObject},
+	}, body[kms.Object]{
+		put:     (*builder).putObject,
+		drop:    (*builder).dropObject,
+		name:    func(r *kms.Object) (_, _ string) { return "KMIP object", r.Scope + "/" + r.ID },
+		lost:    describeObjectLoss,
+		revived: revivedAs[kms.Object](asItWas),
+	}),
 	encrypted(Kind{
 		ID:    fsm.KindSetting,
 		Merge: Merge{Adds: never},

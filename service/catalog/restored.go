@@ -107,6 +107,13 @@ func describeSecretLoss(is, was *kms.Secret) string {
 	return describeLostVersions(versions)
 }
 
+func describeObjectLoss(is, was *kms.Object) string {
+	if was != nil && was.Destroyed != 0 && is.Destroyed == 0 {
+		return "is destroyed again"
+	}
+	return lostIfMissing(is, was)
+}
+
 func describeLostVersions(versions []string) string {
 	if len(versions) > 5 {
 		return fmt.Sprintf("loses %d versions", len(versions))

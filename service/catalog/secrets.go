@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"iter"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -70,12 +69,8 @@ const afterFolder = "\xff"
 // unsafe, because a client such as a database would conclude that its key does not exist.
 func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (iter.Seq[string], error) {
 	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsOf(s.Account) })
-	for key := range v.unreadable.Scan {
-		if id, is := strings.CutPrefix(key, refKey(fsm.Ref{Kind: fsm.KindSecret})); is {
-			if r, _ := v.state.Get(fsm.KindSecret, fsm.ID(id)); slices.Contains(r.Scopes, v.IDs().SecretsOf(s.Account)) {
-				return nil, errUnavailable()
-			}
-		}
+	if v.hasUnreadable(fsm.KindSecret, s.Account, IDs.SecretsOf) {
+		return nil, errUnavailable()
 	}
 	index, scope := v.secrets, secretIndexKey(s, "")
 	return func(yield func(string) bool) {
@@ -103,10 +98,11 @@ func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (ite
 }
 
 // SecretBytes returns the size of the stored records of an account's secrets in all regions: their names, metadata and
-// the values of all versions.
+// the values of all versions. KMIP objects count as secrets.
 func (v *View) SecretBytes(account string) int64 {
 	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsOf(account) })
-	return v.state.SecretBytes(v.IDs().SecretsOf(account)) + v.state.SecretBytes(v.IDs().SecretValuesOf(account))
+	return v.state.SecretBytes(v.IDs().SecretsOf(account)) + v.state.SecretBytes(v.IDs().SecretValuesOf(account)) +
+		v.state.SecretBytes(v.IDs().ObjectsOf(account))
 }
 
 // SecretsFit reports whether SecretBytes is at most limit. The state machine counts records and not bytes, so a change

@@ -43,7 +43,8 @@ type session struct {
 	usedKeys usedKeyQueue // keys waiting for DrainUse
 	tokens   tokenCache   // decrypted session tokens
 
-	accessKeys  sync.Map    // access key ID -> *accessKeyUse; read and updated without a lock
+	accessKeys  sync.Map // access key ID -> *accessKeyUse; read and updated without a lock
+	fetches     Fetches
 	signingKeys *sigv4.Keys // cache of derived SigV4 signing keys
 }
 

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"iter"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -56,4 +58,16 @@ func CountUnreadable(b *seal.Barrier, records iter.Seq2[fsm.Ref, fsm.Record], lo
 		}
 	})
 	return unreadable + len(lackedPolicies), err
+}
+
+// hasUnreadable reports whether a record in one of an account's scopes cannot be decrypted.
+func (v *View) hasUnreadable(kind fsm.Kind, account string, scope func(IDs, string) fsm.ScopeID) bool {
+	for key := range v.unreadable.Scan {
+		if id, is := strings.CutPrefix(key, refKey(fsm.Ref{Kind: kind})); is {
+			if r, _ := v.state.Get(kind, fsm.ID(id)); slices.Contains(r.Scopes, scope(v.IDs(), account)) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -37,12 +37,13 @@ type snapshot struct {
 	settings        *btree.Map[string, *Setting]
 	mounts          *btree.Map[string, *mountEntry]
 	stores          *btree.Map[string, *storeEntry]
-	secrets         *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
-	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
-	due             ordered.Set[dueItem]         // keys on which the scheduler must act
-	waiting         ordered.Set[dueItem]         // keys with versions that wait for sites, all at time 0
-	kinds           map[countedKind]int          // number of keys of each kind
-	keyBytes        int64                        // see AllKeyBytes
+	objects         *btree.Map[string, *kms.Object] // by objectKeys
+	secrets         *btree.Map[string, fsm.ID]      // record IDs, by secretIndexKey
+	unreadable      *btree.Map[string, struct{}]    // live records that cannot be decrypted, by refKey
+	due             ordered.Set[dueItem]            // keys on which the scheduler must act
+	waiting         ordered.Set[dueItem]            // keys with versions that wait for sites, all at time 0
+	kinds           map[countedKind]int             // number of keys of each kind
+	keyBytes        int64                           // see AllKeyBytes
 	revocationBound time.Duration
 
 	// recentKeys caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
@@ -86,6 +87,9 @@ func (v *View) Clock() fsm.Clock {
 	v.read(fsm.KindNode, fsm.ClockID)
 	return v.state.Clock()
 }
+
+// Partition returns the partition in the cluster's ARNs.
+func (v *View) Partition() string { return v.session.partition }
 
 // IDs returns the helper that computes record IDs.
 func (v *View) IDs() IDs { return NewIDs(v.session.barrier) }
@@ -369,6 +373,9 @@ func (v *View) get(ref fsm.Ref) (fsm.Record, bool) {
 // Put returns a write that stores body, encrypted for a revision higher than any that this view knows. The body must be
 // a pointer to the record type for ref's kind.
 func (v *View) Put(ref fsm.Ref, body any, scopes ...fsm.ScopeID) (fsm.Write, error) {
+	if o, ok := body.(*kms.Object); ok {
+		return v.encryptObject(ref, o)
+	}
 	return v.encrypt(ref, body, v.withMountScopes(scopes, body))
 }
 

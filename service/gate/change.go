@@ -32,14 +32,14 @@ func (c *Change) Put(r *Request, ref fsm.Ref, body any, scopes ...fsm.ScopeID) e
 // Delete adds a write that replaces a record with a tombstone containing its last body. It refuses key material and
 // the values of secrets, so that the callers of Destroy are the only places where those end.
 func (c *Change) Delete(r *Request, ref fsm.Ref, body any) error {
-	if ref.Kind == fsm.KindMaterial || ref.Kind == fsm.KindSecretValue {
+	if ref.Kind.Irreplaceable() {
 		return errors.New("only Change.Destroy deletes key material or the value of a secret")
 	}
 	return c.write(r.View.Delete(ref, body))
 }
 
 // Destroy is Delete for key material and the value of a secret. The body must contain neither. architecture_test.go
-// names the two functions that may call it.
+// names the functions that may call it.
 func (c *Change) Destroy(r *Request, ref fsm.Ref, body any) error {
 	return c.write(r.View.Delete(ref, body))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -219,6 +220,11 @@ func (r *Request) authenticate() error {
 	if r.Op.Open {
 		r.Principal = &auth.Principal{Type: auth.TypeWebIdentity}
 		return nil
+	}
+	if r.Call.Auth.KMIP { // Below the level no client can exist, and the caller is to learn why.
+		if err := r.View.RequireLevel(level.KMIP); err != nil {
+			return err
+		}
 	}
 	if r.Call.AuthMount != "" {
 		m, _, err := r.View.AuthMount(r.Call.AuthMount)

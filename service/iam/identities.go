@@ -59,6 +59,7 @@ func Bind(t *gate.Table) {
 	identityHandlers(t.Handlers)
 	managedPolicyHandlers(t.Handlers)
 	accessKeyHandlers(t.Handlers)
+	kmipClientHandlers(t.Handlers)
 	providerHandlers(t.Handlers)
 	sessionHandlers(t.Handlers)
 	tokenHandlers(t.Handlers)

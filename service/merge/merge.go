@@ -214,8 +214,11 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	m.parting = newParting(r.View.State(), m.backup.State())
 	revocations, callers := m.revocationSteps(r.View)
 	keys, accounts := m.keySteps(r.View)
+	objects, owners := m.objectSteps(r.View)
+	accounts = union(slices.Values(accounts), slices.Values(owners))
 	return [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
-		secretStage: m.secretSteps(r.View), revocationStage: revocations, callerStage: callers}, nil
+		secretStage:     append(m.secretSteps(r.View), objects...),
+		revocationStage: revocations, callerStage: callers}, nil
 }
 
 // checkOrigin rejects a backup that comes from another cluster or has a level that this cluster has not taken. It

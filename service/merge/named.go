@@ -44,6 +44,10 @@ func (m *merger) selectNamed(q *ceremony.MergeSnapshotRequest) (selection, error
 		forEachRecord(m.backup, fsm.KindSecret, nil, func(s *kms.Secret) {
 			note(secrets, q.Secrets, m.secretARN(s), m.secretARN(s), s.Name)
 		})
+		forEachRecord(m.backup, fsm.KindObject, nil, func(o *kms.Object) {
+			catalog.WipeBody(o)
+			note(secrets, q.Secrets, o.ARN(m.request.Partition), o.ARN(m.request.Partition), o.ID)
+		})
 	}
 	if err := selectARNs(s.keys, "key", q.Keys, keys); err != nil {
 		return s, err

@@ -31,6 +31,7 @@ var rules = map[fsm.Kind]rule{
 	fsm.KindAlias:         {plan: comparing(compareAlias)},
 	fsm.KindKeyStore:      {plan: comparing(compareKeyStore)},
 	fsm.KindMount:         {plan: comparing(compareMount)},
+	fsm.KindObject:        {plan: comparing(compareObject)},
 	fsm.KindSetting:       {plan: comparing(compareSetting), onlyThere: true},
 	fsm.KindSealConfig:    {plan: compareSealConfig},
 	fsm.KindNode:          {plan: compareNode, onlyThere: true},

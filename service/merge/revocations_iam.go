@@ -96,6 +96,7 @@ func compareIdentity(c *comparison, ours, theirs *kms.Identity) error {
 		return err
 	}
 	c.part(ours, "boundary").compareBoundary(ours, theirs.Boundary)
+	c.compareCertificates(ours, theirs)
 	c.compareTags(ours.Tags, theirs.Tags)
 	if ours.Type == kms.TypeRole {
 		c.compareRole(ours, theirs)

@@ -111,6 +111,14 @@ var shapes = map[string]*Shape{
 	"LookupAttribute": {Enum: []string{"EventId", "EventName", "ReadOnly", "Username", "ResourceType", "ResourceName",
 		"EventSource", "AccessKeyId"}},
 
+	// KMIP.
+	"ObjectID":   {Min: 1, Max: 256, CountBytes: true},
+	"ObjectName": {Min: 1, Max: 1024, CountBytes: true},
+	"ObjectScope": {Min: 1, Max: 64, Pattern: pattern(`\w[\w.-]*`), Code: kms.CodeValidation,
+		Message: "A scope's name has 1 to 64 letters, digits, '_', '.' and '-', such as mysql-prod."},
+	"ObjectValue":       {Min: 1, Max: kms.DefaultMaxSecretValue, Secret: true},
+	"ClientCertificate": {Min: 1, Max: 8192, CountBytes: true, Secret: true},
+
 	// Mounts.
 	"MountPath": {Min: 1, Max: 128, CountBytes: true},
 	"MountType": {Enum: []string{kms.MountKV, kms.MountTransit}},

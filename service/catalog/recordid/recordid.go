@@ -215,6 +215,31 @@ func (i IDs) KeysWith(s kms.Scope, key kms.ExternalKey) fsm.ScopeID {
 	return i.scope("keys with", s.Account, s.Region, key.Store, key.ID)
 }
 
+// Object returns the reference to a KMIP object's record.
+func (i IDs) Object(account, id string) fsm.Ref { return i.ref(fsm.KindObject, "object", account, id) }
+
+// ObjectUsage returns the reference to the record of a KMIP object's last fetch.
+func (i IDs) ObjectUsage(account, id string) fsm.Ref {
+	return i.ref(fsm.KindUsage, "object usage", account, id)
+}
+
+// ObjectsOf returns the ID of the set of an account's KMIP objects.
+func (i IDs) ObjectsOf(account string) fsm.ScopeID { return i.scope("objects", account) }
+
+// ObjectsNamed returns the ID of the set that holds the one KMIP object with a name, unless it is destroyed.
+func (i IDs) ObjectsNamed(account, scope, name string) fsm.ScopeID {
+	return i.scope("objects named", account, scope, name)
+}
+
+// ScopesOfObject returns the IDs of all sets that a KMIP object's record belongs to.
+func (i IDs) ScopesOfObject(o *kms.Object) []fsm.ScopeID {
+	all := []fsm.ScopeID{i.ObjectsOf(o.Account)}
+	if o.Destroyed == 0 && o.Attributes.HasUniqueName() {
+		all = append(all, i.ObjectsNamed(o.Account, o.Scope, o.Attributes.Name))
+	}
+	return all
+}
+
 // ScopesOfKey returns the IDs of all sets that a key's record belongs to.
 func (i IDs) ScopesOfKey(k *kms.Key) []fsm.ScopeID {
 	all := []fsm.ScopeID{i.KeysOf(k.Scope.Account)}

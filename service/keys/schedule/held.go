@@ -74,6 +74,16 @@ func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremon
 			add("key", w)
 		}
 	}
+	for o := range v.DestroyedObjects() {
+		w := erasureWait(o)
+		if w.until > horizon || len(all) >= limit {
+			break
+		}
+		if restored || c.Holds(w.from, w.until) || late(w) {
+			all = append(all, ceremony.HeldKey{ARN: o.ARN(v.Partition()), What: "KMIP object", Date: kms.Time(w.until),
+				Passed: w.until <= now})
+		}
+	}
 	slices.SortStableFunc(all, func(a, b ceremony.HeldKey) int { return a.Date.Compare(b.Date) })
 	return all
 }

@@ -7,6 +7,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -57,7 +58,8 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 			}
 		}
 	}
-	return first
+	err := eraseObjects(ctx, s)
+	return cmp.Or(first, err)
 }
 
 // refusedRotations returns a filter that selects the rotations of full accounts, which would otherwise crowd out all

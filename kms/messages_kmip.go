@@ -1,0 +1,163 @@
+package kms
+
+import (
+	"time"
+)
+
+// These are the messages of the KMIP door.
+type (
+	// CreateObjectRequest generates a symmetric key.
+	CreateObjectRequest struct {
+		Bytes      int
+		Attributes ObjectAttributes
+	}
+
+	// RegisterObjectRequest stores a client's own value. Its fields are those of Object.
+	RegisterObjectRequest struct {
+		Type               ObjectType
+		Format, SecretType uint32
+		Value              Sensitive `is:"required,ObjectValue"`
+		Attributes         ObjectAttributes
+	}
+
+	// RekeyObjectRequest generates a key that takes over the name and the attributes of another.
+	RekeyObjectRequest struct {
+		ObjectID   string           `is:"required,noted,ObjectID"`
+		Offset     *time.Duration   // the time until the new key becomes active
+		Attributes ObjectAttributes // those that are to differ
+	}
+
+	// ObjectIDAnswer names the object that was made or changed.
+	ObjectIDAnswer struct{ ObjectID string }
+
+	// LocateObjectsRequest finds the objects that match all of its filters that are set, oldest first.
+	LocateObjectsRequest struct {
+		ObjectID   string `is:"noted,ObjectID"`
+		Type       ObjectType
+		State      ObjectState
+		Attributes ObjectAttributes
+		Offset     int
+		Limit      int  // 0 asks for all
+		Count      bool // whether Total is needed
+	}
+
+	// LocateObjectsAnswer has the ids of the objects that were asked for, and the number of all that match.
+	LocateObjectsAnswer struct {
+		IDs   []string
+		Total int
+	}
+
+	// ObjectAttributesAnswer has an object with its present state, and the SHA-256 in place of its value.
+	ObjectAttributesAnswer struct {
+		Object *Object
+		Digest Sensitive
+	}
+
+	// SetObjectAttributeRequest adds one attribute, or modifies the instance with the given index.
+	SetObjectAttributeRequest struct {
+		ObjectID  string `is:"required,noted,ObjectID"`
+		Attribute ObjectAttributes
+		Modify    bool `is:"noted"`
+		Index     int
+		Repeats   bool // whether an object may have several instances
+	}
+
+	// SetObjectAttributeAnswer has the index of the instance.
+	SetObjectAttributeAnswer struct{ Index int }
+
+	// RevokeObjectRequest deactivates an object, or marks it as compromised.
+	RevokeObjectRequest struct {
+		ObjectID    string `is:"required,noted,ObjectID"`
+		Compromised bool   `is:"noted"`
+		Reason      uint32
+		Message     string `is:"noted,ObjectName"`
+		Occurred    int64
+	}
+)
+
+// These are the messages that administer KMIP's objects and clients.
+type (
+	// ObjectRequest names a KMIP object.
+	ObjectRequest struct {
+		ObjectID string `json:"-" path:"object" is:"required,noted,ObjectID"`
+	}
+
+	// RenameObjectRequest gives a KMIP object another name.
+	RenameObjectRequest struct {
+		ObjectID string `json:"-" path:"object" is:"required,noted,ObjectID"`
+		Name     string `json:"name" is:"required,noted,ObjectName"` // the name by which clients locate the object
+	}
+
+	// ListObjectsRequest pages through the KMIP objects, including destroyed ones that can still be restored.
+	ListObjectsRequest struct {
+		Scope  string `json:"-" query:"scope" is:"noted,ObjectScope"` // the only scope to list
+		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
+		Marker string `json:"-" query:"marker" is:"noted"`
+	}
+
+	// ListObjectsAnswer is one page of KMIP objects.
+	ListObjectsAnswer struct {
+		Objects []ObjectEntry `json:"objects"` // the objects by scope, oldest first
+		// SilentNodes is the number of nodes that did not respond, and may know of later fetches.
+		SilentNodes int    `json:"silent_nodes,omitempty"`
+		NextMarker  string `json:"next_marker,omitempty"`
+	}
+
+	// ObjectEntry describes a KMIP object.
+	ObjectEntry struct {
+		ID        string    `json:"id"`             // KMIP's Unique Identifier
+		ARN       string    `json:"arn"`            // the object's name in policies and audit records
+		Scope     string    `json:"scope"`          // the scope whose clients see the object
+		Name      string    `json:"name,omitempty"` // the name by which clients locate the object
+		Type      string    `json:"type"`           // SymmetricKey or SecretData
+		State     string    `json:"state"`          // PreActive, Active, Deactivated, Compromised or Destroyed
+		CreatedAt time.Time `json:"created_at"`     // when the object was created or registered
+		// RestorableUntil is the time until which a destroyed object is kept at least.
+		RestorableUntil *time.Time `json:"restorable_until,omitempty"`
+		// LastFetchedAt is the time of the last Get. Only a listing has it.
+		LastFetchedAt *time.Time `json:"last_fetched_at,omitempty"`
+		// LastFetchedBy is the ARN of the client that sent it.
+		LastFetchedBy string `json:"last_fetched_by,omitempty"`
+	}
+
+	// CreateKMIPClientRequest creates a user that may use the objects of one scope with a certificate.
+	CreateKMIPClientRequest struct {
+		Name  string `json:"name" is:"required,UserName"`           // the user's name
+		Scope string `json:"scope" is:"required,noted,ObjectScope"` // the scope, which need not have been used before
+		// Certificate is in PEM, and may be self-signed. Its subject has the name as CN, and the account's id as O.
+		Certificate string `json:"certificate" is:"required,ClientCertificate"`
+	}
+
+	// RenewKMIPClientRequest gives a KMIP client another certificate. The earlier ones stay valid.
+	RenewKMIPClientRequest struct {
+		Name string `json:"-" path:"name" is:"required,UserName"`
+		// Certificate is in PEM, and may be self-signed. Its subject has the name as CN, and the account's id as O.
+		Certificate string `json:"certificate" is:"required,ClientCertificate"`
+	}
+
+	// RevokeKMIPClientRequest ends a KMIP client's certificates. Its objects stay.
+	RevokeKMIPClientRequest struct {
+		Name  string `json:"-" path:"name" is:"required,UserName"`
+		Older bool   `json:"older,omitempty" is:"noted"` // whether the newest certificate stays valid
+	}
+
+	// KMIPClientEntry describes a KMIP client.
+	KMIPClientEntry struct {
+		Name  string `json:"name"`  // the user's name
+		ARN   string `json:"arn"`   // the user's ARN
+		Scope string `json:"scope"` // the scope of the objects that the client sees
+		// Certificates are those that have not been revoked, oldest first.
+		Certificates []KMIPCertificateEntry `json:"certificates"`
+	}
+
+	// KMIPCertificateEntry describes a certificate of a KMIP client.
+	KMIPCertificateEntry struct {
+		SHA256    string    `json:"sha256"`     // the certificate's fingerprint, in hexadecimal
+		ExpiresAt time.Time `json:"expires_at"` // when the certificate ends
+	}
+
+	// ListKMIPClientsAnswer lists the KMIP clients of an account.
+	ListKMIPClientsAnswer struct {
+		Clients []KMIPClientEntry `json:"clients"` // the clients, in the order of their names
+	}
+)

@@ -1,0 +1,155 @@
+package iam
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+const (
+	kmipPath            = "/kmip/"
+	kmipPolicy          = "kmip" // the name of a client's inline policy
+	maxKMIPCertificates = 8
+)
+
+func kmipClientHandlers(all map[*kms.Operation]*gate.Handler) {
+	replay := gate.Replay(func(r *gate.Request, rs *gate.Records) (*kms.Identity, error) {
+		if _, err := findIdentity(r, user, gate.FieldOf[string](r.Call.Request, "Name")); err != nil {
+			return nil, err
+		}
+		i, err := gate.Record[kms.Identity](rs, fsm.KindIdentity)
+		if err != nil {
+			return nil, err
+		}
+		return i, allowKMIPScope(r, i)
+	}, kmipClientEntry)
+	all[kms.OpCreateKMIPClient] = gate.Write(nil, createKMIPClient, replay)
+	all[kms.OpRenewKMIPClient] = gate.Write(nil, renewKMIPClient, replay)
+	all[kms.OpRevokeKMIPClient] = gate.Write(nil, revokeKMIPClient, replay)
+	all[kms.OpListKMIPClients] = gate.Read(nil, listKMIPClients)
+}
+
+func kmipClientEntry(r *gate.Request, i *kms.Identity) *kms.KMIPClientEntry {
+	return &kms.KMIPClientEntry{Name: i.Name, ARN: i.ARN(r.Partition), Scope: i.KMIP.Scope,
+		Certificates: paging.Each(i.KMIP.Certificates, func(c kms.PinnedCertificate) kms.KMIPCertificateEntry {
+			return kms.KMIPCertificateEntry{SHA256: hex.EncodeToString(c.SHA256[:]), ExpiresAt: kms.Time(c.Expires)}
+		})}
+}
+
+// allowKMIPScope authorizes the operation on a client's scope, because whoever gets a certificate reads its objects.
+func allowKMIPScope(r *gate.Request, i *kms.Identity) error {
+	if i.KMIP == nil {
+		return kms.Errorf(kms.CodeNotFound, "The user %s is not a KMIP client.", i.Name)
+	}
+	return allowIdentity(r, kms.ObjectARN(r.Partition, r.Scope.Account, i.KMIP.Scope, ""), gate.Facts{})
+}
+
+func kmipDocument(r *gate.Request, scope string) string {
+	statement := map[string]any{"Effect": "Allow", "Resource": kms.ObjectARN(r.Partition, r.Scope.Account, scope, "*"),
+		"Action": paging.Each(kms.KMIPOperations, func(op *kms.Operation) string { return op.Action })}
+	// Encoding strings cannot fail.
+	document, _ := json.MarshalIndent(map[string]any{"Version": "2012-10-17", "Statement": []any{statement}}, "", "  ")
+	return string(document)
+}
+
+// pin adds a certificate to a client.
+func pin(r *gate.Request, i *kms.Identity, certificate string) error {
+	var certs []*x509.Certificate
+	blocks, err := text.PEM([]byte(certificate))
+	if err == nil {
+		certs, err = text.Certificates(blocks)
+	}
+	if err != nil || len(blocks) != 1 || len(certs) != 1 {
+		return kms.Errorf(kms.CodeValidation, "Give one certificate in PEM, without its private key.")
+	}
+	pinned := kms.PinnedCertificate{SHA256: sha256.Sum256(certs[0].Raw), Added: r.LogNow(),
+		Expires: certs[0].NotAfter.UnixMilli()}
+	r.Note("sha256", hex.EncodeToString(pinned.SHA256[:]))
+	switch account, name := auth.KMIPSubject(certs[0]); {
+	case account != r.Scope.Account || !strings.EqualFold(name, i.Name):
+		return kms.Errorf(kms.CodeValidation, "The certificate's subject must be CN=%s,O=%s.", i.Name, r.Scope.Account)
+	case pinned.Expires <= pinned.Added:
+		return kms.Errorf(kms.CodeValidation, "The certificate has expired.")
+	case slices.ContainsFunc(i.KMIP.Certificates, pinned.Is):
+		return nil
+	case len(i.KMIP.Certificates) >= maxKMIPCertificates:
+		return kms.Errorf(kms.CodeLimitExceeded, "The client has %d certificates, which is the limit. Once it uses "+
+			"the newest, run 'lockstep kmip client revoke %s --older'.", maxKMIPCertificates, i.Name)
+	}
+	i.KMIP.Certificates = append(slices.Clip(i.KMIP.Certificates), pinned)
+	return nil
+}
+
+func createKMIPClient(r *gate.Request, q *kms.CreateKMIPClientRequest) (*gate.Change, error) {
+	i := &kms.Identity{Name: q.Name, Path: kmipPath, KMIP: &kms.KMIPClient{Scope: q.Scope},
+		Inline: map[string]string{kmipPolicy: kmipDocument(r, q.Scope)}}
+	if err := allowKMIPScope(r, i); err != nil {
+		return nil, err
+	}
+	if err := r.View.RequireLevel(level.KMIP); err != nil {
+		return nil, err
+	}
+	if err := pin(r, i, q.Certificate); err != nil {
+		return nil, err
+	}
+	c, err := newIdentity(r, user, i)
+	if err != nil {
+		return nil, err
+	}
+	c.Answer = kmipClientEntry(r, i)
+	return c, nil
+}
+
+func editKMIPClient(r *gate.Request, name, event string, edit func(*kms.Identity) error) (*gate.Change, error) {
+	return editIdentity(r, user, name, event, func(c *gate.Change, i *kms.Identity) error {
+		if err := allowKMIPScope(r, i); err != nil {
+			return err
+		}
+		i.KMIP = new(*i.KMIP)
+		err := edit(i)
+		c.Answer = kmipClientEntry(r, i)
+		return err
+	})
+}
+
+func renewKMIPClient(r *gate.Request, q *kms.RenewKMIPClientRequest) (*gate.Change, error) {
+	return editKMIPClient(r, q.Name, "user.certificate_added", func(i *kms.Identity) error {
+		return pin(r, i, q.Certificate)
+	})
+}
+
+func revokeKMIPClient(r *gate.Request, q *kms.RevokeKMIPClientRequest) (*gate.Change, error) {
+	return editKMIPClient(r, q.Name, "user.certificates_revoked", func(i *kms.Identity) error {
+		revoked := len(i.KMIP.Certificates)
+		if q.Older && revoked > 0 {
+			revoked--
+		}
+		i.KMIP.Certificates = i.KMIP.Certificates[revoked:]
+		return nil
+	})
+}
+
+func listKMIPClients(r *gate.Request, _ *kms.Empty) (any, error) {
+	if err := r.AllowOperation(); err != nil {
+		return nil, err
+	}
+	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}}
+	for _, i := range r.View.Identities(r.Scope.Account, kms.TypeUser, "", math.MaxInt) {
+		if i.KMIP != nil {
+			answer.Clients = append(answer.Clients, *kmipClientEntry(r, &i.Identity))
+		}
+	}
+	return answer, nil
+}

@@ -1,0 +1,71 @@
+package schedule
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/objects"
+)
+
+const (
+	// eventEraseObject is the audit event of the end of a destroyed KMIP object.
+	eventEraseObject = "EraseObject"
+	// maxErasures bounds the work of one call of RunDue, for which the leader's other jobs wait.
+	maxErasures = 1000
+)
+
+func erasureWait(o *kms.Object) waitPeriod { return waitPeriod{o.Destroyed, o.Erasure()} }
+
+// eraseObjects ends the destroyed KMIP objects whose waiting period is over, by the same rules as keys.
+func eraseObjects(ctx context.Context, g *gate.Gate) error {
+	r, err := g.Background(ctx)
+	if err != nil {
+		return err
+	}
+	defer r.Release()
+	erased := 0
+	for o := range r.View.DestroyedObjects() {
+		if erased == maxErasures || o.Erasure() > r.LogNow() {
+			break
+		}
+		if !erasureWait(o).isOver(r) {
+			continue
+		}
+		if err := eraseObject(ctx, r, o); err != nil {
+			return err
+		}
+		erased++
+	}
+	return nil
+}
+
+func eraseObject(ctx context.Context, r *gate.Request, listed *kms.Object) error {
+	if err := r.CheckAudit(); err != nil {
+		return err
+	}
+	r.Scope = kms.Scope{Account: listed.Account, Region: r.Regions()[0]}
+	done, err := r.Commit(ctx, func() (*gate.Change, error) {
+		o, err := r.View.Object(listed.Account, listed.ID)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return nil, nil
+		} else if err != nil {
+			return nil, err
+		}
+		secret.Wipe(o.Value)
+		if r.View.Held() || !erasureWait(o).isOver(r) {
+			return nil, nil
+		}
+		return objects.Erase(r, o)
+	})
+	if !done && kms.CodeOf(err) != kms.CodeOutcomeUnknown {
+		return err
+	}
+	blocked := r.AuditEvent(eventEraseObject, r.Scope, "", err, audit.Texts("object", listed.ARN(r.Partition))...)
+	return cmp.Or(err, blocked)
+}

@@ -1,0 +1,60 @@
+package objects
+
+import (
+	"cmp"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+func activate(r *gate.Request, q *kms.ObjectRequest) (*gate.Change, error) {
+	return edit(r, q.ObjectID, "object.activated", func(_ *gate.Change, o *kms.Object) error {
+		if o.State != kms.ObjectPreActive {
+			return errState(o, "it cannot be activated")
+		}
+		o.State = kms.ObjectActive
+		o.Attributes.Activation = r.LogNow()
+		return nil
+	})
+}
+
+// revoke succeeds in every state, because clients revoke whatever they are about to destroy.
+func revoke(r *gate.Request, q *kms.RevokeObjectRequest) (*gate.Change, error) {
+	return edit(r, q.ObjectID, "object.revoked", func(_ *gate.Change, o *kms.Object) error {
+		why := kms.ObjectRevocation{Reason: q.Reason, Message: q.Message, At: r.LogNow()}
+		switch {
+		case q.Compromised && o.State < kms.ObjectCompromised:
+			why.Occurred = cmp.Or(q.Occurred, o.Created)
+			o.State = kms.ObjectCompromised
+			o.Revocation = why
+		case o.State < kms.ObjectDeactivated:
+			o.Attributes.Deactivation = why.At
+			o.State = kms.ObjectDeactivated
+			o.Revocation = why
+		}
+		return nil
+	})
+}
+
+func destroy(r *gate.Request, q *kms.ObjectRequest) (*gate.Change, error) {
+	return edit(r, q.ObjectID, "object.hidden", func(_ *gate.Change, o *kms.Object) error {
+		if o.State == kms.ObjectActive {
+			return errState(o, "it must be revoked before it is destroyed")
+		}
+		o.Destroyed = r.LogNow()
+		return nil
+	})
+}
+
+// Erase returns the change that ends an object for good. Only the scheduler may call it, after the waiting period.
+func Erase(r *gate.Request, o *kms.Object) (*gate.Change, error) {
+	c := &gate.Change{Event: "object.erased"}
+	if usage := r.View.IDs().ObjectUsage(o.Account, o.ID); r.View.Has(usage) {
+		if err := c.Delete(r, usage, catalog.Fetch{}.Usage(refOf(o))); err != nil {
+			return nil, err
+		}
+	}
+	tombstone := &kms.Object{Schema: 1, Account: o.Account, Scope: o.Scope, ID: o.ID}
+	return c, c.Destroy(r, r.View.IDs().Object(o.Account, o.ID), tombstone)
+}
