@@ -49,15 +49,18 @@ func (d *Door) Admit(w http.ResponseWriter, q *http.Request) *Admission {
 // AdmitTo is like Admit, but takes a slot of g.
 func (d *Door) AdmitTo(g *Limiter, w http.ResponseWriter, q *http.Request) *Admission {
 	a := &Admission{door: d, request: q, began: time.Now()}
-	if a.refusal = a.readBody(w); a.refusal != nil {
-		return a
+	if a.refusal = a.readBody(w); a.refusal == nil {
+		a.takeCapacity(g)
 	}
-	if a.slot = d.acquire(g, q); a.slot == nil {
+	return a
+}
+
+func (a *Admission) takeCapacity(g *Limiter) {
+	if a.slot = a.door.acquire(g, a.request); a.slot == nil {
 		a.refusal = errBusy()
 	} else if !a.reserveMemory(a.size(), memoryPerRequest+memoryPerByte*a.size()) {
 		a.refusal = errShortOfMemory
 	}
-	return a
 }
 
 // size returns the number of bytes in the request's URL and body.

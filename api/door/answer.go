@@ -1,6 +1,7 @@
 package door
 
 import (
+	"context"
 	"io"
 	"iter"
 	"log/slog"
@@ -57,7 +58,7 @@ func (d *Door) Error(w http.ResponseWriter, q *http.Request, err error) {
 }
 
 // Names lists the doors that serve operations, as they are named in audit records and metrics.
-var Names = []string{"rest", "awskms", "sts", "iam", "xks", "vault", kms.ConsoleDoor}
+var Names = []string{"rest", "awskms", "sts", "iam", "xks", "vault", kms.ConsoleDoor, kms.KMIPDoor}
 
 // NoDoor is the door name used for requests that reached no door.
 const NoDoor = "none"
@@ -106,6 +107,11 @@ func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint
 // level. The node has already logged such a condition when it began, and any client could flood the log by repeating
 // its request. Errors caused by the caller are not logged.
 func (d *Door) Failed(w http.ResponseWriter, q *http.Request, err error) {
+	d.LogFailure(Context(w, q), err)
+}
+
+// LogFailure is like Failed, for a context that has the request's id.
+func (d *Door) LogFailure(ctx context.Context, err error) {
 	e := kms.AsError(err)
 	level := slog.LevelDebug
 	switch e.Code.Class() {
@@ -119,7 +125,7 @@ func (d *Door) Failed(w http.ResponseWriter, q *http.Request, err error) {
 	if cause == nil {
 		cause = e
 	}
-	d.log.Log(Context(w, q), level, "request failed", "code", string(e.Code), "cause", cause.Error())
+	d.log.Log(ctx, level, "request failed", "code", string(e.Code), "cause", cause.Error())
 }
 
 // retryAfter returns the Retry-After value in whole seconds, at least 1.
@@ -196,8 +202,8 @@ func FormatIndex(epoch, index uint64) string {
 	return string(strconv.AppendUint(s, index, 10))
 }
 
-// newRequestID returns a random UUID. It must be unique, not secret.
-func newRequestID() string {
+// NewRequestID returns a random UUID. It must be unique, not secret.
+func NewRequestID() string {
 	var raw [16]byte
 	hi, lo := rand.Uint64(), rand.Uint64()
 	for i := range 8 {

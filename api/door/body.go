@@ -64,11 +64,6 @@ func (a *Admission) readBody(w http.ResponseWriter) error {
 	// Without a deadline, a slow sender could hold its buffer indefinitely. net/http clears the deadline at the end of
 	// the body. The error is ignored because a writer without deadlines, such as a test recorder, has no slow senders.
 	_ = http.NewResponseController(w).SetReadDeadline(a.began.Add(d.bodyTimeout))
-	if first, ok := d.buffers.pool.Get().(*[initialBufferSize]byte); ok {
-		a.Body = first[:0]
-	} else {
-		a.Body = make([]byte, 0, initialBufferSize)
-	}
 	if err := a.fill(); err != nil {
 		a.releaseBody()
 		return d.bodyError(w, err)
@@ -83,6 +78,11 @@ var (
 
 // fill reads the body to its end.
 func (a *Admission) fill() error {
+	if first, ok := a.door.buffers.pool.Get().(*[initialBufferSize]byte); ok {
+		a.Body = first[:0]
+	} else {
+		a.Body = make([]byte, 0, initialBufferSize)
+	}
 	for {
 		if len(a.Body) == cap(a.Body) {
 			if err := a.grow(); err != nil {

@@ -169,7 +169,7 @@ func (d *Door) Handler(next http.Handler) http.Handler { return d.HandlerWith(ne
 // HandlerWith is like Handler, for a listener with its own error format. The function fail writes the error responses.
 func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *http.Request, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		w.Header()[wire.HeaderRequestID] = []string{newRequestID()}
+		w.Header()[wire.HeaderRequestID] = []string{NewRequestID()}
 		if parent := q.Header["Traceparent"]; len(parent) == 1 {
 			if id, ok := trace.Parse(parent[0]); ok {
 				q = q.WithContext(trace.With(q.Context(), trace.Request{ID: RequestID(w), Trace: id}))

@@ -423,7 +423,7 @@ func TestReleaseWipes(t *testing.T) {
 func TestRequestIDs(t *testing.T) {
 	seen := map[string]bool{}
 	for range 1000 {
-		id := newRequestID()
+		id := NewRequestID()
 		if len(id) != 36 || id[14] != '4' || seen[id] {
 			t.Fatalf("id %q", id)
 		}

@@ -1,0 +1,94 @@
+// Package kmip is the door for clients of KMIP 1.0 to 1.4, such as databases, storage systems and hypervisors. It
+// translates each operation into one call of the gate. DESIGN.md has its rules and their reasons.
+package kmip
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/kmip/ttlv"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const (
+	handshakeTimeout = 10 * time.Second
+	// strangerTimeout is how long a connection may be idle until a request of it has succeeded.
+	strangerTimeout = 3 * time.Minute
+	// idleTimeout applies from then on. It is long, because some clients never connect again by themselves.
+	idleTimeout = 24 * time.Hour
+)
+
+// Config holds what the door needs of its node.
+type Config struct {
+	Service door.Service
+	Door    *door.Door
+	// Ready reports whether the node can serve. If not, the door hangs up before the handshake, because that is the
+	// only failure after which clients try their next address.
+	Ready func() bool
+}
+
+// TLS returns the configuration for the door's listener. The gate judges the client's certificate at every request.
+func TLS(cert tls.Certificate) *tls.Config {
+	return &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12,
+		ClientAuth: tls.RequireAnyClientCert}
+}
+
+// Serve serves a listener whose connections are *tls.Conn, until ctx ends and the requests under way are answered.
+func Serve(ctx context.Context, l net.Listener, c Config) {
+	c.Door.Serve(ctx, l, func(conn *door.Conn) {
+		s := &session{Config: c, conn: conn, ctx: context.WithoutCancel(ctx), idle: strangerTimeout}
+		for goOn := s.begin(ctx); goOn; {
+			goOn = s.serveNext(ctx)
+		}
+	})
+}
+
+// session is one connection.
+type session struct {
+	Config
+	ctx    context.Context // A request that has begun is finished although the node stops.
+	conn   *door.Conn
+	tls    tls.ConnectionState
+	idle   time.Duration
+	header [ttlv.HeaderSize]byte
+}
+
+func (s *session) begin(ctx context.Context) bool {
+	if !s.Ready() {
+		s.Door.Refused(kms.KMIPDoor, kms.CodeUnavailable)
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn := s.conn.Conn.(*tls.Conn)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		s.Door.HandshakeFailed(s.conn, err)
+		return false
+	}
+	s.tls = conn.ConnectionState()
+	return true
+}
+
+// serveNext answers one message, and reports whether another may follow.
+func (s *session) serveNext(running context.Context) bool {
+	if s.conn.SetReadDeadline(time.Now().Add(s.idle)) != nil || running.Err() != nil {
+		return false
+	}
+	if _, err := io.ReadFull(s.conn, s.header[:]); err != nil {
+		return false
+	}
+	tag, kind, length := ttlv.Header(s.header)
+	if tag != ttlv.RequestMessage || kind != ttlv.Structure {
+		length = 0 // The client speaks another protocol, and gets the refusal of an empty message.
+	}
+	m := &message{session: s, admission: s.conn.AdmitMessage(length), minor: newestMinor, room: maxResponse}
+	defer m.release()
+	response := m.serve().Encode()
+	defer secret.Wipe(response)
+	return s.conn.Send(response) == nil && !m.hangUp
+}

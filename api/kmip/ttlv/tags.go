@@ -1,0 +1,60 @@
+package ttlv
+
+// These are the tags that the door uses (KMIP 1.4, 9.1.3.1).
+const (
+	Attribute                    Tag = 0x420008
+	AttributeIndex               Tag = 0x420009
+	AttributeName                Tag = 0x42000A
+	AttributeValue               Tag = 0x42000B
+	BatchCount                   Tag = 0x42000D
+	BatchErrorContinuationOption Tag = 0x42000E
+	BatchItem                    Tag = 0x42000F
+	CompromiseOccurrenceDate     Tag = 0x420021
+	CriticalityIndicator         Tag = 0x420026
+	CryptographicAlgorithm       Tag = 0x420028
+	CryptographicLength          Tag = 0x42002A
+	DigestValue                  Tag = 0x420035
+	HashingAlgorithm             Tag = 0x420038
+	KeyBlock                     Tag = 0x420040
+	KeyFormatType                Tag = 0x420042
+	KeyMaterial                  Tag = 0x420043
+	KeyValue                     Tag = 0x420045
+	LinkType                     Tag = 0x42004B
+	LinkedObjectIdentifier       Tag = 0x42004C
+	MaximumItems                 Tag = 0x42004F
+	MaximumResponseSize          Tag = 0x420050
+	MessageExtension             Tag = 0x420051
+	NameType                     Tag = 0x420054
+	NameValue                    Tag = 0x420055
+	ObjectType                   Tag = 0x420057
+	Offset                       Tag = 0x420058
+	Operation                    Tag = 0x42005C
+	ProtocolVersion              Tag = 0x420069
+	ProtocolVersionMajor         Tag = 0x42006A
+	ProtocolVersionMinor         Tag = 0x42006B
+	QueryFunction                Tag = 0x420074
+	RequestHeader                Tag = 0x420077
+	RequestMessage               Tag = 0x420078
+	RequestPayload               Tag = 0x420079
+	ResponseHeader               Tag = 0x42007A
+	ResponseMessage              Tag = 0x42007B
+	ResponsePayload              Tag = 0x42007C
+	ResultMessage                Tag = 0x42007D
+	ResultReason                 Tag = 0x42007E
+	ResultStatus                 Tag = 0x42007F
+	RevocationMessage            Tag = 0x420080
+	RevocationReason             Tag = 0x420081
+	RevocationReasonCode         Tag = 0x420082
+	SecretData                   Tag = 0x420085
+	SecretDataType               Tag = 0x420086
+	ServerInformation            Tag = 0x420088
+	StorageStatusMask            Tag = 0x42008E
+	SymmetricKey                 Tag = 0x42008F
+	TemplateAttribute            Tag = 0x420091
+	TimeStamp                    Tag = 0x420092
+	UniqueBatchItemID            Tag = 0x420093
+	UniqueIdentifier             Tag = 0x420094
+	VendorIdentification         Tag = 0x42009D
+	OffsetItems                  Tag = 0x4200D4
+	LocatedItems                 Tag = 0x4200D5
+)
