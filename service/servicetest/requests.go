@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,6 +29,11 @@ type Subject struct {
 	accessKey string // access key id of the user named Identity
 	webToken  string
 	Store     string // id of a key store
+	Object    string // id of a KMIP object
+
+	// Caller is who sends the request: the subject's owner, or for kms.KMIPOperations a client of the owner.
+	Caller Credentials
+	client Credentials
 
 	share kms.SensitiveString // a key share of the cluster
 }
@@ -74,7 +80,10 @@ func ParametersRequest(s *Subject) any {
 func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
 
 // ValidRequests describes a valid request for every operation of the service.
-var ValidRequests = merge(keyRequests, IdentityRequests())
+var ValidRequests = merge(kmipRequests, merge(keyRequests, IdentityRequests()))
+
+// Operations lists the operations that ValidRequests must have.
+var Operations = slices.Concat(kms.Operations, kms.KMIPOperations)
 
 func merge(a, b map[*kms.Operation]ValidRequest) map[*kms.Operation]ValidRequest {
 	maps.Copy(b, a)
@@ -344,7 +353,7 @@ func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
 		all[op] = r.Request(&Subject{Name: key, Alias: alias, account: AliceID, Identity: "n",
 			accessKey: "AKIAAAAAAAAAAAAAAAAA", webToken: "a.b.c", Ciphertext: ciphertext, Signature: []byte("s"),
 			MAC: []byte("m"), peerPublicKey: []byte("p"),
-			Token: []byte("t"), Wrapped: []byte("w"), GrantID: "g"})
+			Token: []byte("t"), Wrapped: []byte("w"), GrantID: "g", Object: "o"})
 	}
 	return all
 }
@@ -371,6 +380,10 @@ func (w *World) NewSubject(t *testing.T, who Credentials, op *kms.Operation, ali
 	w.Must(t, who, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: s.ID})
 	if r.prepare != nil {
 		r.prepare(t, w, who, s)
+	}
+	s.Caller = who
+	if slices.Contains(kms.KMIPOperations, op) {
+		s.Caller = s.client
 	}
 	return s
 }

@@ -9,6 +9,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -57,8 +59,11 @@ const Operator = "000000000000"
 // log time is still valid by the machine's clock.
 const Epoch int64 = 3_960_000_000_000
 
-// Credentials is an access key id and its secret.
-type Credentials struct{ AccessKeyID, Secret string }
+// Credentials is an access key id and its secret, or the certificate of a KMIP client.
+type Credentials struct {
+	AccessKeyID, Secret string
+	KMIP                *tls.Certificate
+}
 
 // Header returns the Authorization header of Basic authentication.
 func (c Credentials) Header() http.Header {
@@ -98,7 +103,7 @@ func New(t testing.TB) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Root = Credentials{first.AccessKeyID, string(first.Secret)}
+	c.Root = Credentials{AccessKeyID: first.AccessKeyID, Secret: string(first.Secret)}
 	body, err := config.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -419,11 +424,17 @@ func (n *Node) Lines() []byte {
 
 // Call returns a call as a door would build it. Zero Credentials make an anonymous call.
 func Call(who Credentials, op *kms.Operation, request any) *gate.Call {
-	return &gate.Call{
+	call := &gate.Call{
 		Operation: op, Request: request, Door: "test",
 		RequestID: "00000000-0000-4000-8000-000000000000", Source: "192.0.2.1", UserAgent: "servicetest",
 		Auth: auth.Request{Method: "POST", Header: who.Header(), Source: "192.0.2.1"},
 	}
+	if who.KMIP != nil {
+		call.Door = kms.KMIPDoor
+		call.Auth = auth.Request{KMIP: true, Source: call.Source,
+			TLS: &tls.ConnectionState{PeerCertificates: []*x509.Certificate{who.KMIP.Leaf}}}
+	}
+	return call
 }
 
 // Do calls an operation and returns its response.
@@ -453,7 +464,7 @@ func (n *Node) CreateAccount(id string) Credentials {
 		n.cluster.t.Fatal(err)
 	}
 	a := answer.(*kms.CreateAccountAnswer)
-	return Credentials{a.AccessKeyID, string(a.SecretAccessKey)}
+	return Credentials{AccessKeyID: a.AccessKeyID, Secret: string(a.SecretAccessKey)}
 }
 
 // countCall updates the node's call counts and returns the current faults.
