@@ -159,5 +159,13 @@ type (
 	// ListKMIPClientsAnswer lists the KMIP clients of an account.
 	ListKMIPClientsAnswer struct {
 		Clients []KMIPClientEntry `json:"clients"` // the clients, in the order of their names
+		Server  KMIPServer        `json:"server"`  // the node that responded
+	}
+
+	// KMIPServer says how KMIP clients reach and recognize a node.
+	KMIPServer struct {
+		Address string `json:"address,omitempty"` // the host of api_addr and the port of kmip_listen, if that is set
+		Chain   string `json:"chain,omitempty"`   // the certificates that the node presents, in PEM
+		CA      string `json:"ca,omitempty"`      // kmip_tls.ca_file, in PEM; empty if the chain is that of the API
 	}
 )

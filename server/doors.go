@@ -61,6 +61,9 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 		s.node.apiTLS.Store(apiTLS(files, cfg.ClientCertificates))
 		s.api = renewableListener{s.api, &s.node.apiTLS}
 	}
+	if err := s.openKMIP(cfg, hooks.KMIPListener); err != nil {
+		return err
+	}
 	return s.openVault(cfg, d, svc)
 }
 

@@ -7,7 +7,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +34,7 @@ type configFiles struct {
 	sinks     atomic.Pointer[[]*credentials] // credentials of audit.sinks, in the same order
 
 	keyStores atomic.Pointer[credentials] // for the proxies of external key stores
+	kmip      atomic.Pointer[credentials] // nil unless kmip_tls is set
 }
 
 // credentials holds the parsed contents of the files in a config.TLSFiles. It is immutable.
@@ -63,6 +66,13 @@ func readFiles(cfg config.Node) (*configFiles, error) {
 	}
 	if cfg.APITLS.CertFile != "" {
 		f.api.Store(read("api_tls", cfg.APITLS))
+	}
+	if cfg.KMIPTLS.CertFile != "" {
+		c, err := readKMIPCredentials(cfg.KMIPTLS)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("kmip_tls: %w", err))
+		}
+		f.kmip.Store(c)
 	}
 	for _, text := range cfg.Audit.Sinks {
 		if u, err := sink.Parse(text); err != nil {
@@ -168,7 +178,8 @@ func (f *configFiles) warnings(cfg config.Node, now time.Time) (all []string) {
 	for _, one := range []struct {
 		name string
 		*credentials
-	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}, {keyStoreSettings, f.keyStores.Load()}} {
+	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}, {"kmip_tls", f.kmip.Load()},
+		{keyStoreSettings, f.keyStores.Load()}} {
 		if one.credentials != nil && one.incompleteErr != nil {
 			all = append(all, fmt.Sprintf("%s: %v", one.name, one.incompleteErr))
 		}
@@ -241,6 +252,7 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 		}
 	}
 	both("api", f.api.Load())
+	both("kmip", f.kmip.Load())
 	both("peer", f.peer.Load())
 	for _, c := range *f.sinks.Load() {
 		both("audit", c)
@@ -248,10 +260,8 @@ func (f *configFiles) expiries() (all []metrics.Certificate) {
 	if c := f.keyStores.Load(); c != nil {
 		add("key_store", c.cert.Certificate)
 	}
-	for _, name := range []string{"api", "api_ca", "audit", "audit_ca", "key_store", "peer", "peer_ca"} {
-		if end := first[name]; !end.IsZero() {
-			all = append(all, metrics.Certificate{Name: name, NotAfter: end})
-		}
+	for _, name := range slices.Sorted(maps.Keys(first)) {
+		all = append(all, metrics.Certificate{Name: name, NotAfter: first[name]})
 	}
 	return all
 }

@@ -36,7 +36,8 @@ func (n *node) issuerAddressRules() (egress.Reach, error) {
 
 // listensOn reports whether this node listens on the given address.
 func listensOn(c *config.Node, at netip.AddrPort) bool {
-	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
+	listeners := []string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen, c.KMIPListen}
+	if !slices.ContainsFunc(listeners, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
 	}
 	return egress.IsLocal(at.Addr())

@@ -74,6 +74,7 @@ type node struct {
 	peerUnsealer *peerunseal.Sponsor
 	limiters     map[string]*door.Limiter // by queue name in the metrics; not modified once the API is open
 	apiTLS       atomic.Pointer[tls.Config]
+	kmipTLS      atomic.Pointer[tls.Config]
 
 	refusalLogLimit *limit.Quota // limits log lines about client certificates that a sealed node rejects
 

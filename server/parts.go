@@ -147,6 +147,7 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		Watch:           watch,
 		OIDC:            issuers,
 		KeyStores:       keyStores,
+		KMIPServer:      n.describeKMIP,
 		LoopbackIssuers: cfg.Dev,
 		Logger:          s.logs.Of("service"),
 	}), nil

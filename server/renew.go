@@ -50,7 +50,7 @@ func (n *node) reloadTLSFiles(ctx context.Context, now time.Time) (notes []warni
 	if err := n.renewAPI(now); err != nil {
 		notes = append(notes, apiTLSWarning(err))
 	}
-	return slices.Concat(notes, n.renewPeer(ctx), n.renewSinks(), n.renewKeyStores(now))
+	return slices.Concat(notes, n.renewKMIP(now), n.renewPeer(ctx), n.renewSinks(), n.renewKeyStores(now))
 }
 
 // renewPeer renews the certificate and the trusted CAs of the peer port. Nodes recognize each other by key and CA, so a
@@ -198,6 +198,7 @@ func (n *node) renewAPI(now time.Time) error {
 	}
 	n.files.api.Store(next)
 	n.apiTLS.Store(apiTLS(next, n.cfg.ClientCertificates))
+	n.useKMIPCertificate()
 	n.log.Info("the renewed API certificate was loaded", "ends", next.cert.Leaf.NotAfter)
 	return nil
 }

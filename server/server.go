@@ -40,6 +40,7 @@ type TestHooks struct {
 	Logger       *slog.Logger
 	APIListener  net.Listener
 	PeerListener net.Listener
+	KMIPListener net.Listener                                             // takes the place of kmip_listen
 	Dial         func(ctx context.Context, addr string) (net.Conn, error) // dials other nodes
 	Clock        cluster.Clock
 	Log          storage.LogOptions    // fault injection for the log store
@@ -66,6 +67,8 @@ type Server struct {
 
 	vault     net.Listener // listener for vault_listen; nil if unset
 	vaultHTTP *http.Server // serves the vault listener
+
+	kmip net.Listener // listener for kmip_listen; nil if unset
 }
 
 type closer struct {
@@ -174,6 +177,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.metricsListener != nil {
 		go func() { served <- s.metricsHTTP.Serve(s.metricsListener) }()
 	}
+	stopKMIP := s.serveKMIP()
 	s.log.Info("the node is up", "api", s.node.cfg.APIAddr, "peers", s.node.cfg.PeerAddr, "version", s.node.version)
 	var err error
 	select {
@@ -201,12 +205,17 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	grace, cancel := context.WithTimeout(shutdownCtx, 5*time.Second)
 	defer cancel()
+	kmipStopped := stopKMIP()
 	for _, h := range []*http.Server{s.http, s.vaultHTTP, s.metricsHTTP} {
 		if h != nil && h.Shutdown(grace) != nil {
 			h.Close()
 		}
 	}
 	drain(grace)
+	select {
+	case <-kmipStopped:
+	case <-grace.Done():
+	}
 	return errors.Join(err, s.close())
 }
 

@@ -384,6 +384,41 @@ func (c *Client) DisconnectCustomKeyStore(ctx context.Context, r *kms.CustomKeyS
 	return c.call(ctx, c.routes["DisconnectCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
+// ListObjects returns one page of the KMIP objects, and who last fetched each.
+func (c *Client) ListObjects(ctx context.Context, r *kms.ListObjectsRequest, opts ...Option) (*kms.ListObjectsAnswer, error) {
+	return do[kms.ListObjectsAnswer](ctx, c, c.routes["ListObjects"][0], r, opts)
+}
+
+// RestoreObject brings back a KMIP object that a client has destroyed.
+func (c *Client) RestoreObject(ctx context.Context, r *kms.ObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
+	return do[kms.ObjectEntry](ctx, c, c.routes["RestoreObject"][0], r, opts)
+}
+
+// RenameObject gives a KMIP object another name.
+func (c *Client) RenameObject(ctx context.Context, r *kms.RenameObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
+	return do[kms.ObjectEntry](ctx, c, c.routes["RenameObject"][0], r, opts)
+}
+
+// CreateKMIPClient creates a KMIP client.
+func (c *Client) CreateKMIPClient(ctx context.Context, r *kms.CreateKMIPClientRequest, opts ...Option) (*kms.KMIPClientEntry, error) {
+	return do[kms.KMIPClientEntry](ctx, c, c.routes["CreateKMIPClient"][0], r, opts)
+}
+
+// ListKMIPClients lists the KMIP clients.
+func (c *Client) ListKMIPClients(ctx context.Context, opts ...Option) (*kms.ListKMIPClientsAnswer, error) {
+	return do[kms.ListKMIPClientsAnswer](ctx, c, c.routes["ListKMIPClients"][0], nil, opts)
+}
+
+// RenewKMIPClient gives a KMIP client another certificate.
+func (c *Client) RenewKMIPClient(ctx context.Context, r *kms.RenewKMIPClientRequest, opts ...Option) (*kms.KMIPClientEntry, error) {
+	return do[kms.KMIPClientEntry](ctx, c, c.routes["RenewKMIPClient"][0], r, opts)
+}
+
+// RevokeKMIPClient ends a KMIP client's certificates.
+func (c *Client) RevokeKMIPClient(ctx context.Context, r *kms.RevokeKMIPClientRequest, opts ...Option) (*kms.KMIPClientEntry, error) {
+	return do[kms.KMIPClientEntry](ctx, c, c.routes["RevokeKMIPClient"][0], r, opts)
+}
+
 // GetCallerIdentity returns the identity of the caller.
 func (c *Client) GetCallerIdentity(ctx context.Context, opts ...Option) (*kms.CallerIdentityAnswer, error) {
 	return do[kms.CallerIdentityAnswer](ctx, c, c.routes["GetCallerIdentity"][0], nil, opts)

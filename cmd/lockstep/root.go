@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/filecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/iamcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keycmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/kmipcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/kubecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/logincmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd"
@@ -84,7 +85,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(keycmd.Commands(c.App)...)
 	root.AddCommand(cryptocmd.Commands(c.App)...)
 	root.AddCommand(setupcmd.Command(c.App, cluster.MaxMembers))
-	root.AddCommand(filecmd.Command(c.App), secretcmd.Command(c.App), mountcmd.Command(c.App))
+	root.AddCommand(filecmd.Command(c.App), secretcmd.Command(c.App), mountcmd.Command(c.App), kmipcmd.Command(c.App))
 	root.AddCommand(iamcmd.Commands(c.App)...)
 	root.AddCommand(statuscmd.Commands(c.App)...)
 	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App), kubecmd.Command(c.App), volumecmd.Command(c.App))

@@ -6,7 +6,7 @@ import "github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 var helpSections = []cli.Section{
 	{Title: "Get started", Commands: []string{"dev", "setup", "login", "logout", "profile", "whoami"}},
 	{Title: "Keep keys and secrets", Commands: []string{"key", "alias", "secret", "mount", "custom-key-store",
-		"migrate"}},
+		"kmip", "migrate"}},
 	{Title: "Encrypt", Commands: []string{"encrypt", "decrypt", "re-encrypt", "file", "volume", "kubernetes"}},
 	{Title: "Sign", Commands: []string{"sign", "verify", "generate-mac", "verify-mac"}},
 	{Title: "Make keys for use elsewhere", Commands: []string{"generate-data-key", "generate-data-key-pair",

@@ -29,6 +29,9 @@ type Node struct {
 
 	VaultListen string `yaml:"vault_listen" help:"address that serves Vault's HTTP API, with the certificate of api_tls; none when empty"`
 
+	KMIPListen string   `yaml:"kmip_listen" help:"address that serves KMIP, with kmip_tls or else api_tls"`
+	KMIPTLS    TLSFiles `yaml:"kmip_tls"`
+
 	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
 	Console            bool     `yaml:"console" help:"serve the console for browsers at /ui/"`
 	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests by a faster parser than net/http"`
@@ -83,7 +86,7 @@ type Node struct {
 
 // TLSFiles holds the paths of the PEM files for one TLS endpoint.
 type TLSFiles struct {
-	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes (peer_tls) or of operators (api_tls)"`
+	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes (peer_tls, kmip_tls) or of operators (api_tls)"`
 	CertFile string `yaml:"cert_file" help:"PEM file of the certificate chain"`
 	KeyFile  string `yaml:"key_file" help:"PEM file of the private key"`
 }

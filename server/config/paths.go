@@ -27,6 +27,7 @@ func (c *Node) load(path string, lookupEnv func(string) (string, bool), flags ma
 	if base != "" {
 		for _, p := range []*string{&c.DataDir, &c.Audit.File, &c.APITLS.CAFile, &c.APITLS.CertFile, &c.APITLS.KeyFile,
 			&c.PeerTLS.CAFile, &c.PeerTLS.CertFile, &c.PeerTLS.KeyFile,
+			&c.KMIPTLS.CAFile, &c.KMIPTLS.CertFile, &c.KMIPTLS.KeyFile,
 			&c.KeyStoreCAFile, &c.KeyStoreCertFile, &c.KeyStoreKeyFile} {
 			*p = below(base, *p)
 		}

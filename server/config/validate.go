@@ -44,6 +44,7 @@ func (c *Node) Validate() error {
 	}
 	c.validateAPI(bad)
 	c.validateVault(bad)
+	c.validateKMIP(bad)
 	c.validatePeers(bad)
 	if !partitionPattern.MatchString(c.Partition) {
 		bad("partition: %q is not an ARN partition such as aws", c.Partition)
@@ -248,6 +249,25 @@ func (c *Node) validateVault(bad func(string, ...any)) {
 		bad("vault_listen: choose another port than that of api_listen; the paths of the two APIs collide")
 	case c.Dev && !IsLoopback(host):
 		bad("vault_listen: a development node serves plain HTTP and so listens on loopback only; %q is not", c.VaultListen)
+	}
+}
+
+func (c *Node) validateKMIP(bad func(string, ...any)) {
+	if f := c.KMIPTLS; f != (TLSFiles{}) && (f.CAFile == "" || f.CertFile == "" || f.KeyFile == "") {
+		bad("kmip_tls: set ca_file, cert_file and key_file, or none of them to use the certificate of api_tls")
+	}
+	if c.KMIPListen == "" {
+		return
+	}
+	switch host, _, err := net.SplitHostPort(c.KMIPListen); {
+	case err != nil:
+		bad("kmip_listen: %q is not host:port", c.KMIPListen)
+	case slices.Contains([]string{c.APIListen, c.PeerListen, c.VaultListen, c.MetricsListen}, c.KMIPListen):
+		bad("kmip_listen: KMIP needs a port of its own, usually 5696")
+	case c.Dev && !IsLoopback(host):
+		bad("kmip_listen: a development node listens on loopback only; %q is not", c.KMIPListen)
+	case c.Dev && c.APITLS.CertFile == "" && c.KMIPTLS.CertFile == "":
+		bad("kmip_listen: KMIP needs the certificate of api_tls or of kmip_tls")
 	}
 }
 

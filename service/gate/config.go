@@ -173,6 +173,8 @@ type Config struct {
 
 	KeyStores *keystore.Client // calls the proxies of external key stores; nil reaches none
 
+	KMIPServer func() kms.KMIPServer // describes this node's door for KMIP; may be nil
+
 	Now    func() time.Time // default time.Now; for audit records only
 	Logger *slog.Logger     // nil discards all output
 }

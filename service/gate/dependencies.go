@@ -3,6 +3,7 @@ package gate
 import (
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 )
 
@@ -43,3 +44,11 @@ func (r *Request) Watch() Watch { return r.gate.Watch }
 
 // CheckAudit returns an error while audit records cannot be written.
 func (r *Request) CheckAudit() error { return r.gate.Audit.Healthy() }
+
+// KMIPServer describes this node's door for KMIP.
+func (r *Request) KMIPServer() kms.KMIPServer {
+	if r.gate.KMIPServer == nil {
+		return kms.KMIPServer{}
+	}
+	return r.gate.KMIPServer()
+}

@@ -71,7 +71,7 @@ func pin(r *gate.Request, i *kms.Identity, certificate string) error {
 	if err == nil {
 		certs, err = text.Certificates(blocks)
 	}
-	if err != nil || len(blocks) != 1 || len(certs) != 1 {
+	if err != nil || len(certs) != 1 {
 		return kms.Errorf(kms.CodeValidation, "Give one certificate in PEM, without its private key.")
 	}
 	pinned := kms.PinnedCertificate{SHA256: sha256.Sum256(certs[0].Raw), Added: r.LogNow(),
@@ -145,7 +145,7 @@ func listKMIPClients(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}}
+	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}, Server: r.KMIPServer()}
 	for _, i := range r.View.Identities(r.Scope.Account, kms.TypeUser, "", math.MaxInt) {
 		if i.KMIP != nil {
 			answer.Clients = append(answer.Clients, *kmipClientEntry(r, &i.Identity))

@@ -123,6 +123,11 @@ func (d *cluster) checkPorts() error {
 		return fmt.Errorf("%w (another 'lockstep dev' also uses the ports 100 above its own, and those 200 above "+
 			"unless it has --vault=false)", err)
 	}
+	if d.opts.kmip {
+		if err := d.checkRange(d.opts.basePort + 300); err != nil {
+			return err
+		}
+	}
 	if err := d.checkRange(d.opts.basePort + 100); err != nil || !d.opts.vault {
 		return err
 	}

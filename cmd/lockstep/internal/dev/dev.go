@@ -41,6 +41,7 @@ type options struct {
 	envFile   string
 	accountID string
 	regions   []string
+	kmip      bool
 	vault     bool
 	// vaultOptional is set if --vault was not given. The cluster then does without ports that it cannot have.
 	vaultOptional bool
@@ -93,6 +94,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
 	f.BoolVar(&o.vault, "vault", true, "serve Vault's HTTP API, 200 ports above each node's API")
+	f.BoolVar(&o.kmip, "kmip", false, "serve KMIP, 300 ports above each node's API")
 	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; peers use the port 100 above")
 
 	cmd.AddCommand(unsealCommand(&o),
@@ -115,6 +117,8 @@ func (o *options) check() error {
 		return cli.UsageErrorf("with --sites 2, site b consists of the replicas: --replicas is at least 1")
 	case o.basePort < 1024 || o.basePort+100+all > 65535:
 		return cli.UsageErrorf("--base-port is between 1024 and %d", 65535-100-all)
+	case o.kmip && o.basePort+300+all > 65535:
+		return cli.UsageErrorf("with --kmip, --base-port is between 1024 and %d", 65535-300-all)
 	case o.vault && !o.vaultOptional && o.basePort+200+all > 65535:
 		return cli.UsageErrorf("with --vault, --base-port is between 1024 and %d", 65535-200-all)
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,7 @@ dev: true
 		if d.opts.vault {
 			text += "vault_listen: " + d.vaultAddr(i) + "\n"
 		}
+		text += d.kmipSettings(i)
 		if site := d.siteOf(i); site != "" {
 			text += "site: " + site + "\n"
 		}
@@ -100,7 +102,7 @@ func (d *cluster) environment() [][2]string {
 		{"AWS_SECRET_ACCESS_KEY", s.SecretAccessKey},
 		{"AWS_REGION", d.opts.regions[0]},
 		{"AWS_DEFAULT_REGION", d.opts.regions[0]}, // read by boto3 and older clients
-	}, append(d.vaultEnvironment(), d.siteEnvironment()...)...)
+	}, slices.Concat(d.vaultEnvironment(), d.kmipEnvironment(), d.siteEnvironment())...)
 }
 
 // vaultEnvironment returns the variables of the env file for Vault's clients.
@@ -232,6 +234,7 @@ func (d *cluster) readyLine(took time.Duration) string {
 
 // printPlaces prints where the console and the data are.
 func (d *cluster) printPlaces(out io.Writer) {
+	d.printKMIP(out)
 	fmt.Fprintf(out, "The console is at http://%s/ui/ (sign in with the key above).\n", d.apiAddr(0))
 	fmt.Fprintf(out, "Data, logs and audit records: %s\n", d.dir)
 	if d.temporary {
@@ -297,5 +300,5 @@ func (d *cluster) makeCertificates() error {
 			return err
 		}
 	}
-	return nil
+	return d.makeKMIPCertificate(ca)
 }
