@@ -148,6 +148,7 @@ func (n *node) addKeyMetrics(s *metrics.State) {
 	_, old := view.SealedRecords()
 	s.OldKeys = int(old)
 	s.Accounts = n.accountUses()
+	s.KMIPClients = n.kmipClientEnds()
 	s.Waiting = countWaitingVersions(view)
 	for kind, count := range view.KeyKinds() {
 		s.Keys = append(s.Keys, metrics.KeyCount{Spec: string(kind.Spec), State: string(kind.State), Keys: count})

@@ -96,7 +96,7 @@ func (w *problemWatcher) wake() {
 
 func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 	notes := slices.Concat(w.node.reloadTLSFiles(ctx, now), expiryWarnings(w.node.files.expiries(), now),
-		w.node.regionWarnings(), w.node.memoryWarnings(), w.node.accountWarnings())
+		w.node.regionWarnings(), w.node.memoryWarnings(), w.node.accountWarnings(), w.node.kmipClientWarnings(now))
 	for _, n := range notes {
 		if !slices.Contains(*w.warnings.Load(), n) {
 			level := slog.LevelWarn

@@ -89,6 +89,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeMetrics(n, now)
 		r.judgeKeyStores(n)
 		r.judgeStorage(n)
+		r.judgeKMIP(n, now)
 	}
 	r.judgeClusterBackups()
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")

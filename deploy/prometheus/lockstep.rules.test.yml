@@ -1769,6 +1769,76 @@ tests:
       - alertname: LockstepKeyStoreSlow
         eval_time: 20m
         exp_alerts: []
+  - name: LockstepKMIPClientExpiring fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x50'
+      - series: 'lockstep_kmip_client_certificate_expiry_timestamp_seconds{job="lockstep",instance="a",account="1",client="db"}'
+        values: '2505600x50'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="LockstepKMIPClientExpiring"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKMIPClientExpiring
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstep, account: "1", client: db}
+            exp_annotations:
+              summary: "A certificate of the KMIP client db of account 1 has less than 30 days left"
+              description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+              runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+  - name: LockstepKMIPClientExpiring is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x50'
+      - series: 'lockstep_kmip_client_certificate_expiry_timestamp_seconds{job="lockstep",instance="a",account="1",client="db"}'
+        values: '2678400x50'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: []
+  - name: LockstepKMIPClientExpiresNow fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x50'
+      - series: 'lockstep_kmip_client_certificate_expiry_timestamp_seconds{job="lockstep",instance="a",account="1",client="db"}'
+        values: '172800x50'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="LockstepKMIPClientExpiring"}'
+            value: 1
+          - labels: '{alertname="LockstepKMIPClientExpiresNow"}'
+            value: 1
+    alert_rule_test:
+      - alertname: LockstepKMIPClientExpiresNow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: lockstep, account: "1", client: db}
+            exp_annotations:
+              summary: "A certificate of the KMIP client db of account 1 has less than 3 days left"
+              description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+              runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+  - name: LockstepKMIPClientExpiresNow is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x50'
+      - series: 'lockstep_kmip_client_certificate_expiry_timestamp_seconds{job="lockstep",instance="a",account="1",client="db"}'
+        values: '345600x50'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="LockstepKMIPClientExpiring"}'
+            value: 1
   - name: LockstepKeyStoreCertificateExpiring fires
     interval: 15s
     input_series:

@@ -350,6 +350,22 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
           runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
+      - alert: LockstepKMIPClientExpiring
+        expr: min by (job, account, client) (lockstep_kmip_client_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of the KMIP client {{ $labels.client }} of account {{ $labels.account }} has less than 30 days left"
+          description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+          runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+      - alert: LockstepKMIPClientExpiresNow
+        expr: min by (job, account, client) (lockstep_kmip_client_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of the KMIP client {{ $labels.client }} of account {{ $labels.account }} has less than 3 days left"
+          description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
+          runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
   - name: lockstep-key-stores
     rules:
       - alert: LockstepKeyStoreUnhealthy

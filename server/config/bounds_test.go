@@ -21,6 +21,7 @@ func TestEachBoundOfASettingHoldsByItself(t *testing.T) {
 		"peer-addr":                           {"a:1", "a ä:1"},
 		"peers":                               {"node-0=a:1,b=b:1", "node-0=a:1,b=a:1 node-0=a:1,B=b:1 node-0=a:1,b=b"},
 		"vault-listen":                        {":8400", "127.0.0.1:8200"},
+		"kmip-listen":                         {":5696", "here 127.0.0.1:8200"},
 		"trusted-proxies":                     {"10.0.0.1 10.0.0.0/8", "proxy ::ffff:10.0.0.0/104"},
 		"limits-max-body-bytes":               {"16384", "16383"},
 		"limits-max-concurrent":               {"1", "0"},

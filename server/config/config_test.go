@@ -87,6 +87,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 		{"no provider", goodConfig + "auto_unseal: /etc/unseal.key\n", []string{"auto_unseal: a provider is aws-kms:KEY"}},
 		{"a key beside what it opens", goodConfig + "auto_unseal: file:/var/lib/lockstep/unseal.key\n", []string{"auto_unseal: a key file in data_dir"}},
 		{"vault", goodConfig + "vault_listen: here\n", []string{"vault_listen"}},
+		{"half of kmip_tls", goodConfig + "kmip_tls: {cert_file: a, key_file: b}\n", []string{"kmip_tls: set ca_file"}},
 		{"vault in the clear", goodConfig + "dev: true\nvault_listen: \":8400\"\n", []string{"vault_listen: a development node"}},
 		{"metrics", goodConfig + "metrics_listen: here\nmetrics_token: short\nmetrics_keys: 1001\n", []string{"metrics_listen", "metrics_token", "metrics_keys"}},
 	}

@@ -158,9 +158,14 @@ var nodeMetrics = []metricDef{
 		number(func(s *State) int { return s.OldKeys })),
 	gauge("certificate_not_after_timestamp_seconds",
 		"Expiry time of the certificates in use for the API, the peer port and syslog collectors, and of their CAs. "+
-			"Also that of the client certificate for key stores.",
+			"Also those of kmip_tls, and of the client certificate for key stores.",
 		each(func(s *State) []Certificate { return s.Certificates }, func(c Certificate) float64 { return float64(c.NotAfter.Unix()) },
 			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
+	gauge("kmip_client_certificate_expiry_timestamp_seconds",
+		"Earliest expiry time among the unrevoked certificates of an account's KMIP clients.",
+		each(func(s *State) []KMIPClient { return s.KMIPClients },
+			func(c KMIPClient) float64 { return float64(c.NotAfter.Unix()) },
+			func(c KMIPClient) []string { return []string{c.Account, c.Name} }), "account", "client"),
 }
 
 var raftStates = []string{"Follower", "Candidate", "Leader", "Shutdown"}

@@ -184,6 +184,7 @@ func TestTable(t *testing.T) {
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute),
 			Anchor: now.Add(time.Minute)},
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},
+		KMIPClients:  []KMIPClient{{"1", "db", now}},
 		Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
 	for i := range stateMetrics {

@@ -48,6 +48,7 @@ type State struct {
 
 	Audit        Audit
 	Certificates []Certificate
+	KMIPClients  []KMIPClient
 	Disks        []Disk
 	AutoUnseal   ceremony.AutoUnseal    // "" if the node has no auto-unseal provider
 	Backup       *ceremony.BackupAnswer // status of scheduled backups; nil if the node makes none
@@ -152,6 +153,12 @@ type Sink struct {
 	Missed  uint64 // records missed since the node started
 	Queue   int    // records waiting to be written
 	Trouble bool   // whether the last write failed, or files cannot be synced, rotated, compressed or removed
+}
+
+// KMIPClient is the client of an account whose certificate ends first.
+type KMIPClient struct {
+	Account, Name string
+	NotAfter      time.Time
 }
 
 // Certificate is a certificate that this node uses.

@@ -1,0 +1,30 @@
+package status
+
+import (
+	"strings"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+)
+
+// toldKMIP begins the warnings in a node's health response that judgeKMIP reports.
+const toldKMIP = "a KMIP client's certificate"
+
+// judgeKMIP warns of the end of a client's certificate. Only the metrics name the client.
+func (r *Report) judgeKMIP(n *Reported, now time.Time) {
+	n.Sample.Each("lockstep_kmip_client_certificate_expiry_timestamp_seconds", func(m *dto.Metric) {
+		if end := time.Unix(int64(Number(m)), 0); end.Sub(now) < 30*day {
+			verb := " ends on "
+			if now.After(end) {
+				verb = " has ended on "
+			}
+			r.warnOnce("kmip_client", "a certificate of the KMIP client "+Label(m, "client")+" of account "+
+				Label(m, "account")+verb+end.UTC().Format(time.DateOnly))
+		}
+	})
+	for warning := range strings.SplitSeq(n.Health.Warning, "; ") {
+		if n.Sample == nil && strings.HasPrefix(warning, toldKMIP) {
+			r.warnOnce("kmip_client", warning)
+		}
+	}
+}
