@@ -20,6 +20,7 @@ x-environment: &environment
   LOCKSTEP_API_LISTEN: ":8200"
   LOCKSTEP_PEER_LISTEN: ":8300"
   LOCKSTEP_VAULT_LISTEN: ":8400"
+  LOCKSTEP_KMIP_LISTEN: ":5696"
   LOCKSTEP_PEERS: node-0=node-0:8300,node-1=node-1:8300,node-2=node-2:8300
   LOCKSTEP_PEER_TLS_CA_FILE: /certs/ca.pem
   LOCKSTEP_API_TLS_CA_FILE: /certs/ca.pem
@@ -40,7 +41,7 @@ services:
       LOCKSTEP_API_TLS_KEY_FILE: /certs/node-0-api-key.pem
       LOCKSTEP_PEER_TLS_CERT_FILE: /certs/node-0.pem
       LOCKSTEP_PEER_TLS_KEY_FILE: /certs/node-0-key.pem
-    ports: ["127.0.0.1:8200:8200", "127.0.0.1:8400:8400"]
+    ports: ["127.0.0.1:8200:8200", "127.0.0.1:8400:8400", "127.0.0.1:5696:5696"]
     volumes:
       - node-0:/var/lib/lockstep
       - node-0-audit:/var/log/lockstep
@@ -61,7 +62,7 @@ services:
       LOCKSTEP_API_TLS_KEY_FILE: /certs/node-1-api-key.pem
       LOCKSTEP_PEER_TLS_CERT_FILE: /certs/node-1.pem
       LOCKSTEP_PEER_TLS_KEY_FILE: /certs/node-1-key.pem
-    ports: ["127.0.0.1:8201:8200", "127.0.0.1:8401:8400"]
+    ports: ["127.0.0.1:8201:8200", "127.0.0.1:8401:8400", "127.0.0.1:5697:5696"]
     volumes:
       - node-1:/var/lib/lockstep
       - node-1-audit:/var/log/lockstep
@@ -82,7 +83,7 @@ services:
       LOCKSTEP_API_TLS_KEY_FILE: /certs/node-2-api-key.pem
       LOCKSTEP_PEER_TLS_CERT_FILE: /certs/node-2.pem
       LOCKSTEP_PEER_TLS_KEY_FILE: /certs/node-2-key.pem
-    ports: ["127.0.0.1:8202:8200", "127.0.0.1:8402:8400"]
+    ports: ["127.0.0.1:8202:8200", "127.0.0.1:8402:8400", "127.0.0.1:5698:5696"]
     volumes:
       - node-2:/var/lib/lockstep
       - node-2-audit:/var/log/lockstep

@@ -99,6 +99,13 @@ audit:
 # For clients of HashiCorp Vault and OpenBao, such as ":8400".
 #vault_listen: ""
 
+# For KMIP's clients, such as ":5696". They see the certificate of api_tls, unless kmip_tls names another.
+#kmip_listen: ""
+#kmip_tls:
+  #ca_file: ""
+  #cert_file: ""
+  #key_file: ""
+
 # Prometheus: without a name or password on an address of its own, or on the API's address with a token.
 #metrics_listen: ""
 #metrics_token: ""

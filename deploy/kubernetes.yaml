@@ -36,6 +36,7 @@ spec:
     - {name: api, port: 8200}
     - {name: peer, port: 8300}
     - {name: vault, port: 8400}
+    - {name: kmip, port: 5696}
 ---
 # For clients: https://lockstep:8200, the nodes that can serve.
 apiVersion: v1
@@ -49,6 +50,7 @@ spec:
     - {name: api, port: 8200}
     # The target is a name, so that a pod which was started without this port gets no requests.
     - {name: vault, port: 8400, targetPort: vault}
+    - {name: kmip, port: 5696, targetPort: kmip}
 ---
 # One node at a time may be taken away.
 apiVersion: policy/v1
@@ -118,12 +120,14 @@ spec:
             # For commands inside the pod.
             - {name: LOCKSTEP_ADDR, value: "https://127.0.0.1:8200"}
             - {name: LOCKSTEP_CACERT, value: /certs/ca.pem}
+            - {name: LOCKSTEP_KMIP_LISTEN, value: ":5696"}
             # For clients of Vault and OpenBao.
             - {name: LOCKSTEP_VAULT_LISTEN, value: ":8400"}
           ports:
             - {name: api, containerPort: 8200}
             - {name: peer, containerPort: 8300}
             - {name: vault, containerPort: 8400}
+            - {name: kmip, containerPort: 5696}
           # Ready is who can serve. A sealed node is alive: nothing but an operator can help it, and a restart least of all.
           readinessProbe:
             httpGet: {path: /v1/sys/health, port: api, scheme: HTTPS}

@@ -32,8 +32,9 @@ autoUnseal:
   # A Secret with the file unseal.key.
   keySecret: ""
 
-# More settings of the nodes, as strings: {LOCKSTEP_BACKUP_SCHEDULE: 24h}. An empty LOCKSTEP_VAULT_LISTEN turns
-# Vault's API off. Set that and LOCKSTEP_METRICS_LISTEN here and not in envFrom, because the ports follow them.
+# More settings of the nodes, as strings: {LOCKSTEP_BACKUP_SCHEDULE: 24h}. An empty LOCKSTEP_VAULT_LISTEN or
+# LOCKSTEP_KMIP_LISTEN turns that API off. Set those and LOCKSTEP_METRICS_LISTEN here and not in envFrom, because the
+# ports follow them.
 env: {}
 # Sources of secret settings: [{secretRef: {name: lockstep-backup}}].
 envFrom: []

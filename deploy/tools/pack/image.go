@@ -38,7 +38,7 @@ func writeImage(out io.Writer, root, arch, imageName, commit string, date time.T
 		Config: v1.Config{
 			User:         fmt.Sprintf("%d:%d", nodeUser, nodeUser),
 			Volumes:      map[string]struct{}{"/var/lib/lockstep": {}, "/var/log/lockstep": {}},
-			ExposedPorts: map[string]struct{}{"8200/tcp": {}, "8300/tcp": {}, "8400/tcp": {}},
+			ExposedPorts: map[string]struct{}{"8200/tcp": {}, "8300/tcp": {}, "8400/tcp": {}, "5696/tcp": {}},
 			Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/lockstep", "health"},
 				Interval: 5 * time.Second, Timeout: 3 * time.Second, StartPeriod: 10 * time.Second},
 			Entrypoint: []string{"/lockstep"},

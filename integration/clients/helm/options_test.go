@@ -67,7 +67,7 @@ func TestVaultPort(t *testing.T) {
 		"LOCKSTEP_VAULT_LISTEN: ''":          {"['']", "[]", "[]"},
 		"LOCKSTEP_METRICS_LISTEN: ':8400'":   {"null", "[{name: metrics, containerPort: 8400}]", "[]"},
 	} {
-		all := install(t, "kms", "env: {"+env+"}")
+		all := install(t, "kms", "env: {LOCKSTEP_KMIP_LISTEN: '', "+env+"}")
 		set := find[*apps.StatefulSet](t, all, "kms")
 		same(t, variable(set, "LOCKSTEP_VAULT_LISTEN"), want[0])
 		same(t, set.Spec.Template.Spec.Containers[0].Ports[2:], want[1])
@@ -108,7 +108,7 @@ func TestOptions(t *testing.T) {
 func TestMetricsAndPolicy(t *testing.T) {
 	all := install(t, "kms", block(t, "serviceMonitor"))
 	same(t, variable(find[*apps.StatefulSet](t, all, "kms"), "LOCKSTEP_METRICS_LISTEN"), "[':9200']")
-	port := find[*core.Service](t, all, "kms-nodes").Spec.Ports[3]
+	port := find[*core.Service](t, all, "kms-nodes").Spec.Ports[4]
 	same(t, port.Port, "9200")
 	monitor := find[*unstructured.Unstructured](t, all, "kms")
 	same(t, monitor.GetLabels(), "{app: kms, release: prometheus}")
@@ -121,7 +121,7 @@ policyTypes: [Ingress]
 ingress:
   - ports: [{port: 8200}, {port: 8300}]
     from: [podSelector: {matchLabels: {app: kms}}]
-  - ports: [{port: 8200}, {port: 8400}]
+  - ports: [{port: 8200}, {port: 8400}, {port: 5696}]
     from: [namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: shop}}]
   - ports: [{port: 9200}]
     from: [namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}]

@@ -38,8 +38,8 @@ func Command(app *cli.App, maxNodes int) *cobra.Command {
 command contacts no machine, and prints the next steps.
 
 HOST is the DNS name or IP address under which clients and the other nodes reach the node. Clients use port 8200, nodes
-port 8300, and Vault's clients port 8400. HOST:PORT, or [IPV6]:PORT, chooses PORT, PORT+100 and PORT+200 instead. Nodes
-that share a machine keep their data in their own folders.
+port 8300, Vault's clients port 8400, and KMIP's port 5696. HOST:PORT, or [IPV6]:PORT, chooses PORT, PORT+100, PORT+200
+and PORT+300 instead. Nodes that share a machine keep their data in their own folders.
 
 NAME=HOST@SITE gives a node a site. If the cluster begins with three sites or more, every node votes. Otherwise the
 first node's site has the votes, and the nodes elsewhere are replicas.
@@ -71,6 +71,7 @@ No file is ever overwritten. Run the command again to finish an interrupted run,
 		}
 		p.warnOfMissingHosts(app.Err)
 		p.warnOfVaultPorts(app.Err)
+		p.warnOfKMIPPorts(app.Err)
 		if app.WantsJSON() {
 			return cli.PrintJSON(app.Out, r)
 		}

@@ -205,6 +205,7 @@ func (p *plan) config(n node) ([]byte, error) {
 		"PeerListen": net.JoinHostPort(n.listenHost(), strconv.Itoa(n.port+peerOffset)),
 		"InitToken":  initToken, "MetricsToken": string(p.profile.MetricsToken),
 		"Site": n.site, "IsReplica": p.isReplica(n), "VaultListen": n.vaultListen(p.all),
+		"KMIPListen": n.kmipListen(p.all),
 	})
 	return b.Bytes(), err
 }

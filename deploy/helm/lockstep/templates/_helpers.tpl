@@ -34,7 +34,7 @@ value like its default, and write (.Values.group).name, which tolerates a missin
 {{- /* lockstep.env is the value env, with the settings that other values imply. A variable may occur only once. */ -}}
 {{- define "lockstep.env" }}
 {{- $given := .Values.env | default dict }}
-{{- $env := dict }}
+{{- $env := dict "LOCKSTEP_KMIP_LISTEN" ":5696" }}
 {{- if not (get $given "LOCKSTEP_METRICS_LISTEN" | hasSuffix ":8400") }}
 {{- $_ := set $env "LOCKSTEP_VAULT_LISTEN" ":8400" }}
 {{- end }}
@@ -57,6 +57,9 @@ value like its default, and write (.Values.group).name, which tolerates a missin
 {{- /* These ports are empty if the nodes do not listen there. */ -}}
 {{- define "lockstep.vaultPort" }}
 {{- get (include "lockstep.env" . | fromJson) "LOCKSTEP_VAULT_LISTEN" | regexFind "[1-9][0-9]*$" }}
+{{- end }}
+{{- define "lockstep.kmipPort" }}
+{{- get (include "lockstep.env" . | fromJson) "LOCKSTEP_KMIP_LISTEN" | regexFind "[1-9][0-9]*$" }}
 {{- end }}
 {{- define "lockstep.metricsPort" }}
 {{- get (include "lockstep.env" . | fromJson) "LOCKSTEP_METRICS_LISTEN" | regexFind "[1-9][0-9]*$" }}

@@ -3,6 +3,7 @@
 {{- $name := include "lockstep.name" . }}
 {{- $labels := include "lockstep.selector" . }}
 {{- $vault := include "lockstep.vaultPort" . }}
+{{- $kmip := include "lockstep.kmipPort" . }}
 {{- $metrics := include "lockstep.metricsPort" . }}
 {{- $peers := list }}
 {{- range until (int .Values.nodes) }}
@@ -22,6 +23,9 @@ spec:
     {{- with $vault }}
     - {name: vault, port: {{ . }}}
     {{- end }}
+    {{- with $kmip }}
+    - {name: kmip, port: {{ . }}}
+    {{- end }}
     {{- with $metrics }}
     - {name: metrics, port: {{ . }}}
     {{- end }}
@@ -40,6 +44,9 @@ spec:
     {{- if $vault }}
     # The target is a name, so that a pod which was started without this port gets no requests.
     - {name: vault, port: 8400, targetPort: vault}
+    {{- end }}
+    {{- if $kmip }}
+    - {name: kmip, port: 5696, targetPort: kmip}
     {{- end }}
 ---
 # One node at a time may be taken away.
@@ -132,6 +139,9 @@ spec:
             - {name: peer, containerPort: 8300}
             {{- with $vault }}
             - {name: vault, containerPort: {{ . }}}
+            {{- end }}
+            {{- with $kmip }}
+            - {name: kmip, containerPort: {{ . }}}
             {{- end }}
             {{- with $metrics }}
             - {name: metrics, containerPort: {{ . }}}

@@ -20,6 +20,9 @@ spec:
         {{- with include "lockstep.vaultPort" . }}
         - port: {{ . }}
         {{- end }}
+        {{- with include "lockstep.kmipPort" . }}
+        - port: {{ . }}
+        {{- end }}
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{ toJson . }}
       {{- end }}
