@@ -56,6 +56,7 @@ var pages = []page{
 	{"/ui/secrets", "secrets", "Secrets", showSecrets, allowFolder},
 	{"/ui/secrets/secret", "secret", "Secrets", showSecret, changeSecret},
 	{"/ui/secrets/write", "secret-write", "Secrets", showSecretForm, handleSecretForm},
+	{kmipPath, "kmip", "Secrets", showKMIP, restoreObject},
 	{"/ui/access", "access", "Access", showAccess, createIdentity},
 	{"/ui/access/identity", "identity", "Access", showIdentity, changeIdentity},
 	{"/ui/access/delete", "identity-delete", "Access", showDeletion, deleteIdentity},

@@ -81,6 +81,10 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpDeleteSecretVersions:   "secret delete {Name} {Versions}",
 		kms.OpUndeleteSecretVersions: "secret undelete {Name} {Versions}",
 
+		kms.OpListObjects:     "kmip list --scope {Scope}",
+		kms.OpRestoreObject:   "kmip restore {ObjectID}",
+		kms.OpListKMIPClients: "kmip client list",
+
 		kms.OpEncrypt:     "encrypt {KeyID} --algorithm {EncryptionAlgorithm} --context {EncryptionContext} <{Plaintext}",
 		kms.OpDecrypt:     "decrypt {CiphertextBlob} --key {KeyID} --algorithm {EncryptionAlgorithm} --context {EncryptionContext}",
 		kms.OpSign:        "sign {KeyID} --algorithm {SigningAlgorithm} <{Message}",

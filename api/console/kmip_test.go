@@ -1,0 +1,43 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+func TestKMIPPage(t *testing.T) {
+	s := newSite(t).signIn()
+	for s.cluster.State().Level() < fsm.NewestLevel {
+		s.cluster.TakeLevel()
+	}
+	var client servicetest.Credentials
+	for i := range kmipRows + 1 {
+		name := fmt.Sprintf("db%02d", i)
+		client.KMIP = servicetest.KMIPCertificate(s.account, name, servicetest.KMIPExpiry)
+		s.must(kms.OpCreateKMIPClient, &kms.CreateKMIPClientRequest{Name: name, Scope: "orders",
+			Certificate: servicetest.CertificatePEM(client.KMIP)})
+	}
+	do := func(op *kms.Operation, request any) any {
+		answer, err := s.Do(client, op, request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answer
+	}
+	id := do(kms.OpRegisterObject, servicetest.RegisterRequest("<master>")).(*kms.ObjectIDAnswer).ObjectID
+	do(kms.OpGetObject, &kms.ObjectRequest{ObjectID: id})
+	do(kms.OpDestroyObject, &kms.ObjectRequest{ObjectID: id})
+	for query, want := range map[string]string{"": "by db50", "?scope=orders": "Kept until", "?scope=x": "spelling",
+		"?of=clients": "marker=db50", "?of=clients&marker=db50": ">db50<"} {
+		if w := s.send(kmipPath+query, ""); !has(w, want) || strings.Contains(w.Body.String(), "<master>") {
+			t.Errorf("%s lacks %q, or does not escape a name: %s", query, want, w.Body)
+		}
+	}
+	s.send(kmipPath, "do=restore&object="+id)
+	do(kms.OpGetObject, &kms.ObjectRequest{ObjectID: id})
+}
