@@ -161,6 +161,8 @@ func (r *Resolver) Resource(action, typed string) (string, error) {
 		return typed, nil
 	case service == "kv":
 		return typed, nil // Only a node knows the default region, so it completes the name of a secret.
+	case service == "kmip":
+		return r.object(typed)
 	case service == "sts":
 		return r.Identity("role", typed)
 	case service == "iam" && strings.HasPrefix(typed, "policy/"):
@@ -169,4 +171,14 @@ func (r *Resolver) Resource(action, typed string) (string, error) {
 		return r.Principal(typed)
 	}
 	return Key(typed), nil
+}
+
+// object returns the ARN for a KMIP scope, or for SCOPE/ID.
+func (r *Resolver) object(typed string) (string, error) {
+	scope, id, _ := strings.Cut(typed, "/")
+	if _, err := kms.ParseKeyRef(scope); err == nil && scope == typed {
+		return "", kms.Errorf(kms.CodeValidation, "Name a KMIP object with its scope, as SCOPE/%s.", typed)
+	}
+	partition, account, err := r.Home()
+	return kms.ObjectARN(partition, account, scope, id), err
 }

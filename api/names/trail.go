@@ -17,11 +17,15 @@ import (
 // HeadEvent is the name of the records that sign the trail. People are shown them only when they ask.
 const HeadEvent = "AuditHead"
 
+// Operations lists the operations that people may look for in the trail.
+var Operations = slices.Concat(kms.Operations, kms.KMIPOperations)
+
 // Trail resolves the names in a search of the audit trail. The trail itself tells what a deleted name stood for.
 func (r *Resolver) Trail(q *kms.LookupEventsRequest) (err error) {
-	for _, o := range kms.Operations {
+	for _, o := range Operations {
 		service, _, _ := strings.Cut(o.Action, ":")
-		if Alike(strings.TrimPrefix(q.EventName, service+":"), o.Name) {
+		if Alike(strings.TrimPrefix(q.EventName, service+":"), o.Name) ||
+			service == "kmip" && q.EventName == o.Action {
 			q.EventName = o.Name
 		}
 	}
@@ -48,7 +52,8 @@ func isID(typed string) bool {
 
 // Doubts returns sentences about the filters of a search that found nothing, where a slip may be the cause.
 func Doubts(q *kms.LookupEventsRequest) (all []string) {
-	if _, known := kms.OperationByName(q.EventName); q.EventName != "" && !known {
+	known := slices.ContainsFunc(Operations, func(o *kms.Operation) bool { return o.Name == q.EventName })
+	if q.EventName != "" && !known {
 		all = append(all, fmt.Sprintf("%.60q is not an operation, so check the event's spelling.", q.EventName))
 	}
 	if who := cmp.Or(q.Principal, q.UserName); who != "" {

@@ -79,7 +79,7 @@ Send it again with the same Idempotency-Key.`
 
 // tagByCollection maps the first path segment after /v1/ to the OpenAPI tag that groups its operations.
 var tagByCollection = map[string]string{"keys": "Keys", "retire-grant": "Keys", "list-retirable-grants": "Keys",
-	"get-resources": "Keys", "aliases": "Aliases", "mounts": "Mounts",
+	"get-resources": "Keys", "aliases": "Aliases", "mounts": "Mounts", "kmip": "KMIP",
 	"custom-key-stores": "Key stores", "secrets": "Secrets", "users": "Users", "access-keys": "Users", "groups": "Groups", "roles": "Roles", "policies": "Policies", "policy": "Policies",
 	"oidc-providers": "Identity providers", "trust-anchors": "Identity providers",
 	"assume-role": "Sessions", "assume-role-with-web-identity": "Sessions", "get-session-token": "Sessions", "caller-identity": "Sessions"}

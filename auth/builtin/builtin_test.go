@@ -34,7 +34,7 @@ func TestNobodyGainsTooMuch(t *testing.T) {
 	}
 	for _, p := range Policies[1:] {
 		actions := p.Actions()
-		for _, o := range kms.Operations {
+		for _, o := range slices.Concat(kms.Operations, kms.KMIPOperations) {
 			if !slices.Contains(actions, o.Action) {
 				continue
 			}

@@ -146,10 +146,23 @@ func (l *linter) checkActions(m *jsonField) {
 func (l *linter) checkResources(m *jsonField) {
 	for _, v := range m.value.list() {
 		l.checkVariables(&v)
+		if namesNoObject(v.text) {
+			l.warn(v.offset, quote(v.text)+" can never apply. Write KMIP's objects without a region, and "+
+				"ending in object/SCOPE/*.")
+		}
 		if parts := strings.SplitN(v.text, ":", 4); l.doc.kind == KeyPolicy && len(parts) == 4 && parts[2] != "kms" && !strings.ContainsAny(parts[2], "*?") {
 			l.warn(v.offset, "The resource of a key policy is the key: "+quote(v.text)+" can never apply.")
 		}
 	}
+}
+
+// namesNoObject reports whether an ARN of KMIP has a region, or ends before the slash after its scope.
+func namesNoObject(arn string) bool {
+	parts := strings.SplitN(arn, ":", 6)
+	if len(parts) < 6 || parts[2] != "kmip" || strings.Contains(arn, "${") {
+		return false
+	}
+	return strings.Trim(parts[3], "*") != "" || !strings.ContainsAny(parts[5], "*?") && strings.Count(parts[5], "/") < 2
 }
 
 // checkVariables warns about policy variables in a document whose Version does not support them.

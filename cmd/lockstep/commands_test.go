@@ -291,6 +291,10 @@ func TestClientCommands(t *testing.T) {
 	// TestRejoin, in package integration, covers this one.
 	called[kms.OpRejoinSite] = true
 	ran["lockstep operator site rejoin"] = true
+	for line, op := range kmipCommands {
+		called[op] = true
+		ran["lockstep kmip "+line] = true
+	}
 	root := newRootCommand(cli.SystemStreams())
 	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), useCommands(), identityCommands(), policyCommands(), sessionCommands(), secretCommands()} {
 		for name, tt := range tests {

@@ -43,6 +43,10 @@ var removals = []struct {
 	{[]string{"secret put", "secret update", "mount tune"},
 		"All versions stay until a write under `max_versions` or `drop_oldest` destroys the oldest. To get " +
 			"those back, merge an older backup with `--secret`."},
+	{[]string{"kmip client revoke"},
+		"The objects stay. To let the client in again, give it the files of `lockstep kmip client renew`."},
+	{[]string{"kmip rename"},
+		"The value stays. To undo this, give the object its old name again."},
 	{[]string{"alias delete", "alias update"},
 		"The key stays. To undo this, create the alias again or move it back."},
 	{[]string{"key policy put"},
@@ -70,7 +74,7 @@ var removals = []struct {
 		"The command asks if anything would be lost or come back, and keeps the previous state for 30 days. " +
 			"Merge that for its keys and secrets, or restore it to undo everything."},
 	{[]string{"operator snapshot release"},
-		"To get a destroyed key back, merge an older backup with `--key`."},
+		"To get a destroyed key back, merge an older backup with `--key`, or for a KMIP object with `--secret`."},
 	{[]string{"operator recover"},
 		"The other nodes' directories stay, and pending deletions are held. If you chose the wrong directory, " +
 			"merge another one or recover from it."},

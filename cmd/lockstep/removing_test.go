@@ -28,6 +28,9 @@ var harmless = strings.Fields(`
 // despiteTheirNames are the commands that remove something although their last word is harmless elsewhere.
 var despiteTheirNames = []string{"volume rotate", "key tags add", "account alias create", "account disable"}
 
+// onlyAdding are the commands that remove nothing although their last word does elsewhere.
+var onlyAdding = []string{"kmip client renew", "kmip restore"}
+
 func TestEveryDestructiveCommandSaysHowToUndoIt(t *testing.T) {
 	root := newRootCommand(cli.SystemStreams())
 	var listed []string
@@ -43,7 +46,7 @@ func TestEveryDestructiveCommandSaysHowToUndoIt(t *testing.T) {
 	visitRunnable(root, func(cmd *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 		removes := !slices.Contains(harmless, cmd.Name()) || slices.Contains(despiteTheirNames, name)
-		if removes && !slices.Contains(listed, name) {
+		if removes && !slices.Contains(listed, name) && !slices.Contains(onlyAdding, name) {
 			t.Errorf("removals lacks %q: say what it asks and keeps, and how to undo it", name)
 		}
 	})

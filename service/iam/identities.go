@@ -309,7 +309,9 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 		switch {
 		case len(old.Attached) > 0:
 			left = "detach all policies"
-		case len(old.Inline) > 0:
+		case old.KMIP != nil && len(old.KMIP.Certificates) > 0 && len(old.Inline) > 0:
+			left = "it is a KMIP client, so run 'lockstep kmip client revoke " + old.Name + "'"
+		case len(old.Inline) > 0 && !hasOnlyKMIPPolicy(&old.Identity):
 			left = "delete its inline policies"
 		case len(old.Groups) > 0:
 			left = "remove it from all groups"
@@ -324,6 +326,11 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 		c := &gate.Change{Event: s.noun + ".deleted", Answer: &kms.Empty{}}
 		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &old.Identity)
 	}
+}
+
+// hasOnlyKMIPPolicy reports whether a client's only inline policy is the one that came with it, and so goes with it.
+func hasOnlyKMIPPolicy(i *kms.Identity) bool {
+	return i.KMIP != nil && len(i.Inline) == 1 && i.Inline[kmipPolicy] != ""
 }
 
 // usersOf returns the users in the named group.

@@ -183,7 +183,7 @@ func simulatedContext(given map[string][]string) map[string]string {
 func operationOf(action string) *kms.Operation {
 	service, _, _ := strings.Cut(action, ":")
 	resource := kms.ResourceKey
-	for _, o := range kms.Operations {
+	for _, o := range slices.Concat(kms.Operations, kms.KMIPOperations) {
 		if strings.EqualFold(o.Action, action) {
 			return o
 		}

@@ -98,7 +98,7 @@ func checkLookupEvents(r *gate.Request, q *kms.LookupEventsRequest) error {
 			return err
 		}
 	}
-	if q.KeyID != "" && !strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) {
+	if q.KeyID != "" && !strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) && !isObjectARN(r, q.KeyID) {
 		r.Key, err = kms.ParseKeyRef(q.KeyID)
 	}
 	return err
@@ -182,8 +182,8 @@ func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQues
 		readOnly, _ := strconv.ParseBool(q.ReadOnly)
 		ask.Query.ReadOnly = &readOnly
 	}
-	if strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) {
-		ask.Query.Attributes = &index.Attributes{ResourceName: q.KeyID}
+	if strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) || isObjectARN(r, q.KeyID) || isObjectID(r, q.KeyID) {
+		ask.Query.Attributes = &index.Attributes{ResourceName: strings.TrimPrefix(q.KeyID, "arn:")}
 	} else if q.KeyID != "" {
 		if ask.Query.Key, err = eventKeyARN(r, all); err != nil {
 			return nil, err
@@ -199,6 +199,17 @@ func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQues
 	}
 	ask.After, err = decodeEventPosition(p.After)
 	return ask, err
+}
+
+func isObjectARN(r *gate.Request, name string) bool {
+	return strings.HasPrefix(name, "arn:"+r.Partition+":kmip::")
+}
+
+// isObjectID tells a KMIP object's id from a key's, which has the same form. An erased object may need its ARN.
+func isObjectID(r *gate.Request, id string) bool {
+	ref := r.View.IDs().Object(r.Scope.Account, id)
+	_, stored := r.View.State().Get(ref.Kind, ref.ID)
+	return stored
 }
 
 // seesAllEvents reports whether the caller may see the records of all accounts, not only of its own account.

@@ -86,7 +86,7 @@ const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, f
 func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
 	flags.StringVar(&q.Principal, "principal", "", "who called: a user, role or person, by name, ARN or access key id")
-	cli.KeyVar(cmd, &q.KeyID, "key", "the key that the call was about (id, ARN or alias), or a key store's id")
+	cli.KeyVar(cmd, &q.KeyID, "key", "the key (id, ARN or alias), key store or KMIP object that the call was about")
 	flags.StringVar(&q.EventName, "event", "", "name of the operation or event, such as Decrypt")
 	flags.StringVar(&q.SourceIPAddress, "source", "", "address that the call came from")
 	flags.StringVar(&q.ErrorCode, "error", "", "code of the refusal, such as access_denied")
@@ -96,7 +96,7 @@ func (f *filters) addFlags(cmd *cobra.Command) {
 	flags.BoolVar(&f.readOnly, "read-only", false, "only what reads; with =false only what changes")
 	cli.Verbatim(cmd, "principal", "key") // The trail also knows names that were deleted.
 	var events []string
-	for _, o := range kms.Operations {
+	for _, o := range names.Operations {
 		events = append(events, o.Name)
 	}
 	cli.Complete(cmd, "event", events)

@@ -29,8 +29,8 @@ func (a commands) snapshotMerge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
 		Args: cli.AtLeast("FILE"),
-		Long: `Adds the keys, key versions and secret versions that FILE has and the running
-cluster lacks. Nothing is removed or overwritten, so it is safe to run again.
+		Long: `Adds the keys, key versions, secret versions and KMIP objects that FILE has and
+the cluster lacks. Nothing is removed or overwritten, so it is safe to run again.
 FILE is a backup of this cluster, the state that a restore saved, or the data
 directory of a stopped node.
 
@@ -79,7 +79,8 @@ them in a form that can be undone, and brings keys back in their state.`,
 	f := cmd.Flags()
 	f.StringArrayVar(&r.Keys, "key", nil,
 		"merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
-	f.StringArrayVar(&r.Secrets, "secret", nil, "merge only the secret of this `NAME` or ARN; repeatable")
+	f.StringArrayVar(&r.Secrets, "secret", nil,
+		"merge only the secret of this `NAME` or ARN, or the KMIP object of this id; repeatable")
 	f.BoolVar(&r.RepeatRevocations, "repeat-revocations", false,
 		"also revoke what was revoked on a node that was left behind")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
@@ -172,7 +173,8 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 // everything leaves out what was destroyed on purpose, which is no failure.
 func checkNamedMerged(r *ceremony.MergeSnapshotRequest, answer *ceremony.MergeSnapshotAnswer) error {
 	for _, d := range answer.Left {
-		named := d.What == "key" && len(r.Keys) > 0 || d.What == "secret" && len(r.Secrets) > 0
+		named := d.What == "key" && len(r.Keys) > 0 ||
+			(d.What == "secret" || d.What == "KMIP object") && len(r.Secrets) > 0
 		advice := strings.HasPrefix(d.How, "is pending deletion here") // Such a key has all its material.
 		if named && answer.Merged && !advice {
 			return fmt.Errorf("the merge is incomplete, so keep the backup: the %s %s %s", d.What, d.Name, d.How)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"strings"
 	"time"
 
@@ -24,11 +25,12 @@ func (a commands) snapshotRelease() *cobra.Command {
 		Long: `Deletions of keys are held when their waiting period proves nothing: after a
 restore or a recovery, which may have lost a cancellation, and when their date
 passed while the cluster was off or sealed, or the clocks jumped over it. After
-a restore, rotations are held, too.
+a restore, rotations are held, too. Destroyed KMIP objects are held like keys.
 
   1. Make sure that the nodes' clocks are right.
   2. Run this command with --dry-run: it lists what is held.
-  3. Keep what you still need: 'lockstep key cancel-deletion KEY'.
+  3. Keep what you still need: 'lockstep key cancel-deletion KEY', or
+     'lockstep kmip restore ID'.
   4. Run this command. The remaining deletions go on.
 
 Keys whose date has passed are destroyed within minutes, so it asks first, and
@@ -106,6 +108,9 @@ func printHeldKeys(w io.Writer, answer *ceremony.ReleaseAnswer) {
 			when = "at once: its date was "
 		}
 		fmt.Fprintf(w, "%s\n  %s goes %s%s\n", k.ARN, k.What, when, k.Date.UTC().Format(time.RFC3339))
+		if k.What == "KMIP object" {
+			fmt.Fprintf(w, "  To keep it: lockstep kmip restore %s\n", path.Base(k.ARN))
+		}
 	}
 	if more := answer.Held - len(answer.Keys); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)

@@ -46,8 +46,7 @@ warn of their end, until you revoke them.` + filesHelp,
 func (a commands) revoke() *cobra.Command {
 	r := &kms.RevokeKMIPClientRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "End a client's certificates",
-		Long: `Ends a client's certificates, also on open connections. Its objects stay, and
-'lockstep kmip client renew' lets it in again with a new certificate.`,
+		Long:    `Ends a client's certificates, also on open connections.`,
 		Example: "  lockstep kmip client revoke orders-db --older\n  lockstep kmip client revoke orders-db"})
 	cmd.Flags().BoolVar(&r.Older, "older", false, "keep the newest certificate")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeKMIPClient, (*client.Client).RevokeKMIPClient), r,

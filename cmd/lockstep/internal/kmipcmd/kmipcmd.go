@@ -24,7 +24,7 @@ func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	clients := cli.Group("client", "Manage the certificates of KMIP clients",
 		`A client is a user with certificates, which sees the objects of one scope.
-'lockstep user delete NAME' removes a client, and leaves the objects.`,
+'lockstep user delete NAME' removes a revoked client, and leaves the objects.`,
 		a.create(), a.renew(), a.revoke(), a.listClients())
 	return a.ClientFlags(cli.Group("kmip", "Keep the keys of databases, storage and hypervisors",
 		`Such products store and fetch their keys by KMIP, at the nodes' kmip_listen.
