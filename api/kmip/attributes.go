@@ -86,7 +86,12 @@ func (r *request) readAttribute(item ttlv.Item) attribute {
 
 func (f fields) readAttributes(into *kms.ObjectAttributes) {
 	for item := range f.each(ttlv.Attribute, ttlv.Structure) {
-		f.r.set(into, f.r.readAttribute(item))
+		a := f.r.readAttribute(item)
+		name := a.value.Find(ttlv.NameValue)
+		if a.name == attributeName && name.Type == ttlv.TextString && len(name.Bytes) == 0 {
+			continue // Percona's library sends an empty name for a key that is to have none.
+		}
+		f.r.set(into, a)
 	}
 }
 

@@ -35,7 +35,9 @@ type Config struct {
 // TLS returns the configuration for the door's listener. The gate judges the client's certificate at every request.
 func TLS(cert tls.Certificate) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12,
-		ClientAuth: tls.RequireAnyClientCert}
+		ClientAuth: tls.RequireAnyClientCert,
+		// libkmip reads a response with one call, and fails if that is split into several records.
+		DynamicRecordSizingDisabled: true}
 }
 
 // Serve serves a listener whose connections are *tls.Conn, until ctx ends and the requests under way are answered.

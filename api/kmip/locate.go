@@ -27,7 +27,7 @@ func locate(r *request, p fields) ([]ttlv.Item, error) {
 	}
 	r.leased = q.Attributes.HasUniqueName()
 	a, err := call[kms.LocateObjectsAnswer](r, q)
-	if kms.CodeOf(err) == kms.CodeNotFound { // The gate has confirmed that with the leader.
+	if r.leased && kms.CodeOf(err) == kms.CodeNotFound { // The gate has confirmed that with the leader.
 		a = &kms.LocateObjectsAnswer{}
 	} else if err != nil {
 		return nil, err

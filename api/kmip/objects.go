@@ -13,6 +13,7 @@ const (
 	algorithmAES  = 3
 	formatRaw     = 1
 	formatOpaque  = 2
+	uncompressed  = 1
 	keyCompromise = 2
 	caCompromise  = 3
 )
@@ -75,6 +76,10 @@ func (r *request) readKeyBlock(q *kms.RegisterObjectRequest, object fields) {
 	block := object.enter(ttlv.KeyBlock)
 	if q.Format = uint32(block.need(ttlv.KeyFormatType, ttlv.Enumeration).Number); !hasFormat(q.Type, q.Format) {
 		r.refuse(formatNotSupported, formats)
+	}
+	// This field is meant for elliptic curves, but Percona's library sent it with every AES key until March 2025.
+	if block.take(ttlv.KeyCompressionType, ttlv.Enumeration).Number > uncompressed {
+		r.refuse(featureNotSupported, "A key cannot be compressed.")
 	}
 	value := block.enter(ttlv.KeyValue)
 	q.Value = value.need(ttlv.KeyMaterial, ttlv.ByteString).Bytes

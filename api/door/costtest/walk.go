@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -57,8 +58,9 @@ type Meter struct {
 // World is a node for one door's walk. The door under test must use Door, and the World itself as its service.
 type World struct {
 	Meter
-	Door *door.Door
-	Node *servicetest.Node
+	Door    *door.Door
+	Node    *servicetest.Node
+	Cluster *servicetest.Cluster
 
 	trail      sink
 	admissions int
@@ -69,6 +71,7 @@ type World struct {
 // New returns a World with a key, and a user without rights.
 func New(t *testing.T) *World {
 	c, w := servicetest.New(t), new(World)
+	w.Cluster = c
 	w.Node = c.Node(servicetest.Options{Sink: &w.trail})
 	w.Door = door.New(door.Config{Concurrency: 1, SpareMemory: func() int64 { w.admissions++; return math.MaxInt64 }})
 	w.AuditBytes = func() int { return int(w.trail.bytes.Load()) }
@@ -169,6 +172,33 @@ func (m *Meter) Walk(t *testing.T, routes []Route) {
 		}
 	}
 	t.Logf("%d routes, %d requests. Nearest to each bound, in percent: %v", len(routes), requests, worst)
+}
+
+// WalkMessages holds the named messages of a door without HTTP to the bounds. The function send returns the size of the
+// response.
+func (m *Meter) WalkMessages(t *testing.T, messages iter.Seq2[string, []byte], send func([]byte) int) {
+	if testing.Short() {
+		t.Skip("-short goes with the race detector, which changes what a request allocates")
+	}
+	var worst [len(bounds)]int
+	for name, message := range messages {
+		admissions, trail := m.Admissions(), m.AuditBytes()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		response := send(message)
+		runtime.ReadMemStats(&after)
+		c := cost{request: len(message),
+			bytes: [...]int{int(after.TotalAlloc - before.TotalAlloc), response, m.AuditBytes() - trail}}
+		if m.Admissions() == admissions {
+			t.Errorf("%s reserves no memory: begin with Conn.AdmitMessage", name)
+		}
+		for k, b := range bounds {
+			if worst[k] = max(worst[k], c.percent(k)); c.percent(k) > 100 {
+				t.Errorf("%s: %d bytes cost %d bytes of %s", name, c.request, c.bytes[k], b.name)
+			}
+		}
+	}
+	t.Logf("Nearest to each bound, in percent: %v", worst)
 }
 
 // cost is what one request has cost.

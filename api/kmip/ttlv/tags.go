@@ -16,6 +16,7 @@ const (
 	DigestValue                  Tag = 0x420035
 	HashingAlgorithm             Tag = 0x420038
 	KeyBlock                     Tag = 0x420040
+	KeyCompressionType           Tag = 0x420041
 	KeyFormatType                Tag = 0x420042
 	KeyMaterial                  Tag = 0x420043
 	KeyValue                     Tag = 0x420045
