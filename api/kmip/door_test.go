@@ -147,27 +147,23 @@ func TestStoppingAnswersWhatHasBegun(t *testing.T) {
 }
 
 // FuzzMessage sends any bytes as the body of a client's message. Each gets a response, and none causes an internal
-// error or changes an object of another scope.
+// error, or reads or changes an object of another scope.
 func FuzzMessage(f *testing.F) {
-	n, owner := start(f)
-	id := owner.id(registerKey(material, named("created")))
-	cert := n.enroll("fuzzer", "other")
-	for _, q := range append(usualRequests(ttlv.Item{}), usualRequests(id)...) {
-		f.Add(messageIn(4, goOn, createKey(), q).Encode()[ttlv.HeaderSize:])
+	foreign := ttlv.UniqueIdentifier.Text("00000000-0000-0000-0000-000000000000") // stands for that object's id
+	for i, q := range usualRequests(ttlv.Item{}) {
+		f.Add(messageIn(i%5, goOn, createKey(), q, usualRequests(foreign)[i]).Encode()[ttlv.HeaderSize:])
 	}
-	attributes := owner.must(op(opAttributes, id))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		body = body[:min(len(body), door.MaxMessage)]
-		n.t = t
-		c := n.connect(cert)
-		defer c.Close()
+		n, owner := start(t)
+		id := owner.id(createKey(named("created")))
+		attributes := owner.must(op(opAttributes, id))
+		body = bytes.ReplaceAll(body[:min(len(body), door.MaxMessage)], foreign.Bytes, id.Bytes)
+		c := n.connect(n.enroll("fuzzer", "other"))
 		c.send(append(binary.BigEndian.AppendUint32([]byte{0x42, 0, 0x78, 1}, uint32(len(body))), body...))
-		internal := kms.AsError(io.EOF).Message
-		if response := c.read(); bytes.Contains(response, []byte(internal)) {
-			t.Fatalf("an internal error: %q", response)
+		internal := []byte(kms.AsError(io.EOF).Message)
+		if response := c.read(); bytes.Contains(response, internal) || bytes.Contains(response, owner.fetch(id)) {
+			t.Fatalf("the response is %q", response)
 		}
-		owner.t = t
-		check(t, owner.SetDeadline(time.Now().Add(time.Minute)))
 		owner.same(owner.must(op(opAttributes, id)), attributes)
 	})
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	newestMinor = 4 // The door speaks KMIP 1.0 to 1.4.
-	maxBatch    = 64
+	newestMinor = 4  // The door speaks KMIP 1.0 to 1.4.
+	maxBatch    = 32 // The audit records of more refusals would exceed the bound for a request.
 	maxResponse = 1 << 20
 
 	envelopeSize = 88 // a response without items
