@@ -58,6 +58,7 @@ type DevOptions struct {
 	Nodes    int      // default 3
 	Replicas int      // additional nodes without a vote
 	Vault    bool     // also serve Vault's API
+	KMIP     bool     // also serve KMIP
 	Env      []string // NAME=value entries added to this process's environment for the nodes
 }
 
@@ -79,6 +80,9 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	}
 	args := []string{"dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.DataDir, "--env-file", c.envFile,
 		"--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)}
+	if o.KMIP {
+		args = append(args, "--kmip")
+	}
 	if o.Vault {
 		args = append(args, "--vault")
 	}
@@ -202,6 +206,11 @@ func (c *Cluster) VaultURL(n Node) string {
 		return urls[i]
 	}
 	return ""
+}
+
+// KMIPAddress returns the host:port at which node i serves KMIP. The cluster must have DevOptions.KMIP.
+func (c *Cluster) KMIPAddress(i int) string {
+	return strings.Split(c.env["LOCKSTEP_KMIP_ADDR"], ",")[i]
 }
 
 // Shares returns the key shares that unseal the cluster.

@@ -72,9 +72,14 @@ func (c Credential) Sign(target, operation, body string) ([]string, error) {
 	return append(lines, "X-Amz-Date: "+q.Header.Get("X-Amz-Date"), "Authorization: "+q.Header.Get("Authorization")), nil
 }
 
+// Exchange sends a request and reads its response.
+type Exchange func(out io.Writer, in *bufio.Reader, r Request) (status int, body []byte, err error)
+
 // Conn is one keep-alive connection. The load generator uses raw connections to stay cheap, because it shares the
 // machine with the servers.
 type Conn struct {
+	Exchange Exchange // nil for HTTP
+
 	conn net.Conn
 	in   *bufio.Reader
 }
@@ -93,13 +98,16 @@ func DialTLS(address string, config *tls.Config) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{conn, bufio.NewReader(conn)}, nil
+	return &Conn{conn: conn, in: bufio.NewReader(conn)}, nil
 }
 
 // Do sends one request and reads the whole response, within the time limit.
 func (c *Conn) Do(r Request, limit time.Duration) (status int, body []byte, err error) {
 	if err := c.conn.SetDeadline(time.Now().Add(limit)); err != nil {
 		return 0, nil, err
+	}
+	if c.Exchange != nil {
+		return c.Exchange(c.conn, c.in, r)
 	}
 	return exchange(c.conn, c.in, r)
 }

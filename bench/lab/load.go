@@ -26,6 +26,10 @@ type Load struct {
 	// Vary, if set, modifies a connection's own copy of the request before each send. n counts the requests of all
 	// connections.
 	Vary func(r Request, n uint64)
+	// Exchange, if set, takes the place of HTTP.
+	Exchange Exchange
+	// Reconnect gives each request a new connection, whose setup counts towards the latency.
+	Reconnect bool
 }
 
 // Result holds the measurements of a Load. Latencies and CPU times are in microseconds.
@@ -136,7 +140,7 @@ func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
 		}
 		w.sent++
 		start := time.Now()
-		status, body, err := conn.Do(request, requestTimeout)
+		status, body, err := l.send(conn, request)
 		took := time.Since(start)
 		if err != nil {
 			w.fail(err)
@@ -154,6 +158,17 @@ func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
 			w.latencies = append(w.latencies, took)
 		}
 	}
+}
+
+func (l *Load) send(conn *Conn, request Request) (status int, body []byte, err error) {
+	if l.Reconnect {
+		if conn, err = DialTLS(l.Address, l.TLS); err != nil {
+			return 0, nil, err
+		}
+		defer conn.Close()
+	}
+	conn.Exchange = l.Exchange
+	return conn.Do(request, requestTimeout)
 }
 
 func (w *worker) fail(err error) {
