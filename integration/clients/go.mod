@@ -29,6 +29,7 @@ require (
 	github.com/oauth2-proxy/mockoidc v0.0.0-20261103160011-e06ed0b7cb7f
 	github.com/openbao/go-kms-wrapping/v2 v2.6.0
 	github.com/openbao/go-kms-wrapping/wrappers/transit/v2 v2.8.0
+	github.com/ovh/kmip-go v0.3.3
 	github.com/sigstore/sigstore v1.10.11
 	github.com/sigstore/sigstore/pkg/signature/kms/aws v1.10.11
 	github.com/sigstore/sigstore/pkg/signature/kms/hashivault v1.10.4

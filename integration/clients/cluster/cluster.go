@@ -32,12 +32,16 @@ type Options struct {
 	Config string
 	// TwoSites puts the three voters at site a, and adds three replicas at site b. It applies only with TLS.
 	TwoSites bool
+	// KMIP serves KMIP at one port of 127.0.0.1, 127.0.0.2 and so on, because some clients take several hosts but only
+	// one port. It applies only with TLS.
+	KMIP bool
 }
 
 // Cluster is a running cluster of three unsealed nodes, or six with Options.TwoSites.
 type Cluster struct {
 	Nodes []string // URL of each node
 	Vault []string // URL of each node's door for Vault's clients
+	KMIP  []string // host:port of each node's door for KMIP; set only with Options.KMIP
 	// URL is a proxy that sends each request to the next node, over plain HTTP. With TLS, the proxy passes the traffic
 	// through unchanged and picks the next node for each connection.
 	URL    string

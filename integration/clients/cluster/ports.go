@@ -42,6 +42,15 @@ func basePort() (int, error) {
 	return 0, errors.New("no nine ports are free")
 }
 
+// hostsWithOnePort returns n free loopback addresses that differ only in their host.
+func hostsWithOnePort(n int) (all []string, err error) {
+	port, err := basePort()
+	for i := range n {
+		all = append(all, fmt.Sprintf("127.0.0.%d:%d", i+1, port))
+	}
+	return all, err
+}
+
 func reserve(numbers ...int) (held []net.PacketConn, ok bool) {
 	defer func() {
 		if !ok {

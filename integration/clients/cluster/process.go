@@ -203,8 +203,17 @@ func (c *Cluster) startServers(o Options) error {
 		s.addrs = append(s.addrs, fmt.Sprintf("https://127.0.0.1:%d", port))
 		c.Vault = append(c.Vault, fmt.Sprintf("https://127.0.0.1:%d", port+200))
 	}
+	if o.KMIP {
+		if c.KMIP, err = hostsWithOnePort(len(ports)); err != nil {
+			return err
+		}
+	}
 	for n, port := range ports {
-		if err := s.configure(n, port, certs, peers, o); err != nil {
+		own := o
+		if o.KMIP {
+			own.Config = "kmip_listen: " + c.KMIP[n] + "\n" + o.Config
+		}
+		if err := s.configure(n, port, certs, peers, own); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import bson
 NEED_KEYS, NEED_KMS, READY = 3, 4, 5  # mongocrypt_ctx_state_t
 lib = ctypes.CDLL("libmongocrypt.so.0")
 settings = runpy.run_path("settings.py", {"os": os})
+(provider,) = settings["kms_providers"]
 vault, field = Path("key.bson"), Path("field.bson")
 buffers = []  # the library does not copy its inputs
 
@@ -52,7 +53,10 @@ def exchange(request):
     must("kms_ctx_endpoint", request, ctypes.byref(endpoint))
     host, port = endpoint.value.decode().split(":")
     assert host == "127.0.0.1", host
-    tls = ssl.create_default_context(cafile=settings["kms_tls_options"]["aws"]["tlsCAFile"])
+    options = settings["kms_tls_options"][provider]
+    tls = ssl.create_default_context(cafile=options["tlsCAFile"])
+    if "tlsCertificateKeyFile" in options:
+        tls.load_cert_chain(options["tlsCertificateKeyFile"])
     with tls.wrap_socket(socket.create_connection((host, int(port)), 60), server_hostname=host) as conn:
         conn.sendall(output("kms_ctx_message", request))
         while needed := call(ctypes.c_uint32, "kms_ctx_bytes_needed", request):
@@ -83,7 +87,7 @@ must("init", crypt)
 ctx = call(Handle, "ctx_new", crypt)
 if sys.argv[1] == "encrypt":
     name = binary({"keyAltName": "orders"})
-    must("ctx_setopt_key_encryption_key", ctx, binary({"provider": "aws", **settings["master_key"]}))
+    must("ctx_setopt_key_encryption_key", ctx, binary({"provider": provider, **settings["master_key"]}))
     must("ctx_setopt_key_alt_name", ctx, name)
     must("ctx_datakey_init", ctx)
     vault.write_bytes(finish(ctx))

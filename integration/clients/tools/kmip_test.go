@@ -1,0 +1,77 @@
+package tools
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+)
+
+// kmipUser starts a cluster, and returns a user of Python who has a KMIP client's files in the folder "client".
+func kmipUser(t *testing.T, script string) (_ *cluster.Cluster, _ *user, path string) {
+	t.Helper()
+	path, err := filepath.Abs("testdata/" + script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, u := cluster.Start(t, cluster.Options{TLS: true, KMIP: true}), userOf(t, "/usr/bin/python3", nil)
+	c.Script(t, "lockstep kmip client create db --scope db --out "+u.dir+"/client")
+	return c, u, path
+}
+
+func TestPyKMIP(t *testing.T) {
+	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
+	c, u, script := kmipUser(t, "pykmip.py")
+	u.run(script, c.KMIP[1], c.KMIP[2])
+}
+
+func TestMongoFieldEncryptionByKMIP(t *testing.T) {
+	need(t, "python3-bson and libmongocrypt0", "/usr/bin/python3", "-c",
+		`import bson, ctypes; ctypes.CDLL("libmongocrypt.so.0")`)
+	c, u, script := kmipUser(t, "mongocrypt.py")
+	u.write("settings.py", fmt.Sprintf(`kms_providers = {"kmip": {"endpoint": %q}}
+kms_tls_options = {"kmip": {"tlsCAFile": "client/ca.pem", "tlsCertificateKeyFile": "client/client.pem"}}
+master_key = {}
+`, c.KMIP[0]))
+	u.run(script, "encrypt", "three apples")
+	if out := u.run(script, "decrypt"); out != "three apples\n" {
+		t.Errorf("decrypted %q", out)
+	}
+	c.Script(t, "lockstep kmip client revoke db --yes")
+	c.AwaitLeader(t, 0)
+	u.refused([]string{"was revoked"}, script, "decrypt")
+}
+
+// TestBarbican names the leader first, so that Barbican must go on to another node once the leader is killed.
+func TestBarbican(t *testing.T) {
+	need(t, "python3-barbican and python3-pykmip", "/usr/bin/python3", "-c", "import barbican, kmip")
+	c, u, script := kmipUser(t, "barbican_store.py")
+	page := c.Manual(t, "integrations/kmip.md")
+	leader := page.Leader()
+	hosts, port := make([]string, len(c.KMIP)), ""
+	for i := range hosts {
+		hosts[i], port, _ = net.SplitHostPort(c.KMIP[(leader+i)%len(hosts)])
+	}
+	u.write("barbican.conf", fmt.Sprintf(`[kmip_plugin]
+host = %s
+port = %s
+ca_certs = client/ca.pem
+certfile = client/cert.pem
+keyfile = client/key.pem
+`, strings.Join(hosts, ","), port))
+	page.Run("chmod 400 " + u.dir + "/client/key.pem")
+	stored := u.run(script, "store")
+	if !strings.HasPrefix(stored, "b'three apples'\nb'four pears'\nb'0123456789abcdef'\nb") {
+		t.Fatalf("Barbican reads back %s", stored)
+	}
+	c.Kill(t, leader)
+	if got := u.run(script, "get"); got != stored {
+		t.Errorf("after the leader was killed, Barbican reads %s, want %s", got, stored)
+	}
+	c.AwaitLeader(t, (leader+1)%len(hosts))
+	u.run(script, "delete")
+	u.refused([]string{"ITEM_NOT_FOUND"}, script, "get")
+}
