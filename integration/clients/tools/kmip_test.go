@@ -26,6 +26,13 @@ func TestPyKMIP(t *testing.T) {
 	need(t, "python3-pykmip", "/usr/bin/python3", "-c", "import kmip")
 	c, u, script := kmipUser(t, "pykmip.py")
 	u.run(script, c.KMIP[1], c.KMIP[2])
+
+	host, port, _ := net.SplitHostPort(c.KMIP[0])
+	u.run("-c", c.Manual(t, "integrations/kmip.md").Block("ProxyKmipClient", "kms.example.com", host, "5696", port,
+		"/etc/kmip", "client"))
+	if out := c.Script(t, "lockstep kmip list"); !strings.Contains(out, "photos") {
+		t.Errorf("the manual's example made no key: %s", out)
+	}
 }
 
 func TestMongoFieldEncryptionByKMIP(t *testing.T) {
@@ -55,13 +62,8 @@ func TestBarbican(t *testing.T) {
 	for i := range hosts {
 		hosts[i], port, _ = net.SplitHostPort(c.KMIP[(leader+i)%len(hosts)])
 	}
-	u.write("barbican.conf", fmt.Sprintf(`[kmip_plugin]
-host = %s
-port = %s
-ca_certs = client/ca.pem
-certfile = client/cert.pem
-keyfile = client/key.pem
-`, strings.Join(hosts, ","), port))
+	u.write("barbican.conf", page.Block("[kmip_plugin]", "kms1.example.com,kms2.example.com,kms3.example.com",
+		strings.Join(hosts, ","), "5696", port, "/etc/kmip", "client"))
 	page.Run("chmod 400 " + u.dir + "/client/key.pem")
 	stored := u.run(script, "store")
 	if !strings.HasPrefix(stored, "b'three apples'\nb'four pears'\nb'0123456789abcdef'\nb") {
