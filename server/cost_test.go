@@ -97,11 +97,12 @@ func TestEveryDoorHasAWalkOfCosts(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := filepath.Dir(file)
-		if name := filepath.Base(dir); !strings.Contains(string(source), "\ntype Door struct {") || name == "door" ||
-			name == "sys" {
+		isDoor := strings.Contains(string(source), "\ntype Door struct {") ||
+			strings.Contains(string(source), ".AdmitMessage(")
+		if name := filepath.Base(dir); !isDoor || name == "door" || name == "sys" {
 			continue
 		}
-		if walk, _ := os.ReadFile(filepath.Join(dir, "cost_test.go")); !strings.Contains(string(walk), ".Walk(t, ") {
+		if walk, _ := os.ReadFile(filepath.Join(dir, "cost_test.go")); !strings.Contains(string(walk), ".Walk") {
 			t.Errorf("%s has no cost_test.go that walks its routes with package costtest", dir)
 		}
 	}
