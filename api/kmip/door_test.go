@@ -63,6 +63,7 @@ func TestMalformedMessagesEndTheConnection(t *testing.T) {
 	of := func(batch ...ttlv.Item) []byte { return messageIn(4, goOn, batch...).Encode() }
 	for name, message := range map[string][]byte{
 		"HTTP":          []byte("POST /kmip HTTP/1.1\r\n\r\n"),
+		"a response":    ttlv.ResponseMessage.Of(messageIn(4, goOn, createKey()).Items...).Encode(),
 		"too long":      {0x42, 0, 0x78, 1, 0, 1, 0, 0},
 		"too deep":      of(createKey(attr("x-a", deep))),
 		"no items":      of(),

@@ -113,8 +113,11 @@ func measureGet(ctx context.Context, c *lab.Cluster, l lab.Load, dir string, o o
 	if err != nil {
 		return err
 	}
-	secret := &url.URL{Scheme: "https", Host: node.Address(), Path: "/v1/secrets/bench/value"}
-	body := fmt.Sprintf(`{"value":%q}`, base64.StdEncoding.EncodeToString(make([]byte, 32)))
+	secret, err := url.Parse(node.URL + "/v1/secrets/kv%2Fbench/value")
+	if err != nil {
+		return err
+	}
+	body := fmt.Sprintf(`{"value":%q}`, base64.StdEncoding.EncodeToString([]byte(`{"password":"0123456789abcdefg"}`)))
 	if err := c.Call(ctx, http.MethodPost, secret.String(), body, new(struct{})); err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ database_path=%[4]s/pykmip.db
 		return nil, err
 	}
 	cmd := exec.Command(o.pykmip, "--config_path", config, "--log_path", filepath.Join(dir, "pykmip.log"))
+	cmd.Env = append(os.Environ(), "PYTHONWARNINGS=ignore")
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // The server has two children, which must end with it.
 	p, err := launch.Start(cmd)

@@ -47,7 +47,7 @@ master_key = {}
 	if out := u.run(script, "decrypt"); out != "three apples\n" {
 		t.Errorf("decrypted %q", out)
 	}
-	c.Script(t, "lockstep kmip client revoke db --yes")
+	c.Script(t, "lockstep kmip client revoke db")
 	c.AwaitLeader(t, 0)
 	u.refused([]string{"was revoked"}, script, "decrypt")
 }

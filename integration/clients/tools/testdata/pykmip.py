@@ -51,9 +51,12 @@ def with_keys(first, second, name):
     assert locate(second, name) == [uid]
     key = second.get(uid).value
     assert len(key) == 32
-    attributes = {a.attribute_name.value: a.attribute_value for a in second.get_attributes(uid)[1]}
+    names = second.get_attribute_list(uid)
+    if second.kmip_version == enums.KMIPVersion.KMIP_1_0:
+        names.remove("Digest")  # PyKMIP insists on a field that a digest has only since 1.1.
+    attributes = {a.attribute_name.value: a.attribute_value for a in second.get_attributes(uid, names)[1]}
     assert attributes["State"].value == enums.State.PRE_ACTIVE
-    assert sorted(attributes) == second.get_attribute_list(uid)
+    assert sorted(attributes) == names
     first.modify_attribute(uid, attribute=attribute(enums.AttributeType.NAME, name + "-renamed"))
     successor = first.rekey(uid)
     assert locate(first, name + "-renamed") == [successor]
