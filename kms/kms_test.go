@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,13 +89,13 @@ func TestAliasNames(t *testing.T) {
 // TestOperationsAreDeclaredOnce checks the invariants that the users of the operation table rely on.
 func TestOperationsAreDeclaredOnce(t *testing.T) {
 	names, actions := map[string]bool{}, map[string]bool{}
-	for _, o := range Operations {
+	for _, o := range slices.Concat(Operations, KMIPOperations) {
 		// SearchKeys shares its action with ListKeys, and Release shares its action with ReleaseRestored.
 		if names[o.Name] || actions[o.Action] && o != OpSearchKeys && o != OpRelease {
 			t.Errorf("%s or %s is declared twice", o.Name, o.Action)
 		}
 		names[o.Name], actions[o.Action] = true, true
-		if found, ok := OperationByName(o.Name); !ok || found != o {
+		if found, _ := OperationByName(o.Name); found != o && slices.Contains(Operations, o) {
 			t.Errorf("%s is not found by its name", o.Name)
 		}
 		if o.Name == "" || !strings.Contains(o.Action, ":") || o.Source == "" || o.Resource == "" {

@@ -8,15 +8,15 @@ import (
 type (
 	// CreateObjectRequest generates a symmetric key.
 	CreateObjectRequest struct {
-		Bytes      int
+		Bytes      int `is:"noted"`
 		Attributes ObjectAttributes
 	}
 
 	// RegisterObjectRequest stores a client's own value. Its fields are those of Object.
 	RegisterObjectRequest struct {
-		Type               ObjectType
-		Format, SecretType uint32
-		Value              Sensitive `is:"required,ObjectValue"`
+		Type               ObjectType `is:"noted"`
+		Format, SecretType uint32     `is:"noted"`
+		Value              Sensitive  `is:"required,ObjectValue"`
 		Attributes         ObjectAttributes
 	}
 
@@ -32,13 +32,13 @@ type (
 
 	// LocateObjectsRequest finds the objects that match all of its filters that are set, oldest first.
 	LocateObjectsRequest struct {
-		ObjectID   string `is:"noted,ObjectID"`
-		Type       ObjectType
-		State      ObjectState
+		ObjectID   string      `is:"noted,ObjectID"`
+		Type       ObjectType  `is:"noted"`
+		State      ObjectState `is:"noted"`
 		Attributes ObjectAttributes
-		Offset     int
-		Limit      int  // 0 asks for all
-		Count      bool // whether Total is needed
+		Offset     int  `is:"noted"`
+		Limit      int  `is:"noted"` // 0 asks for all
+		Count      bool `is:"noted"` // whether Total is needed
 	}
 
 	// LocateObjectsAnswer has the ids of the objects that were asked for, and the number of all that match.
@@ -58,7 +58,7 @@ type (
 		ObjectID  string `is:"required,noted,ObjectID"`
 		Attribute ObjectAttributes
 		Modify    bool `is:"noted"`
-		Index     int
+		Index     int  `is:"noted"`
 		Repeats   bool // whether an object may have several instances
 	}
 
@@ -69,9 +69,9 @@ type (
 	RevokeObjectRequest struct {
 		ObjectID    string `is:"required,noted,ObjectID"`
 		Compromised bool   `is:"noted"`
-		Reason      uint32
+		Reason      uint32 `is:"noted"`
 		Message     string `is:"noted,ObjectName"`
-		Occurred    int64
+		Occurred    int64  `is:"noted"`
 	}
 )
 

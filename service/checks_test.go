@@ -263,7 +263,7 @@ func describe(text *strings.Builder, members []*fieldCase, ask func(a, b *fieldC
 
 func TestEveryOperationIsBound(t *testing.T) {
 	s := newWorld(t, servicetest.Options{}).Service
-	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, op := range slices.Concat(servicetest.Operations, kms.AWSOperations) {
 		if s.Handlers[op] == nil {
 			t.Errorf("%s does nothing yet: bind it in the package of its subject, such as service/keys", op.Name)
 		}

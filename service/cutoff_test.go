@@ -17,7 +17,7 @@ import (
 // TestWhatIsServedWhileCutOff checks that cryptography and logins go on, and that other reads need the leader.
 // The operators' views of the cluster are exempt.
 func TestWhatIsServedWhileCutOff(t *testing.T) {
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		if op.Mutates || op == kms.OpListSites || op == kms.OpReadMembers || op == kms.OpGetClusterStatus {
 			continue
 		}
@@ -29,7 +29,7 @@ func TestWhatIsServedWhileCutOff(t *testing.T) {
 			if op.Crypto || op.Resource == kms.ResourceRole || op == kms.OpGetSessionToken {
 				want = ""
 			}
-			_, err := w.Do(w.Root, op, servicetest.ValidRequests[op].Request(s))
+			_, err := w.Do(s.Caller, op, servicetest.ValidRequests[op].Request(s))
 			servicetest.Want(t, "cut off", err, want)
 			if n := bytes.Count(w.Lines(), []byte(`"cutOff":true`)); n != 1 {
 				t.Errorf("%d audit records say that the node was cut off", n)

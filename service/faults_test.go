@@ -183,12 +183,13 @@ func TestLease(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	lost := kms.Errorf(kms.CodeNoLease, "The node has not heard from the leader.")
-	for i, op := range kms.Operations {
+	for i, op := range servicetest.Operations {
 		if !op.Crypto {
 			continue
 		}
 		w.SetFaults(servicetest.Faults{})
-		request := servicetest.ValidRequests[op].Request(w.NewSubject(t, w.Alice, op, "alias/"+strconv.Itoa(i)))
+		s := w.NewSubject(t, w.Alice, op, "alias/"+strconv.Itoa(i))
+		request := servicetest.ValidRequests[op].Request(s)
 		for holds := range 2 { // the number of checks that pass before the lease is lost
 			var asked int
 			w.SetFaults(servicetest.Faults{Lease: func() error {
@@ -198,7 +199,7 @@ func TestLease(t *testing.T) {
 				return nil
 			}})
 			records := w.RecordCount()
-			answer, err := w.Do(w.Alice, op, request)
+			answer, err := w.Do(s.Caller, op, request)
 			servicetest.Want(t, op.Name, err, kms.CodeNoLease)
 			if answer != nil {
 				t.Errorf("%s: an answer beside the refusal", op.Name)
@@ -240,7 +241,7 @@ func TestAuditRefusal(t *testing.T) {
 	key := w.CreateKey(w.Alice)
 	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	blocked := servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		if op == kms.OpSeal {
 			continue
 		}
@@ -397,7 +398,7 @@ func TestSealedAndNotInitialized(t *testing.T) {
 		_, err := n.Do(c.Root, op, request)
 		servicetest.Want(t, op.Name, err, kms.CodeSealed)
 	}
-	if n.RecordCount() != len(kms.Operations) {
+	if n.RecordCount() != len(servicetest.Operations) {
 		t.Errorf("%d audit records", n.RecordCount())
 	}
 	n.Unseal()

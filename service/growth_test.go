@@ -14,14 +14,17 @@ func TestFullNodeStoresNothingNew(t *testing.T) {
 	w := servicetest.NewWorld(t, servicetest.Options{Regions: servicetest.TwoRegions.Regions,
 		CheckGrowth: func() error { return full }})
 	refused := []*kms.Operation{kms.OpCreateKey, kms.OpReplicateKey, kms.OpCreateAlias, kms.OpCreateGrant,
-		kms.OpPutSecret, kms.OpUpdateSecret}
+		kms.OpPutSecret, kms.OpUpdateSecret, kms.OpCreateObject, kms.OpRegisterObject, kms.OpRekeyObject,
+		kms.OpSetObjectAttribute}
 	served := []*kms.Operation{kms.OpEncrypt, kms.OpGetSecret, kms.OpDisableKey, kms.OpPutKeyPolicy,
-		kms.OpCancelKeyDeletion, kms.OpDestroySecret, kms.OpDeleteAccessKey}
+		kms.OpCancelKeyDeletion, kms.OpDestroySecret, kms.OpDeleteAccessKey, kms.OpGetObject, kms.OpDestroyObject,
+		kms.OpRestoreObject, kms.OpRenewKMIPClient, kms.OpRevokeKMIPClient}
 	for _, op := range slices.Concat(refused, served) {
 		full = nil
-		request := servicetest.ValidRequests[op].Request(w.NewSubject(t, w.Root, op, "alias/"+op.Name))
+		s := w.NewSubject(t, w.Root, op, "alias/"+op.Name)
+		request := servicetest.ValidRequests[op].Request(s)
 		full = kms.Errorf(kms.CodeThrottled, "The node is short of memory.")
-		if _, err := w.Do(w.Root, op, request); (err != nil) != slices.Contains(refused, op) ||
+		if _, err := w.Do(s.Caller, op, request); (err != nil) != slices.Contains(refused, op) ||
 			err != nil && kms.CodeOf(err) != kms.CodeThrottled {
 			t.Errorf("%s: %v", op.Name, err)
 		}

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -139,7 +140,7 @@ func (r rival) wantSecondDecisions(change func() error) {
 }
 
 // changeRequest returns a request that succeeds, also for the ceremonies whose row in ValidRequests is refused.
-func changeRequest(t *testing.T, w *st.World, op *kms.Operation) any {
+func changeRequest(t *testing.T, w *st.World, op *kms.Operation, s *st.Subject) any {
 	shares := []kms.SensitiveString{w.KeyShare()}
 	rekey := &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: shares}
 	add := &ceremony.AddAutoUnsealRequest{KeyShares: shares}
@@ -157,7 +158,7 @@ func changeRequest(t *testing.T, w *st.World, op *kms.Operation) any {
 		added := w.Must(t, w.Root, kms.OpAddAutoUnseal, add).(*ceremony.AutoUnsealAnswer)
 		return &ceremony.RemoveAutoUnsealRequest{Name: added.Keys[0].Name}
 	}
-	return st.ValidRequests[op].Request(w.NewSubject(t, w.Root, op, "alias/a"))
+	return st.ValidRequests[op].Request(s)
 }
 
 func TestEveryChangeIsDecidedAgain(t *testing.T) {
@@ -170,16 +171,17 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 		kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpRekeyProve,
 		kms.OpRekeyCancel}
 	handlers := st.NewWorld(t, options).Handlers
-	for _, op := range kms.Operations {
+	for _, op := range st.Operations {
 		if handlers[op].Change == nil {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
 			w, _ := st.NewestWorld(t, options)
 			r := newRival(t, w)
-			request := changeRequest(t, w, op)
+			s := w.NewSubject(t, w.Root, op, "alias/a")
+			request := changeRequest(t, w, op, s)
 			change := func() error {
-				_, err := w.Do(w.Root, op, request)
+				_, err := w.Do(s.Caller, op, request)
 				return err
 			}
 			before := w.Counts().Confirmations
@@ -189,7 +191,7 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 			}
 			r.wantNothingWhileCutOff(change)
 			record := fmt.Sprint(w.Records()[w.RecordCount()-1])
-			if !slices.Contains(confirming, op) && !strings.Contains(record, w.Root.AccessKeyID) {
+			if !slices.Contains(confirming, op) && !strings.Contains(record, cmp.Or(s.Caller.AccessKeyID, "/kmip/a")) {
 				t.Errorf("the refusal's record names no caller: %s", record)
 			}
 			r.wantSecondDecisions(change)
@@ -209,10 +211,12 @@ func (r rival) wantNothingWhileCutOff(change func() error) {
 func TestBackgroundWorkIsDecidedAgain(t *testing.T) {
 	for name, op := range map[string]*kms.Operation{
 		"rotation": kms.OpEnableKeyRotation, "deletion": kms.OpScheduleKeyDeletion, "root access key": kms.OpEnableKey,
+		"erasure": kms.OpDestroyObject,
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, _ := st.NewestWorld(t, st.Options{})
-			w.Must(t, w.Root, op, changeRequest(t, w, op))
+			s := w.NewSubject(t, w.Root, op, "alias/a")
+			w.Must(t, s.Caller, op, changeRequest(t, w, op, s))
 			w.Advance(366 * st.Day)
 			work := func() error { return schedule.RunDue(t.Context(), w.Gate) }
 			if op == kms.OpEnableKey {
@@ -233,17 +237,17 @@ func TestChangesOfDifferentObjectsDoNotConflict(t *testing.T) {
 	exclusive := regexp.MustCompile(`Rekey|AutoUnseal|Account|Setting|AuthMount|CreateMount|CustomKeyStore|` +
 		`OpenID|^CreateAlias$`)
 	handlers := st.NewWorld(t, st.Options{}).Handlers
-	for _, op := range kms.Operations {
+	for _, op := range st.Operations {
 		if handlers[op].Change == nil || exclusive.MatchString(op.Name) {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
 			w, _ := st.NewestWorld(t, st.TwoRegions)
-			first := st.ValidRequests[op].Request(w.NewSubject(t, w.Root, op, "alias/a"))
-			second := st.ValidRequests[op].Request(w.NewSubject(t, w.Root, op, "alias/b"))
-			w.SetFaults(st.BeforeFirstProposal(func() { w.Must(t, w.Root, op, second) }))
+			a := w.NewSubject(t, w.Root, op, "alias/a")
+			b := w.NewSubject(t, w.Root, op, "alias/b")
+			w.SetFaults(st.BeforeFirstProposal(func() { w.Must(t, b.Caller, op, st.ValidRequests[op].Request(b)) }))
 			before := w.Counts().Proposals
-			w.Must(t, w.Root, op, first)
+			w.Must(t, a.Caller, op, st.ValidRequests[op].Request(a))
 			if n := w.Counts().Proposals - before; n != 2 {
 				t.Errorf("two changes took %d proposals", n)
 			}
@@ -291,7 +295,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 	exempt := strings.Fields(
 		// These read no record, or only this node's memory.
 		`Recording Peek SameState ReadUnguarded Unguarded Guard Index Epoch LogTime IDs Txn ClusterID DefaultPolicy
-		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten ` +
+		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten Partition Fetches ` +
 			// Every change guards the keyring, the level and what it writes.
 			`RestoreEpoch Barrier Term Keyring SealConfig SealToken OpenToken SealSession Session HasRetiredTerm
 			RequireLevel RequireLevelOfSetting Taken

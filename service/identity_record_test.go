@@ -202,15 +202,18 @@ var responses = map[string]string{
 	"UpdateKeyDescription": "keyId",
 	"TransferLeadership":   "leaderName",
 	"UpdatePrimaryRegion":  "keyId",
+	"CreateObject":         "objectId",
+	"RegisterObject":       "objectId",
+	"RekeyObject":          "objectId",
 }
 
 // The audit record has responseElements for operations that change something or return credentials or a secret. Other
 // reads have none.
 func TestResponseElements(t *testing.T) {
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		w := newWorld(t, servicetest.TwoRegions)
 		s := w.NewSubject(t, w.Root, op, "alias/a")
-		_, err := w.Do(w.Root, op, servicetest.ValidRequests[op].Request(s))
+		_, err := w.Do(s.Caller, op, servicetest.ValidRequests[op].Request(s))
 		servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 		var names []string
 		for name, value := range w.lastRecord(t).ResponseElements {

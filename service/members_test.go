@@ -55,6 +55,13 @@ var excused = map[string]string{
 	"*.KeyShares":                                                  "secrets; their number is shown",
 	"*.InitToken":                                                  "secret",
 	"*.GrantTokens":                                                "tokens; the grants that they name are known by the key",
+
+	"RegisterObjectRequest.Value":         "plaintext",
+	"*.Attributes":                        "may hold anything; their names and the object's are shown",
+	"SetObjectAttributeRequest.Attribute": "may hold anything; its name is shown",
+	"SetObjectAttributeRequest.Repeats":   "follows from the attribute's name",
+	"CreateKMIPClientRequest.Certificate": "too large: its fingerprint is shown",
+	"RenewKMIPClientRequest.Certificate":  "too large: its fingerprint is shown",
 }
 
 func excuse(request, member string) string {
@@ -173,6 +180,18 @@ var fieldValues = map[string]any{
 	"UpdateOIDCProviderRequest.JWKS":      new(`{"keys":[]}`),
 	"UpdateTrustAnchorRequest.Mappings":   []kms.CertificateMapping{{Role: "mapped", CommonName: "named"}},
 	"Context":                             map[string][]string{"aws:SourceIp": {"192.0.2.77"}},
+
+	"Attributes": kms.ObjectAttributes{Others: []kms.ObjectAttribute{{Name: "x-a", Value: []byte("its canary")}}},
+
+	"SecretType":                      7,
+	"LocateObjectsRequest.ObjectID":   "located",
+	"LocateObjectsRequest.Type":       7,
+	"LocateObjectsRequest.State":      3,
+	"LocateObjectsRequest.Offset":     16,
+	"SetObjectAttributeRequest.Index": 5,
+	"RevokeObjectRequest.Message":     "stolen",
+	"RevokeObjectRequest.Occurred":    77,
+	"RekeyObjectRequest.Offset":       new(time.Hour),
 }
 
 // companionFields sets the other fields that a field in fieldValues requires.
@@ -240,6 +259,8 @@ func words(v reflect.Value) (all []string) {
 		}
 	case reflect.String:
 		return []string{v.String()}
+	case reflect.Uint32:
+		return []string{fmt.Sprint(v.Uint())}
 	default:
 		return []string{fmt.Sprint(v.Interface())}
 	}
@@ -254,7 +275,7 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	all := servicetest.Requests(key, "alias/a", ciphertext)
 	used := map[string]bool{}
-	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, op := range slices.Concat(servicetest.Operations, kms.AWSOperations) {
 		right := rightOf(t, all, op)
 		of := op.RequestType()
 		for i := range of.NumField() {

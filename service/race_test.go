@@ -3,6 +3,7 @@ package service_test
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -282,6 +283,7 @@ func TestIdempotency(t *testing.T) {
 	}
 	for op, r := range servicetest.ValidRequests {
 		if op.Mutates && (op.Resource == kms.ResourceSecret || op.Resource == kms.ResourceMount) ||
+			op.Mutates && strings.HasPrefix(op.Action, "kmip:") && slices.Contains(kms.Operations, op) ||
 			slices.Contains(servicetest.StoreChanges, op) {
 			s := w.NewSubject(t, w.Alice, op, "alias/"+op.Name)
 			rows = append(rows, row{w.Alice, op, func() any { return r.Request(s) }, differing(r, s)})
@@ -325,6 +327,7 @@ func TestIdempotency(t *testing.T) {
 func differing(r servicetest.ValidRequest, s *servicetest.Subject) any {
 	other := *s
 	other.Identity, other.Store = "other", "other"
+	other.Object = "other"
 	return r.Request(&other)
 }
 

@@ -38,13 +38,13 @@ func longPolicy(key string, size int) *kms.PutKeyPolicyRequest {
 		servicetest.AliceID, strings.Repeat("x", size)))}
 }
 
-// alicesRequest prepares a valid request of Alice.
-func alicesRequest(t *testing.T, w *servicetest.World, op *kms.Operation) any {
+// alicesRequest prepares a valid request of Alice or her KMIP client.
+func alicesRequest(t *testing.T, w *servicetest.World, op *kms.Operation) (servicetest.Credentials, any) {
 	s := w.NewSubject(t, w.Alice, op, "alias/a")
 	if op == kms.OpPutKeyPolicy {
-		return longPolicy(s.ID, 2000)
+		return s.Caller, longPolicy(s.ID, 2000)
 	}
-	return servicetest.ValidRequests[op].Request(s)
+	return s.Caller, servicetest.ValidRequests[op].Request(s)
 }
 
 func TestEveryKindCountsOrHasACap(t *testing.T) {
@@ -54,13 +54,13 @@ func TestEveryKindCountsOrHasACap(t *testing.T) {
 	}
 	for _, kind := range fsm.Kinds() {
 		t.Run(kind.String(), func(t *testing.T) {
-			w, do := servicetest.NewestWorld(t, servicetest.Options{})
+			w, _ := servicetest.NewestWorld(t, servicetest.Options{})
 			b := catalog.KindOf(kind).Limit
 			switch op := b.CountedIn; {
 			case op != nil:
-				request := alicesRequest(t, w, op)
+				who, request := alicesRequest(t, w, op)
 				stored, counted := storedBytes(w.State(), kind), countedBytes(w.Node)
-				do.Must(t, op, request)
+				w.Must(t, who, op, request)
 				stored, counted = storedBytes(w.State(), kind)-stored, countedBytes(w.Node)-counted
 				if stored <= 0 || counted < stored {
 					t.Errorf("%s stores %d bytes, and %d are counted", op.Name, stored, counted)
@@ -104,20 +104,20 @@ func TestKeysOfEverySpecAreCountedInFull(t *testing.T) {
 func TestWhatAFullAccountCanDo(t *testing.T) {
 	adding := []*kms.Operation{kms.OpCreateKey, kms.OpReplicateKey, kms.OpRotateKeyOnDemand, kms.OpCreateAlias,
 		kms.OpCreateGrant, kms.OpUpdateKeyDescription}
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		if op.Resource == kms.ResourceCluster || !op.Mutates && !op.Crypto {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
 			w, _ := servicetest.NewestWorld(t, servicetest.TwoRegions)
-			request := alicesRequest(t, w, op)
+			who, request := alicesRequest(t, w, op)
 			low := servicetest.TwoRegions
 			low.Limits.MaxKeyBytes = 1
 			want := servicetest.ExpectedCode(op)
 			if slices.Contains(adding, op) {
 				want = kms.CodeLimitExceeded
 			}
-			_, err := w.Cluster.Node(low).Do(w.Alice, op, request)
+			_, err := w.Cluster.Node(low).Do(who, op, request)
 			servicetest.Want(t, "when full", err, want)
 			owner := w.Catalog.View().IDs().TombstonesOf(servicetest.AliceID)
 			for _, kind := range fsm.Kinds() {

@@ -14,7 +14,7 @@ import (
 // that lack it. By default, only changes that revoke permissions wait. Sealing never waits, because a sealed node can
 // no longer ask the others.
 func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		if !op.Mutates || servicetest.ExpectedCode(op) != "" {
 			continue
 		}
@@ -27,7 +27,7 @@ func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 					waits++
 					return []string{"node-2"}, nil // This node hangs.
 				}})
-				call := servicetest.Call(w.Root, op, servicetest.ValidRequests[op].Request(s))
+				call := servicetest.Call(s.Caller, op, servicetest.ValidRequests[op].Request(s))
 				call.Wait = mode
 				result, err := w.Service.Do(t.Context(), call)
 				if err != nil {
@@ -46,7 +46,7 @@ func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 // TestUnconfirmedReadsNeedTheLease checks that a node without a lease serves no read from its own state, even a read
 // that allows stale data, because its view of the caller's permissions is stale too.
 func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		if op.Mutates || op.Open {
 			continue
 		}
@@ -64,7 +64,7 @@ func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 						return nil
 					},
 				})
-				call := servicetest.Call(w.Root, op, servicetest.ValidRequests[op].Request(s))
+				call := servicetest.Call(s.Caller, op, servicetest.ValidRequests[op].Request(s))
 				call.AllowStale = true
 				_, err := w.Service.Do(t.Context(), call)
 				return err

@@ -48,13 +48,13 @@ func secretsOf(v reflect.Value) (all []string) {
 // request. The response has the type in the table, and the call is audited once, under its own name, without any
 // secret.
 func TestEveryOperation(t *testing.T) {
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		t.Run(op.Name, func(t *testing.T) {
 			w := newWorld(t, servicetest.TwoRegions)
 			s := w.NewSubject(t, w.Root, op, "alias/a")
 			request := servicetest.ValidRequests[op].Request(s)
 			before, counts := w.RecordCount(), w.Counts()
-			answer, err := w.Do(w.Root, op, request)
+			answer, err := w.Do(s.Caller, op, request)
 			servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 			if got := fmt.Sprintf("%T", answer); err == nil && got != "*"+op.AnswerType().String() {
 				t.Errorf("the answer is a %s", got)
@@ -142,7 +142,7 @@ func TestEveryFormOfAName(t *testing.T) {
 func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	type stranger struct{ KeyID string }
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		if op == kms.OpSeal {
 			continue
 		}

@@ -77,7 +77,7 @@ func holdsSensitive(op *kms.Operation) (has bool) {
 // cannot be forgotten.
 func TestEverySecretOfAnAnswerIsWiped(t *testing.T) {
 	var all int
-	for _, op := range kms.Operations {
+	for _, op := range servicetest.Operations {
 		v := filledValue(op.AnswerType())
 		gate.WipeAnswer(v.Interface())
 		eachSensitive(v, op.Name, func(path string, v reflect.Value) {
@@ -99,7 +99,7 @@ func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	var kept any
 	w.Service.KeepAnswers(func(answer any) { kept = answer })
-	for i, op := range kms.Operations {
+	for i, op := range servicetest.Operations {
 		if !op.Crypto || !holdsSensitive(op) {
 			continue
 		}
@@ -108,7 +108,7 @@ func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 		ask := func(f servicetest.Faults, code kms.Code) (length int, wiped bool) {
 			kept, wiped = nil, true
 			w.SetFaults(f)
-			left, err := w.Do(w.Alice, op, request)
+			left, err := w.Do(s.Caller, op, request)
 			servicetest.Want(t, op.Name, err, code)
 			w.SetFaults(servicetest.Faults{})
 			if kept == nil || err == nil && left != kept {

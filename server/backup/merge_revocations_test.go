@@ -161,7 +161,8 @@ var outcomes = map[string]string{
 		DisconnectCustomKeyStore DeleteUser UntagUser RemoveUserFromGroup DeleteRole RevokeSessions
 		UpdateAccessKey DeleteAccessKey DeletePolicy DetachUserPolicy DetachGroupPolicy DetachRolePolicy
 		DeleteUserPolicy DeleteGroupPolicy DeleteRolePolicy PutUserPermissionsBoundary PutRolePermissionsBoundary
-		DeleteOpenIDConnectProvider RemoveClientIDFromOpenIDConnectProvider DeleteTrustAnchor`,
+		DeleteOpenIDConnectProvider RemoveClientIDFromOpenIDConnectProvider DeleteTrustAnchor RevokeKMIPClient
+		SetObjectAttribute ActivateObject RevokeObject RekeyObject DestroyObject RenameObject`,
 	"named": `DisableAccount PutSetting DeleteAuthMount DeleteMount UpdateOpenIDConnectProvider UpdateCustomKeyStore`,
 	// These requests take nothing away. The other tests narrow policies, and change tags, aliases and bounds.
 	"harmless": `PutKeyPolicy ResetKeyPolicy TagResource UntagResource UpdateAlias TagUser TagRole TagPolicy UntagPolicy
@@ -177,7 +178,7 @@ func TestMergeCoversEveryRevokingOperation(t *testing.T) {
 	is := func(outcome string, op *kms.Operation) bool {
 		return slices.Contains(strings.Fields(outcomes[outcome]), op.Name)
 	}
-	for _, op := range kms.Operations {
+	for _, op := range st.Operations {
 		if !op.Revokes || op.Resource == kms.ResourceSecret || is("made of the others", op) {
 			continue
 		}
@@ -193,7 +194,7 @@ func TestMergeCoversEveryRevokingOperation(t *testing.T) {
 				w.do(kms.OpImportKeyMaterial, st.ValidRequests[kms.OpImportKeyMaterial].Request(s))
 			}
 			lost := w.leaveBehind()
-			lost.do(op, st.ValidRequests[op].Request(s))
+			lost.tenants().Must(t, s.Caller, op, st.ValidRequests[op].Request(s))
 			answer := w.repeatRevocations(lost.save())
 			got := "harmless"
 			if len(answer.Missing) > 0 {

@@ -135,7 +135,7 @@ var kinds = []*Kind{
 		drop:    (*builder).dropObject,
 		name:    func(r *kms.Object) (_, _ string) { return "KMIP object", r.Scope + "/" + r.ID },
 		lost:    describeObjectLoss,
-		revived: revivedAs[kms.Object](asItWas),
+		revived: describeObjectRevival,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindSetting,

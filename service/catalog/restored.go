@@ -114,6 +114,18 @@ func describeObjectLoss(is, was *kms.Object) string {
 	return lostIfMissing(is, was)
 }
 
+func describeObjectRevival(was, now *kms.Object) string {
+	switch {
+	case now == nil:
+		return existsAgain
+	case was.Destroyed != 0:
+		return ""
+	case now.Destroyed != 0:
+		return "is no longer destroyed"
+	}
+	return "has the name, state and attributes of then"
+}
+
 func describeLostVersions(versions []string) string {
 	if len(versions) > 5 {
 		return fmt.Sprintf("loses %d versions", len(versions))

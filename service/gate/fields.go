@@ -92,8 +92,10 @@ func ParseShape(r *Request, m *validate.Field, v reflect.Value) error {
 	switch v.Kind() {
 	case reflect.String:
 		r.Note(m.Name, v.String())
-	case reflect.Int:
+	case reflect.Int, reflect.Int64:
 		r.NoteInt(m.Name, int(v.Int()))
+	case reflect.Uint32:
+		r.NoteInt(m.Name, int(v.Uint()))
 	case reflect.Bool:
 		r.NoteTrue(m.Name, v.Bool())
 	case reflect.Struct:

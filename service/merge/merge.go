@@ -88,8 +88,9 @@ type merger struct {
 	// previewedKeys holds the ARNs of the keys that the merge would restore, or that would gain material. The preview
 	// of a secret assumes that these keys are usable. The map is nil except during the preview.
 	previewedKeys map[string]bool
-	// previewedStores is the same for key stores, so that the preview lists a store with its first key only.
-	previewedStores map[fsm.Ref]bool
+	// previewed is the same for key stores, so that the preview lists a store with its first key only, and for KMIP
+	// objects that take over a name.
+	previewed map[fsm.Ref]bool
 }
 
 // previewing reports whether plans are only being listed, not committed. A previewed plan may exceed the size of a
@@ -141,7 +142,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 		return nil, err
 	}
 	preview, done := m.newReport(), m.newReport()
-	m.previewedKeys, m.previewedStores = map[string]bool{}, map[fsm.Ref]bool{}
+	m.previewedKeys, m.previewed = map[string]bool{}, map[fsm.Ref]bool{}
 	for i, steps := range stages {
 		stages[i] = nil
 		for _, s := range steps {
@@ -160,7 +161,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 	if a := preview.response(); q.DryRun || a.List != "" && !q.Yes && q.Agreed != a.List {
 		return a, nil
 	}
-	m.previewedKeys, m.previewedStores = nil, nil
+	m.previewedKeys, m.previewed = nil, nil
 	for stage, steps := range stages {
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(maxConcurrentCommits)

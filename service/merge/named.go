@@ -46,7 +46,7 @@ func (m *merger) selectNamed(q *ceremony.MergeSnapshotRequest) (selection, error
 		})
 		forEachRecord(m.backup, fsm.KindObject, nil, func(o *kms.Object) {
 			catalog.WipeBody(o)
-			note(secrets, q.Secrets, o.ARN(m.request.Partition), o.ARN(m.request.Partition), o.ID)
+			note(secrets, q.Secrets, o.ARN(m.request.Partition), o.ARN(m.request.Partition), o.ID, o.Scope+"/"+o.ID)
 		})
 	}
 	if err := selectARNs(s.keys, "key", q.Keys, keys); err != nil {

@@ -114,6 +114,10 @@ func registeredBefore(r *gate.Request, scope string, o *kms.Object) string {
 }
 
 func rekey(r *gate.Request, q *kms.RekeyObjectRequest) (*gate.Change, error) {
+	noteAttributes(r, &q.Attributes)
+	if q.Offset != nil {
+		r.Note("offset", q.Offset.String())
+	}
 	return edit(r, q.ObjectID, "object.rekeyed", func(c *gate.Change, old *kms.Object) error {
 		if err := checkReplaceable(r, old); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
+	"slices"
 	"testing"
 	"time"
 
@@ -131,4 +132,37 @@ var kmipRequests = map[*kms.Operation]ValidRequest{
 		return &kms.RevokeKMIPClientRequest{Name: s.Identity}
 	}},
 	kms.OpListKMIPClients: {prepare: prepareObject, Request: func(*Subject) any { return &kms.Empty{} }},
+}
+
+// WantObject checks the outcome of a Get, and that a successful one returns Message.
+func (do Caller) WantObject(t *testing.T, id string, code kms.Code) {
+	t.Helper()
+	o, err := do(kms.OpGetObject, &kms.ObjectRequest{ObjectID: id})
+	if Want(t, "GetObject", err, code); err == nil && string(o.(*kms.Object).Value) != Message {
+		t.Fatalf("the object %s has another value", id)
+	}
+}
+
+// WantLocated checks which objects a client finds by a name, or with an empty name in its whole scope.
+func (do Caller) WantLocated(t *testing.T, name string, want ...string) {
+	t.Helper()
+	a, err := do(kms.OpLocateObjects, &kms.LocateObjectsRequest{Attributes: kms.ObjectAttributes{Name: name}})
+	if kms.CodeOf(err) == kms.CodeNotFound && len(want) == 0 {
+		return
+	}
+	if err != nil || !slices.Equal(a.(*kms.LocateObjectsAnswer).IDs, want) {
+		t.Fatalf("the name %q locates %v, %v, want %v", name, a, err, want)
+	}
+}
+
+// RekeyObject replaces an object, and returns the id of the new one.
+func (do Caller) RekeyObject(t testing.TB, id string) string {
+	t.Helper()
+	return do.Must(t, kms.OpRekeyObject, &kms.RekeyObjectRequest{ObjectID: id}).(*kms.ObjectIDAnswer).ObjectID
+}
+
+// Objects returns the first page of an account's KMIP objects.
+func (do Caller) Objects(t testing.TB) []kms.ObjectEntry {
+	t.Helper()
+	return do.Must(t, kms.OpListObjects, &kms.ListObjectsRequest{}).(*kms.ListObjectsAnswer).Objects
 }
