@@ -35,7 +35,7 @@ func (u *users) syncAllMembers(ctx context.Context) error {
 
 // finalCheck reads every object on every member, once the cluster is healthy and the users have stopped.
 func (u *users) finalCheck(ctx context.Context) error {
-	errs := []error{u.recordDigests(ctx), u.readFolders(ctx)}
+	errs := []error{u.recordDigests(ctx), u.readFolders(ctx), u.readObjects(ctx)}
 	for _, r := range u.rights {
 		errs = append(errs, u.finalUse(ctx, r))
 		// The key may be disabled or lack its material. Mend that, so that decryptAll can decrypt its ciphertexts.

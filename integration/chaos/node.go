@@ -205,6 +205,10 @@ func (r *run) flags(n *node) map[string]string {
 	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
 	}
+	if r.servesKMIP() {
+		maps.Copy(f, map[string]string{"kmip-listen": n.kmipAddr(), "kmip-tls-cert-file": cert,
+			"kmip-tls-key-file": key, "kmip-tls-ca-file": filepath.Join(r.certDir, transport.CACertFile)})
+	}
 	if n.electionTimeout != "" {
 		f["raft-election-timeout"] = n.electionTimeout
 	}

@@ -27,6 +27,9 @@ func (r *run) salvage() error {
 	for range r.users.lackingSecrets() {
 		r.count("folder needs-merge")
 	}
+	for range r.users.lackingObjects() {
+		r.count("object needs-merge")
+	}
 	lacking, err := r.findLacking(all)
 	err = errors.Join(err, r.copySavedStates(r.nodes...))
 	for _, byName := range []bool{false, true} {
@@ -82,13 +85,16 @@ func (r *run) readVersions(ctx context.Context, all []ciphertext) error {
 }
 
 // mergeEach merges the selections one at a time, because a merge fails whole if s lacks one of its names. It then reads
-// the secrets again.
+// the secrets and KMIP objects again.
 func (r *run) mergeEach(s *mergeSource, all []selection) error {
 	for _, named := range all {
 		err := r.retryUntilOK("merging", func(ctx context.Context) error { return r.mergeByAdvice(ctx, s, named) })
 		if err != nil {
 			return err
 		}
+	}
+	if err := r.retryUntilOK("reading the objects", r.users.readObjects); err != nil {
+		return err
 	}
 	return r.retryUntilOK("reading the secrets", r.users.readFolders)
 }
@@ -99,7 +105,7 @@ func (r *run) findLacking(all []ciphertext) (lacking []selection, _ error) {
 	for _, key := range keys {
 		lacking = append(lacking, selection{keys: []string{key}})
 	}
-	for _, secret := range r.users.lackingSecrets() {
+	for _, secret := range append(r.users.lackingSecrets(), r.users.lackingObjects()...) {
 		lacking = append(lacking, selection{secrets: []string{secret}})
 	}
 	return lacking, err

@@ -29,6 +29,7 @@ type users struct {
 	serial      atomic.Int64
 	folders     []*folder // owned by keepEditing while the users run
 	ownedFolder *folder   // written by the steps of the schedule; see writeOwnedSecret
+	kmip        kmipClient
 
 	keys        []string     // ids of the keys created so far; guarded by mu
 	signingKeys []string     // those of them that sign; guarded by mu
@@ -113,6 +114,8 @@ func (u *users) start() {
 	// After a pause the users must not repeat their first choices.
 	editing := newRand(u.schedule.Seed, 1000+uint64(u.serial.Load()))
 	u.do(func(ctx context.Context) { u.keepEditing(ctx, editing) })
+	registering := newRand(u.schedule.Seed, 1_000_000+uint64(u.serial.Load()))
+	u.do(func(ctx context.Context) { u.keepRegistering(ctx, registering) })
 }
 
 // generateLoad starts user operations at random times, often two at once, without waiting for earlier operations to

@@ -15,6 +15,7 @@ const (
 	Durable      Rule = "durable"      // no acknowledged write is lost
 	Decrypts     Rule = "decrypts"     // every ciphertext decrypts, and every signature verifies, while its key exists
 	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key or a secret
+	Found        Rule = "found"        // no KMIP object that exists is reported as missing
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
 	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
 	Rejoined     Rule = "rejoined"     // after a rejoin, every revocation of either side holds or was named
@@ -43,8 +44,9 @@ func (h *History) Check() []Violation {
 	return slices.DeleteFunc([]Violation{
 		{Durable, lost},
 		{Decrypts, h.findFailedDecryption()},
-		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue())},
-		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue())},
+		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue(), h.findLostObject())},
+		{Found, h.findFalseMiss()},
+		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue(), h.findConfusedObjects())},
 		{Revocation, h.findUseAfterRevocation()},
 		{Rejoined, h.findSilentRevival()},
 		{Numbered, h.findReusedNumber()},

@@ -25,6 +25,9 @@ type History struct {
 	FinalValues map[string][]string
 	KeyVersions []KeyVersion
 
+	ObjectCalls  []ObjectCall      // in the order of their ends
+	FinalObjects map[string]string // the name of each KMIP object that clients see at the end, by id
+
 	Sites         map[string]string        // the site of each node
 	KeysCreated   map[string]time.Duration // when each key was acknowledged, except the keys that the run began with
 	Failovers     []Failover               // in order

@@ -30,6 +30,11 @@ const (
 // recovered.
 type Disaster struct{ Backup, End time.Duration }
 
+// burnt reports whether a Disaster may have taken every copy of what o has written.
+func (h *History) burnt(o Op) bool {
+	return slices.ContainsFunc(h.Disasters, func(d Disaster) bool { return d.Backup <= o.End && o.Begin <= d.End })
+}
+
 // findDestroyedKey describes a ciphertext that still fails to decrypt at the end of the run, or returns "" if there is
 // none. It ignores ciphertexts whose key was deleted on purpose or lost in a Disaster.
 func (h *History) findDestroyedKey() string {

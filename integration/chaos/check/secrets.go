@@ -15,10 +15,7 @@ func (h *History) MissingValues() (missing []Op) {
 		if !read || put.Folder.Action != PutSecret || put.Outcome != Done || slices.Contains(values, put.Value) {
 			continue
 		}
-		burnt := slices.ContainsFunc(h.Disasters, func(d Disaster) bool {
-			return d.Backup <= put.End && put.Begin <= d.End
-		})
-		if !burnt && !h.mayBeDestroyed(put) {
+		if !h.burnt(put) && !h.mayBeDestroyed(put) {
 			missing = append(missing, put)
 		}
 	}

@@ -131,6 +131,19 @@ var productBugs = []Bug{
 	{Name: "wrong-signature-format", Rules: []check.Rule{check.Decrypts}, edits: []edit{
 		{"service/crypto/sign.go", "err == nil && q.SignatureFormat == kms.SignatureRaw", "BUG || OLD"},
 	}},
+	// A node reports that a KMIP object is missing without asking the leader.
+	{Name: "unconfirmed-miss", Rules: []check.Rule{check.Found}, edits: []edit{
+		{"service/gate/run.go", "return err != r.malformed &&",
+			"OLD !(BUG && r.Call.Auth.KMIP && kms.CodeOf(err) == kms.CodeNotFound) &&"},
+	}},
+	// The lookup of a KMIP object's name does not record itself, so two objects may get one name.
+	{Name: "dropped-name", Rules: misordered, edits: []edit{
+		{"service/catalog/objects.go", "holder, err := v.NamedObject(", `if BUG { v = v.Peek("planted") }; OLD`},
+	}},
+	// A merge leaves out a KMIP object whose name is taken.
+	{Name: "namesake-not-merged", Rules: kept, Careless: true, edits: []edit{
+		{"service/merge/objects.go", "case kms.CodeOf(err) == kms.CodeAlreadyExists:", "OLD if BUG { return p, nil }"},
+	}},
 	// A merge takes two versions of a secret for the same if they have the same number.
 	{Name: "merge-by-number", Rules: kept, Careless: true, edits: []edit{
 		{"service/merge/secret_versions.go", "sameVersion(ours, theirs kms.SecretVersion) bool {",

@@ -79,6 +79,9 @@ func (m *machine) Start(flags map[string]string, release int) error {
 			err := p.run(running, patient, cfg, seams)
 			seams.APIListener.Close()
 			seams.PeerListener.Close()
+			if seams.KMIPListener != nil {
+				seams.KMIPListener.Close()
+			}
 			if !errors.Is(err, server.ErrRestart) || !p.restart(cfg.Name) {
 				p.exit(err)
 				return
@@ -129,6 +132,9 @@ func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 			t.MaxLeaderPause = math.MaxInt64
 			t.EntriesPerAppend = p.world.entriesPerAppend
 		},
+	}
+	if cfg.KMIPListen != "" {
+		s.KMIPListener = apiListener{network.Listen(cfg.KMIPListen), p}
 	}
 	if release < chaos.ThisRelease {
 		s.Version, s.Level = "old", uint32(release)
