@@ -180,8 +180,8 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	}
 	least := map[string]int{"rest": 130, "awskms": 50, "iam": 80, "sts": 4, "xks": 4, "vault": 9}
 	for _, name := range door.Names {
-		// The console has pages, not operations; api/console tests them.
-		if doors[name] < max(least[name], 1) && name != kms.ConsoleDoor {
+		// The console has pages, not operations; api/console tests them. KMIP is not HTTP, and api/kmip walks it.
+		if doors[name] < max(least[name], 1) && name != kms.ConsoleDoor && name != kms.KMIPDoor {
 			t.Errorf("the door %s serves %d operations", name, doors[name])
 		}
 		delete(doors, name)

@@ -255,7 +255,8 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				}
 				continue
 			}
-			if op.Resource == kms.ResourceMount || op == kms.OpImportSecret { // A name means the caller's own.
+			if op.Resource == kms.ResourceMount || op == kms.OpImportSecret || op == kms.OpListObjects ||
+				op == kms.OpListKMIPClients || op == kms.OpCreateKMIPClient { // A name means the caller's own.
 				if strings.Contains(fmt.Sprintf("%+v %v", answer, err), servicetest.AliceID) {
 					t.Errorf("%s shows the other tenant: %+v, %v", op.Name, answer, err)
 				}

@@ -98,6 +98,8 @@ func wipeFields(v reflect.Value) {
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Type() == reflect.TypeFor[kms.Sensitive]() {
 			secret.Wipe(f.Bytes())
+		} else if f.Type() == reflect.TypeFor[*kms.Object]() {
+			wipeFields(f.Elem())
 		} else if f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct && f.CanInterface() {
 			for j := range f.Len() {
 				wipeFields(f.Index(j))
