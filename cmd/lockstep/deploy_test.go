@@ -187,7 +187,8 @@ func TestKubernetesManifest(t *testing.T) {
 		}
 	}
 	if set.Spec.Replicas != 3 || !reflect.DeepEqual(services, map[string]map[int]bool{
-		"lockstep": {8200: true, 8400: true}, set.Spec.ServiceName: {8200: true, 8300: true, 8400: true}}) {
+		"lockstep":           {8200: true, 8400: true, 5696: true},
+		set.Spec.ServiceName: {8200: true, 8300: true, 8400: true, 5696: true}}) {
 		t.Fatalf("%d pods behind %v", set.Spec.Replicas, services)
 	}
 	if set.Spec.Update.Type != "OnDelete" {
