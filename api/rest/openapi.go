@@ -292,6 +292,7 @@ var pathHelp = map[string]string{
 	"id":         "The id of the access key.",
 	"policy":     "The ARN of the managed policy, percent-encoded.",
 	"auth":       "The path of the auth mount, between auth/ and /login, percent-encoded.",
+	"object":     "The id of the KMIP object.",
 	"store":      "The id of the key store.",
 	"mount":      "The path of the mount, percent-encoded.",
 	"secret":     "The name of the secret, as MOUNT/PATH, percent-encoded.",

@@ -10,6 +10,14 @@ import (
 
 // specialRoutes lists the public routes that do not follow the naming rule, or that the rule does not cover.
 var specialRoutes = map[*kms.Operation][]string{
+	kms.OpListObjects:      {"GET /v1/kmip/objects"},
+	kms.OpRestoreObject:    {"POST /v1/kmip/objects/{object}/restore"},
+	kms.OpRenameObject:     {"POST /v1/kmip/objects/{object}/rename"},
+	kms.OpCreateKMIPClient: {"POST /v1/kmip/clients"},
+	kms.OpListKMIPClients:  {"GET /v1/kmip/clients"},
+	kms.OpRenewKMIPClient:  {"POST /v1/kmip/clients/{name}/renew"},
+	kms.OpRevokeKMIPClient: {"POST /v1/kmip/clients/{name}/revoke"},
+
 	kms.OpGetSecret:              {"GET /v1/secrets/{secret}/value"},
 	kms.OpPutSecret:              {"POST /v1/secrets/{secret}/value"},
 	kms.OpImportSecret:           {"POST /v1/secrets/{secret}/import"},

@@ -75,10 +75,10 @@ func (a commands) checkEmptyScope(ctx context.Context, c *client.Client, scope s
 }
 
 func printObjects(w io.Writer, objects []kms.ObjectEntry, silent int) {
-	cli.Row(w, "ID", "SCOPE", "NAME", "STATE", "FETCHED", "BY")
+	cli.Row(w, "ID", "SCOPE", "NAME", "STATE", "FETCHED", "BY", "KEPT UNTIL")
 	for _, o := range objects {
 		_, by := path.Split(o.LastFetchedBy)
-		cli.Row(w, o.ID, o.Scope, o.Name, o.State, o.LastFetchedAt, by)
+		cli.Row(w, o.ID, o.Scope, o.Name, o.State, o.LastFetchedAt, by, o.RestorableUntil)
 	}
 	if silent > 0 {
 		fmt.Fprintf(w, "\n%s did not respond, and may know of later fetches.\n", text.Count(silent, "node"))
@@ -87,7 +87,7 @@ func printObjects(w io.Writer, objects []kms.ObjectEntry, silent int) {
 
 func printObject(w io.Writer, o *kms.ObjectEntry) {
 	cli.NonZeroPairs(w, "ID", o.ID, "SCOPE", o.Scope, "NAME", o.Name, "TYPE", o.Type, "STATE", o.State,
-		"CREATED", o.CreatedAt, "RESTORABLE UNTIL", o.RestorableUntil)
+		"CREATED", o.CreatedAt, "KEPT UNTIL", o.RestorableUntil)
 }
 
 const exampleID = "6f1c2a9e-3b7d-4e58-9a04-c2d81f5b7e36"
