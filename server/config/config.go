@@ -86,7 +86,7 @@ type Node struct {
 
 // TLSFiles holds the paths of the PEM files for one TLS endpoint.
 type TLSFiles struct {
-	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes (peer_tls, kmip_tls) or of operators (api_tls)"`
+	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes, or in api_tls of operators"`
 	CertFile string `yaml:"cert_file" help:"PEM file of the certificate chain"`
 	KeyFile  string `yaml:"key_file" help:"PEM file of the private key"`
 }
