@@ -150,10 +150,7 @@ func measureLocate(ctx context.Context, c *lab.Cluster, l lab.Load, o options) e
 	}
 	made := 0
 	for _, count := range []int{fewObjects, o.objects} {
-		fill := numbered(get, createKey(blank), func(n int) int { return made + n - 1 })
-		fill.Connections = 256
-		fill.Limit = count - made
-		if _, err := measure(row{"Create", fill}); err != nil {
+		if err := fill(get, made, count); err != nil {
 			return err
 		}
 		made = count
@@ -161,6 +158,23 @@ func measureLocate(ctx context.Context, c *lab.Cluster, l lab.Load, o options) e
 		locate := numbered(get, request(opLocate, named(blank)), func(n int) int { return n * prime % count })
 		if err := compare(o, row{"Get", get}, row{fmt.Sprint("Locate among ", count), locate}); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// fill registers the keys of a range of numbers. It repeats a part that fails, as writes may on a busy machine.
+func fill(l lab.Load, from, to int) error {
+	l = numbered(l, registerKey(blank), func(n int) int { return from + n - 1 })
+	l.Connections = 128
+	for failures := 0; from < to; {
+		l.Limit = min(to-from, 10_000)
+		if _, err := measure(row{"Register", l}); err == nil {
+			from += l.Limit
+		} else if failures++; failures > 3 {
+			return err
+		} else {
+			fmt.Fprintln(os.Stderr, err)
 		}
 	}
 	return nil

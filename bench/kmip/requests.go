@@ -13,9 +13,9 @@ import (
 
 // These are KMIP's numbers of the operations.
 const (
-	opCreate = 0x01
-	opLocate = 0x08
-	opGet    = 0x0A
+	opRegister = 0x03
+	opLocate   = 0x08
+	opGet      = 0x0A
 )
 
 const (
@@ -38,11 +38,13 @@ func named(name string) ttlv.Item {
 	return attribute("Name", value.Of(ttlv.NameValue.Text(name), ttlv.NameType.Enum(1)))
 }
 
-// createKey returns the request for an AES key of 256 bits.
-func createKey(name string) lab.Request {
-	return request(opCreate, ttlv.ObjectType.Enum(2), ttlv.TemplateAttribute.Of(named(name),
-		attribute("Cryptographic Algorithm", value.Enum(3)), attribute("Cryptographic Length", value.Int(256)),
-		attribute("Cryptographic Usage Mask", value.Int(12))))
+// registerKey returns the request that stores an AES key of 256 bits. Unlike a Create, it can be sent again.
+func registerKey(name string) lab.Request {
+	block := ttlv.KeyBlock.Of(ttlv.KeyFormatType.Enum(1), ttlv.KeyValue.Of(ttlv.KeyMaterial.Bytes(make([]byte, 32))),
+		ttlv.CryptographicAlgorithm.Enum(3), ttlv.CryptographicLength.Int(256))
+	return request(opRegister, ttlv.ObjectType.Enum(2),
+		ttlv.TemplateAttribute.Of(named(name), attribute("Cryptographic Usage Mask", value.Int(12))),
+		ttlv.SymmetricKey.Of(block))
 }
 
 // exchange is a lab.Exchange whose body is the id in the response. It fails without one, so no miss is measured.
@@ -75,7 +77,7 @@ func getting(l lab.Load) (lab.Load, error) {
 	}
 	defer conn.Close()
 	conn.Exchange = exchange
-	_, id, err := conn.Do(createKey("fetched"), time.Minute)
+	_, id, err := conn.Do(registerKey("fetched"), time.Minute)
 	l.Request = request(opGet, ttlv.UniqueIdentifier.Text(string(id)))
 	return l, err
 }
