@@ -41,6 +41,7 @@ var requests = map[string]struct {
 	"awskms": {path: "/", body: `{"KeyId":"k","Plaintext":"YQ=="}`, target: "TrentService.Encrypt", json: true},
 	"sts":    {path: "/", body: "Version=2011-06-15&Action=GetCallerIdentity"},
 	"iam":    {path: "/", body: "Version=2010-05-08&Action=ListUsers"},
+	"kmip":   {}, // see askKMIP
 	"vault":  {path: "/v1/transit/random"},
 	"xks":    {path: "/xks/us-east-1/kms/xks/v1/health", body: `{"requestMetadata":{"awsPrincipalArn":"p","kmsOperation":"o","kmsRequestId":"r"}}`},
 }
@@ -51,9 +52,25 @@ func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id str
 	t.Helper()
 	var log bytes.Buffer
 	l := logs.New(config.Log{Level: "debug", Format: "json"}, "n", nil, &log)
+	d := door.New(door.Config{Logger: l.Of("api")})
+	if name == kms.KMIPDoor {
+		id = askKMIP(t, d, svc)
+	} else {
+		id = askHTTP(t, name, d, svc)
+	}
+	for line := range strings.Lines(log.String()) {
+		var fields map[string]any
+		if err := json.Unmarshal([]byte(line), &fields); err != nil {
+			t.Fatal(err)
+		}
+		lines = append(lines, fields)
+	}
+	return lines, id
+}
+
+func askHTTP(t *testing.T, name string, d *door.Door, svc failing) (id string) {
 	cfg := config.Default()
 	cfg.Regions = []string{"us-east-1"}
-	d := door.New(door.Config{Logger: l.Of("api")})
 	router := d.Router()
 	mountOperationDoors(router, d, cfg, "1", svc, nil)
 	r := requests[name]
@@ -70,14 +87,7 @@ func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id str
 	if w.Code < 500 {
 		t.Fatalf("%s answers %d %s", name, w.Code, w.Body)
 	}
-	for line := range strings.Lines(log.String()) {
-		var fields map[string]any
-		if err := json.Unmarshal([]byte(line), &fields); err != nil {
-			t.Fatal(err)
-		}
-		lines = append(lines, fields)
-	}
-	return lines, w.Header().Get(wire.HeaderRequestID)
+	return w.Header().Get(wire.HeaderRequestID)
 }
 
 func TestEveryDoorIsAsked(t *testing.T) {
@@ -87,7 +97,7 @@ func TestEveryDoorIsAsked(t *testing.T) {
 	}
 	for _, name := range door.Names {
 		// The console needs a node, so TestFailuresAreLogged in api/console covers it.
-		if requests[name].path == "" && name != kms.ConsoleDoor {
+		if _, asked := requests[name]; !asked && name != kms.ConsoleDoor {
 			t.Errorf("the door %s has no row in requests", name)
 		}
 		if !strings.Contains(string(page), "`"+name+"`") {
