@@ -104,6 +104,9 @@ func call[Answer any](r *request, q any) (*Answer, error) {
 	result, err := r.admission.Do(r.ctx, r.Service, c)
 	if err != nil {
 		r.Door.LogFailure(trace.With(r.ctx, trace.Request{ID: c.RequestID}), err)
+		if reasonOf(err) == generalFailure { // KMIP has no field for the id under which the log has the cause.
+			err = kms.Errorf(kms.CodeOf(err), "%s (request %s)", messageOf(err), c.RequestID).WithCause(err)
+		}
 		// The client's next connection may lead to a node that can serve it.
 		class := kms.CodeOf(err).Class()
 		r.hangUp = r.hangUp || r.admission.Refusal() != nil || class == kms.ClassUnauthenticated ||
