@@ -36,15 +36,17 @@ type (
 		Type       ObjectType  `is:"noted"`
 		State      ObjectState `is:"noted"`
 		Attributes ObjectAttributes
-		Offset     int  `is:"noted"`
-		Limit      int  `is:"noted"` // 0 asks for all
-		Count      bool `is:"noted"` // whether Total is needed
+		Offset     int    `is:"noted"`
+		After      string // if set, the Last of the page that ended at Offset
+		Limit      int    `is:"noted"` // 0 asks for all
+		Count      bool   `is:"noted"` // whether Total is needed
 	}
 
 	// LocateObjectsAnswer has the ids of the objects that were asked for, and the number of all that match.
 	LocateObjectsAnswer struct {
 		IDs   []string
 		Total int
+		Last  string // the position of the last of the IDs
 	}
 
 	// ObjectAttributesAnswer has an object with its present state, and the SHA-256 in place of its value.
@@ -80,6 +82,12 @@ type (
 	// ObjectRequest names a KMIP object.
 	ObjectRequest struct {
 		ObjectID string `json:"-" path:"object" is:"required,noted,ObjectID"`
+	}
+
+	// RestoreObjectRequest brings back a KMIP object that a client has destroyed.
+	RestoreObjectRequest struct {
+		ObjectID string `json:"-" path:"object" is:"required,noted,ObjectID"`
+		Active   bool   `json:"active,omitempty" is:"noted"` // whether to undo its revocation too
 	}
 
 	// RenameObjectRequest gives a KMIP object another name.
@@ -137,8 +145,9 @@ type (
 
 	// RevokeKMIPClientRequest ends a KMIP client's certificates. Its objects stay.
 	RevokeKMIPClientRequest struct {
-		Name  string `json:"-" path:"name" is:"required,UserName"`
-		Older bool   `json:"older,omitempty" is:"noted"` // whether the newest certificate stays valid
+		Name string `json:"-" path:"name" is:"required,UserName"`
+		// Keep is the fingerprint of the one certificate that stays valid, or its first 8 or more digits.
+		Keep string `json:"keep,omitempty" is:"noted,Fingerprint"`
 	}
 
 	// KMIPClientEntry describes a KMIP client.

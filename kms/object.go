@@ -70,6 +70,8 @@ type Object struct {
 	Destroyed int64 `cbor:"15,keyasint,omitempty"`
 	// Restored is when that was last undone, so that no rejoin repeats an earlier destruction.
 	Restored int64 `cbor:"16,keyasint,omitempty"`
+	// Kept is set if a rejoin has hidden the object. No client of this history asked for that, so it is never erased.
+	Kept bool `cbor:"17,keyasint,omitempty"`
 }
 
 // ObjectAttributes are the attributes that clients set.
@@ -119,9 +121,9 @@ func (o *Object) StateAt(now int64) ObjectState {
 	return state
 }
 
-// Erasure returns the end of a destroyed object's waiting period, and 0 for any other object.
+// Erasure returns the end of a destroyed object's waiting period, or 0 if it is not to be erased.
 func (o *Object) Erasure() int64 {
-	if o.Destroyed == 0 {
+	if o.Destroyed == 0 || o.Kept {
 		return 0
 	}
 	return o.Destroyed + ObjectWait.Milliseconds()

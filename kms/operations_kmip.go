@@ -46,7 +46,7 @@ var KMIPOperations = []*Operation{OpQueryKMIP, OpCreateObject, OpRegisterObject,
 // These operations administer KMIP's clients and objects. None of them returns a value.
 var (
 	OpListObjects   = kmipOp[ListObjectsRequest, ListObjectsAnswer]("ListObjects", Operation{})
-	OpRestoreObject = kmipOp[ObjectRequest, ObjectEntry]("RestoreObject", Operation{Mutates: true})
+	OpRestoreObject = kmipOp[RestoreObjectRequest, ObjectEntry]("RestoreObject", Operation{Mutates: true})
 	OpRenameObject  = editObjectOp[RenameObjectRequest, ObjectEntry]("RenameObject")
 
 	OpCreateKMIPClient = kmipOp[CreateKMIPClientRequest, KMIPClientEntry]("CreateKMIPClient",

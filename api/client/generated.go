@@ -390,7 +390,7 @@ func (c *Client) ListObjects(ctx context.Context, r *kms.ListObjectsRequest, opt
 }
 
 // RestoreObject brings back a KMIP object that a client has destroyed.
-func (c *Client) RestoreObject(ctx context.Context, r *kms.ObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
+func (c *Client) RestoreObject(ctx context.Context, r *kms.RestoreObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
 	return do[kms.ObjectEntry](ctx, c, c.routes["RestoreObject"][0], r, opts)
 }
 

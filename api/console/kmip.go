@@ -34,6 +34,6 @@ func restoreObject(v *visit) error {
 	if v.Field("do") != "restore" {
 		return errUnknownForm()
 	}
-	return v.change(kms.OpRestoreObject, &kms.ObjectRequest{ObjectID: v.Field("object")},
+	return v.change(kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: v.Field("object")},
 		link(kmipPath, "scope", v.Field("scope"), "marker", v.Field("marker")), "The object is restored.")
 }

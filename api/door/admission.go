@@ -70,9 +70,9 @@ func (a *Admission) size() int { return len(a.request.RequestURI) + len(a.Body) 
 func (a *Admission) Refusal() error { return a.refusal }
 
 // Expect tells the Admission which operation the request asks for. An operation that takes access away is essential.
-// Writing a secret is not, although it waits for all members as a revocation does.
+// Writing a secret or an object is not, although it waits for all members as a revocation does.
 func (a *Admission) Expect(op *kms.Operation) {
-	if op.Revokes && op != kms.OpPutSecret || op == kms.OpSeal {
+	if op.Revokes && op != kms.OpPutSecret && op.Resource != kms.ResourceObject || op == kms.OpSeal {
 		a.MarkEssential()
 	}
 }

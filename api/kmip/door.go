@@ -57,6 +57,7 @@ type session struct {
 	conn   *door.Conn
 	tls    tls.ConnectionState
 	idle   time.Duration
+	page   page
 	header [ttlv.HeaderSize]byte
 }
 

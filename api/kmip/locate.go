@@ -1,12 +1,32 @@
 package kmip
 
 import (
+	"reflect"
+
 	"github.com/lockstep-kms/lockstep/api/kmip/ttlv"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // online is the bit of the Storage Status Mask that all objects have.
 const online = 1
+
+// page is the last Locate of a connection, and where its response ended.
+type page struct {
+	request kms.LocateObjectsRequest
+	last    string
+}
+
+// resume lets a request for the next page begin where this one ended. Counting from the start would skip an object
+// whenever an earlier one was destroyed in between.
+func (p page) resume(q *kms.LocateObjectsRequest) {
+	next := p.request
+	next.Offset += next.Limit
+	next.Limit = q.Limit
+	next.After = ""
+	if reflect.DeepEqual(&next, q) {
+		q.After = p.last
+	}
+}
 
 func locate(r *request, p fields) ([]ttlv.Item, error) {
 	// Offset Items belongs to KMIP 1.3, but Percona's library sends it in 1.0, and loops for ever if it is ignored.
@@ -26,12 +46,14 @@ func locate(r *request, p fields) ([]ttlv.Item, error) {
 		}
 	}
 	r.leased = q.Attributes.HasUniqueName()
+	r.page.resume(q)
 	a, err := call[kms.LocateObjectsAnswer](r, q)
 	if r.leased && kms.CodeOf(err) == kms.CodeNotFound { // The gate has confirmed that with the leader.
 		a = &kms.LocateObjectsAnswer{}
 	} else if err != nil {
 		return nil, err
 	}
+	r.page = page{*q, a.Last}
 	r.placeholder = ""
 	if len(a.IDs) == 1 {
 		r.placeholder = a.IDs[0]

@@ -98,3 +98,15 @@ func TestBelowTheLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestDestructionBetweenPagesHidesNoOtherObject(t *testing.T) {
+	n, c := start(t)
+	var ids []ttlv.Item
+	for range 4 {
+		n.Advance(time.Second)
+		ids = append(ids, c.id(registerKey(material)))
+	}
+	c.in(0).want(op(opLocate, ttlv.MaximumItems.Int(2)), ids[:2]...)
+	c.must(op(opDestroy, ids[0]))
+	c.in(0).want(op(opLocate, ttlv.MaximumItems.Int(2), ttlv.OffsetItems.Int(2)), ids[2:]...)
+}

@@ -76,7 +76,7 @@ func TestGetWorksUntilDestroyAndAfterARestore(t *testing.T) {
 	c.must(op(opDestroy, id))
 	c.fails(itemNotFound, op(opGet, id))
 	c.want(op(opLocate))
-	n.Must(t, n.Root, kms.OpRestoreObject, &kms.ObjectRequest{ObjectID: string(id.Bytes)})
+	n.Must(t, n.Root, kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: string(id.Bytes)})
 	c.wantKey(id, material)
 }
 

@@ -106,7 +106,7 @@ var Advice = map[string]string{
 	"key_store_off": "if the keys are needed, their account runs 'lockstep custom-key-store connect STORE'",
 
 	"kmip_client": "find it with 'lockstep kmip client list', and run 'lockstep kmip client renew NAME --out DIR'. " +
-		"Once the client uses the new files: 'lockstep kmip client revoke NAME --older'",
+		"Once the client uses the new files: 'lockstep kmip client revoke NAME --keep CERTIFICATE'",
 
 	"not_joined": "the node has not joined the cluster of the others yet; it says why, and so does its log",
 

@@ -108,11 +108,12 @@ func TestKMIPClients(t *testing.T) {
 	}
 	n.gets(1, "kmip client renew shop --out "+n.dir+"old", "a new folder")
 	n.gets(1, "kmip client renew shpo --out "+n.dir+"new", "not_found") // It leaves the folder free.
-	n.gets(0, "kmip client renew shop --days 31 --out "+n.dir+"new", "lockstep kmip client revoke shop --older")
+	_, advice, _ := strings.Cut(n.does("kmip client renew shop --days 31 --out "+n.dir+"new"), " lockstep ")
 	n.send("old", true, kmipGet, id)
 	n.awaitWarning(true)
 	n.gets(0, "operator report", "KMIP client shop")
-	n.gets(0, "kmip client revoke shop --older", "valid")
+	n.gets(2, "kmip client revoke shop --keep=", "is empty")
+	n.gets(0, advice, "valid")
 	n.awaitWarning(false)
 	n.send("old", false, kmipGet, id)
 	n.send("new", true, kmipGet, id)

@@ -1790,7 +1790,7 @@ tests:
             exp_annotations:
               summary: "A certificate of the KMIP client db of account 1 has less than 30 days left"
               description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
-              runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+              runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
   - name: LockstepKMIPClientExpiring is silent
     interval: 15s
     input_series:
@@ -1825,7 +1825,7 @@ tests:
             exp_annotations:
               summary: "A certificate of the KMIP client db of account 1 has less than 3 days left"
               description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
-              runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+              runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
   - name: LockstepKMIPClientExpiresNow is silent
     interval: 15s
     input_series:

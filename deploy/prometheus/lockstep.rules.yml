@@ -357,7 +357,7 @@ groups:
         annotations:
           summary: "A certificate of the KMIP client {{ $labels.client }} of account {{ $labels.account }} has less than 30 days left"
           description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
-          runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+          runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
       - alert: LockstepKMIPClientExpiresNow
         expr: min by (job, account, client) (lockstep_kmip_client_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
         for: 5m
@@ -365,7 +365,7 @@ groups:
         annotations:
           summary: "A certificate of the KMIP client {{ $labels.client }} of account {{ $labels.account }} has less than 3 days left"
           description: "From then on the client cannot fetch its keys, and a database that needs them does not start."
-          runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --older'."
+          runbook: "Run 'lockstep kmip client renew NAME --out DIR'. Once the client uses the new files, run 'lockstep kmip client revoke NAME --keep CERTIFICATE'."
   - name: lockstep-key-stores
     rules:
       - alert: LockstepKeyStoreUnhealthy

@@ -106,7 +106,7 @@ func (u *users) sendObjectCall(ctx context.Context, n *node, c *check.ObjectCall
 		_, err = u.callKMIP(ctx, n, kmipDestroy, ttlv.UniqueIdentifier.Text(c.ID))
 	default:
 		_, err = u.call(n, func(o ...client.Option) error {
-			entry, err := u.root.clientFor(n).RestoreObject(ctx, &kms.ObjectRequest{ObjectID: c.ID}, o...)
+			entry, err := u.root.clientFor(n).RestoreObject(ctx, &kms.RestoreObjectRequest{ObjectID: c.ID}, o...)
 			if err == nil {
 				c.Object = entry.Name
 			}

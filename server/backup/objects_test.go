@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -30,7 +31,9 @@ func (w *world) destroyObject(id string) {
 	w.client().Must(w.t, kms.OpDestroyObject, &kms.ObjectRequest{ObjectID: id})
 }
 
-func (w *world) restoreObject(id string) { w.do(kms.OpRestoreObject, &kms.ObjectRequest{ObjectID: id}) }
+func (w *world) restoreObject(id string) {
+	w.do(kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: id})
+}
 
 func (w *world) renameObject(id, name string) {
 	w.do(kms.OpRenameObject, &kms.RenameObjectRequest{ObjectID: id, Name: name})
@@ -205,7 +208,7 @@ func TestRejoinRepeatsADestructionUntilItIsUndone(t *testing.T) {
 		own := w.client().Register(t, "own")
 		lists(t, w.repeatRevocations(lost.save()).Repeated, "kmip restore "+id)
 		w.client().WantLocated(t, "", own)
-		w.objectsAfter(29 * day)
+		w.objectsAfter(90 * day)
 		w.restoreObject(id)
 		lists(t, w.repeatRevocations(lost.save()).Repeated)
 		w.client().WantObject(t, id, "")
@@ -223,4 +226,24 @@ func TestRejoinRevokesOnlyCommonCertificates(t *testing.T) {
 	lists(t, w.repeatRevocations(lost.save()).Repeated, "revoked there")
 	w.client().WantObject(t, id, kms.CodeUnauthenticated)
 	w.tenants().As(st.Credentials{KMIP: next}).WantObject(t, id, "")
+}
+
+func TestRestoreReportsCertificates(t *testing.T) {
+	w, _ := objectWorld(t)
+	w.do(kms.OpRevokeKMIPClient, &kms.RevokeKMIPClientRequest{Name: "mysql"})
+	next := st.KMIPCertificate(st.Operator, "mysql", st.KMIPExpiry.Add(day))
+	w.do(kms.OpRenewKMIPClient, &kms.RenewKMIPClientRequest{Name: "mysql", Certificate: st.CertificatePEM(next)})
+	report, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
+	w.must(err)
+	lists(t, report.Lost, "loses the KMIP certificate")
+	lists(t, report.Revived, "the revoked KMIP certificate")
+}
+
+func TestMergeReplacesADamagedObjectThatIsNamed(t *testing.T) {
+	w, id := objectWorld(t)
+	w.tenants().CorruptRecord(t, func(ids catalog.IDs) fsm.Ref { return ids.Object(st.Operator, id) })
+	lists(t, w.merge(w.saved).Left, "does not open")
+	lists(t, w.mergeNamed(w.saved, nil, []string{id}).Added, id)
+	w.client().WantLocated(t, "a", id)
+	w.client().WantObject(t, id, "")
 }

@@ -31,8 +31,8 @@ var kinds = []*Kind{
 		put:     (*builder).putIdentity,
 		drop:    (*builder).dropIdentity,
 		name:    func(r *kms.Identity) (_, _ string) { return cmp.Or(r.Type, "identity"), cmp.Or(r.Name, r.Account) },
-		lost:    lostIfMissing[kms.Identity],
-		revived: revivedAs[kms.Identity]("has the policies of then"),
+		lost:    describeIdentityLoss,
+		revived: describeIdentityRevival,
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindCredential,

@@ -1,6 +1,9 @@
 package catalog
 
 import (
+	"encoding/hex"
+	"slices"
+
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -19,4 +22,17 @@ func (v *View) KMIPClient(account, name string) (*auth.Principal, bool) {
 	}
 	v.readNoPrincipal()
 	return nil, false
+}
+
+// CertificatesOnlyIn returns the short fingerprints of a KMIP client's certificates that its other form lacks.
+func CertificatesOnlyIn(one, other *kms.Identity) (all []string) {
+	if one.KMIP == nil {
+		return nil
+	}
+	for _, c := range one.KMIP.Certificates {
+		if other.KMIP == nil || !slices.ContainsFunc(other.KMIP.Certificates, c.Is) {
+			all = append(all, hex.EncodeToString(c.SHA256[:6]))
+		}
+	}
+	return all
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -27,10 +28,10 @@ func namePrefix(account, name string) string { return byName + account + name + 
 
 func objectKeys(record fsm.ID, o *kms.Object) []string {
 	keys := []string{byRecord + string(record), byAge + o.Account + ObjectPlace(o)}
-	if o.Destroyed != 0 {
+	if o.Erasure() != 0 {
 		return append(keys, fmt.Sprintf("%s%012x%s", byErasure, o.Destroyed, record))
 	}
-	if o.Attributes.HasUniqueName() {
+	if o.Destroyed == 0 && o.Attributes.HasUniqueName() {
 		return append(keys, namePrefix(o.Account, o.Attributes.Name)+ObjectPlace(o))
 	}
 	return keys
@@ -73,13 +74,15 @@ func (v *View) Object(account, id string) (*kms.Object, error) {
 // their values and must not be changed. If one cannot be decrypted, Objects fails rather than omit it.
 func (v *View) Objects(account, scope, after string) (iter.Seq[*kms.Object], error) {
 	v.readScope(func(ids IDs) fsm.ScopeID { return ids.ObjectsOf(account) })
-	if v.hasUnreadable(fsm.KindObject, account, IDs.ObjectsOf) {
+	prefix, set := byAge+account, IDs.ObjectsOf
+	if scope != "" {
+		prefix += scope + " "
+		set = func(ids IDs, account string) fsm.ScopeID { return ids.ObjectsIn(account, scope) }
+	}
+	if v.hasUnreadable(fsm.KindObject, account, set) {
 		return nil, errUnavailable()
 	}
-	if scope != "" {
-		scope += " "
-	}
-	return v.objectsUnder(byAge+account+scope, byAge+account+after+"\x00"), nil
+	return v.objectsUnder(prefix, byAge+account+after+"\x00"), nil
 }
 
 // NamedObject returns the object that holds a unique name, in the form that Objects yields. The errors are Object's.
@@ -116,11 +119,18 @@ func (v *View) CheckObjectName(o *kms.Object) error {
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return nil
+	case err != nil && v.holdsName(o): // Its own record does not open.
+		return nil
 	case err != nil || holder.ID == o.ID:
 		return err
 	}
 	return kms.Errorf(kms.CodeAlreadyExists, "The object %s already has the name %s.", holder.ID,
 		kms.Printable(o.Attributes.Name))
+}
+
+func (v *View) holdsName(o *kms.Object) bool {
+	record, _ := v.get(v.IDs().Object(o.Account, o.ID))
+	return slices.Contains(record.Scopes, v.IDs().ObjectsNamed(o.Account, o.Scope, o.Attributes.Name))
 }
 
 // ObjectSize returns an upper bound on the bytes of an object's record.

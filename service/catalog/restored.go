@@ -47,6 +47,27 @@ func describeAccountRevival(was, now *kms.Account) string {
 	return existsAgainOr(now, "is enabled again")
 }
 
+func describeIdentityLoss(is, was *kms.Identity) string {
+	if was == nil {
+		return notInBackup
+	}
+	if lost := CertificatesOnlyIn(is, was); lost != nil {
+		return "loses the KMIP certificate " + strings.Join(lost, ", ")
+	}
+	return ""
+}
+
+func describeIdentityRevival(was, now *kms.Identity) string {
+	const policies = "has the policies of then"
+	if now == nil {
+		return existsAgain
+	}
+	if revoked := CertificatesOnlyIn(was, now); revoked != nil {
+		return policies + ", and again the revoked KMIP certificate " + strings.Join(revoked, ", ")
+	}
+	return policies
+}
+
 func describeCredentialRevival(was, now *kms.Credential) string {
 	if was.Disabled || now != nil && !now.Disabled {
 		return ""

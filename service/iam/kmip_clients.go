@@ -85,8 +85,8 @@ func pin(r *gate.Request, i *kms.Identity, certificate string) error {
 	case slices.ContainsFunc(i.KMIP.Certificates, pinned.Is):
 		return nil
 	case len(i.KMIP.Certificates) >= maxKMIPCertificates:
-		return kms.Errorf(kms.CodeLimitExceeded, "The client has %d certificates, which is the limit. Once it uses "+
-			"the newest, run 'lockstep kmip client revoke %s --older'.", maxKMIPCertificates, i.Name)
+		return kms.Errorf(kms.CodeLimitExceeded, "The client has %d certificates, which is the limit. Name the one "+
+			"in use: 'lockstep kmip client revoke %s --keep CERTIFICATE'.", maxKMIPCertificates, i.Name)
 	}
 	i.KMIP.Certificates = append(slices.Clip(i.KMIP.Certificates), pinned)
 	return nil
@@ -132,11 +132,13 @@ func renewKMIPClient(r *gate.Request, q *kms.RenewKMIPClientRequest) (*gate.Chan
 
 func revokeKMIPClient(r *gate.Request, q *kms.RevokeKMIPClientRequest) (*gate.Change, error) {
 	return editKMIPClient(r, q.Name, "user.certificates_revoked", func(i *kms.Identity) error {
-		revoked := len(i.KMIP.Certificates)
-		if q.Older && revoked > 0 {
-			revoked--
+		i.KMIP.Certificates = slices.DeleteFunc(slices.Clone(i.KMIP.Certificates), func(c kms.PinnedCertificate) bool {
+			return q.Keep == "" || !strings.HasPrefix(hex.EncodeToString(c.SHA256[:]), strings.ToLower(q.Keep))
+		})
+		if kept := i.KMIP.Certificates; q.Keep != "" && (len(kept) != 1 || kept[0].Expires <= r.LogNow()) {
+			return kms.Errorf(kms.CodeNotFound, "Nothing was revoked, because %s is no valid certificate of %s: see "+
+				"'lockstep kmip client list'.", kms.Printable(q.Keep), i.Name)
 		}
-		i.KMIP.Certificates = i.KMIP.Certificates[revoked:]
 		return nil
 	})
 }

@@ -38,7 +38,7 @@ func (m *merger) planObject(r *gate.Request, ref fsm.Ref, arn string) (*plan, er
 	}
 	defer secret.Wipe(o.Value)
 	ours, err := openLive[kms.Object](r.View, ref)
-	if err != nil {
+	if err != nil && !m.selected.secrets[arn] { // Naming the object replaces a record that does not open.
 		return m.skipUnreadable(p, whatObject, arn, err)
 	}
 	if ours != nil {
@@ -75,7 +75,7 @@ func (m *merger) mayBeErased(now *catalog.View, p *plan, o *kms.Object) bool {
 	arn := o.ARN(m.request.Partition)
 	earliest := cmp.Or(o.Erasure(), m.backup.LogTime()+kms.ObjectWait.Milliseconds())
 	switch {
-	case isDeleted(now, now.IDs().Object(o.Account, o.ID)), o.Destroyed != 0 && earliest <= now.LogTime():
+	case isDeleted(now, now.IDs().Object(o.Account, o.ID)), o.Erasure() != 0 && earliest <= now.LogTime():
 		p.noteSkipped(whatObject, arn, "was destroyed on purpose"+remedy)
 	case earliest+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindObject),
 		now.MayHaveForgotten(fsm.KindObject, o.Account, earliest) && earliest <= now.LogTime():
@@ -86,8 +86,8 @@ func (m *merger) mayBeErased(now *catalog.View, p *plan, o *kms.Object) bool {
 	return true
 }
 
-// compareObject repeats a destruction, and follows the name, state and attributes if only the other history has changed
-// them, because a client finds its key by these.
+// compareObject hides what was destroyed there. It follows the name, state and attributes if only the other history
+// has changed them, because a client finds its key by these.
 func compareObject(c *comparison, ours, theirs *kms.Object) error {
 	c.about(whatObject, ours.ARN(c.r.Partition), kms.Scope{Account: ours.Account})
 	there := c.describeObject(ours, theirs)
@@ -101,14 +101,16 @@ func compareObject(c *comparison, ours, theirs *kms.Object) error {
 	if heir != nil {
 		defer secret.Wipe(heir.Value)
 	}
-	undo := fmt.Sprintf("'lockstep kmip rename' gives back the name %q; every state can be fetched",
+	undo := fmt.Sprintf("'lockstep kmip rename' gives back the name %q, and 'lockstep kmip restore --active' "+
+		"makes it Active",
 		ours.Attributes.Name)
 	switch {
 	case !ok:
 		c.missing(there + "; its name belongs to " + heir.ID + " there: see 'lockstep kmip rename'")
 	case theirs == nil || theirs.Destroyed != 0:
-		if c.repeat(there, "is destroyed here", "'lockstep kmip restore "+ours.ID+"'") {
+		if c.repeat(there, "is hidden here", "'lockstep kmip restore "+ours.ID+"'") {
 			ours.Destroyed = c.r.LogNow()
+			ours.Kept = true
 			return c.passName(heir)
 		}
 	case c.r.View.CheckObjectName(theirs) != nil:
@@ -187,9 +189,13 @@ func (c *comparison) compareCertificates(ours, theirs *kms.Identity) {
 	if ours.KMIP == nil || theirs.KMIP == nil {
 		return
 	}
+	here := "loses it here"
+	if len(catalog.CertificatesOnlyIn(theirs, ours)) > 0 {
+		here += ", WITHOUT GETTING THE RENEWED ONE"
+	}
 	ours.KMIP.Certificates = slices.DeleteFunc(ours.KMIP.Certificates, func(one kms.PinnedCertificate) bool {
 		return one.Added <= c.parting.at && !slices.ContainsFunc(theirs.KMIP.Certificates, one.Is) &&
-			c.repeat(fmt.Sprintf("had its certificate %x revoked there", one.SHA256[:8]), "loses it here",
+			c.repeat(fmt.Sprintf("had its certificate %x revoked there", one.SHA256[:6]), here,
 				"'lockstep kmip client renew "+ours.Name+" --out DIR' makes another")
 	})
 }

@@ -90,11 +90,18 @@ func replayEntry(r *gate.Request, _ *gate.Records) (any, error) {
 	return new(entryOf(r, o)), nil
 }
 
-func restore(r *gate.Request, q *kms.ObjectRequest) (*gate.Change, error) {
+func restore(r *gate.Request, q *kms.RestoreObjectRequest) (*gate.Change, error) {
 	c, err := editAny(r, q.ObjectID, "object.restored", func(o *kms.Object) {
 		if o.Destroyed != 0 {
 			o.Destroyed = 0
+			o.Kept = false
 			o.Restored = r.LogNow()
+		}
+		if q.Active && o.StateAt(r.LogNow()) != kms.ObjectActive {
+			o.State = kms.ObjectActive
+			o.Attributes.Activation = min(cmp.Or(o.Attributes.Activation, r.LogNow()), r.LogNow())
+			o.Attributes.Deactivation = 0
+			o.Revocation = kms.ObjectRevocation{}
 		}
 	})
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {

@@ -1,6 +1,8 @@
 package objects_test
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"testing"
 	"time"
 
@@ -26,7 +28,10 @@ func TestRenewAndRevoke(t *testing.T) {
 	at(later, w.cert).WantObject(t, w.id, kms.CodeUnauthenticated)
 	at(later, next).WantObject(t, w.id, "")
 
-	w.admin.Must(t, kms.OpRevokeKMIPClient, &kms.RevokeKMIPClientRequest{Name: "mysql", Older: true})
+	others := &kms.RevokeKMIPClientRequest{Name: "mysql", Keep: "mistyped"}
+	w.WantRefused(t, "keeping an unknown one", w.admin, kms.OpRevokeKMIPClient, others, kms.CodeNotFound)
+	others.Keep = fmt.Sprintf("%.6x", sha256.Sum256(next.KMIP.Raw))
+	w.admin.Must(t, kms.OpRevokeKMIPClient, others)
 	w.client.WantObject(t, w.id, kms.CodeUnauthenticated)
 	_, err := behind.Do(w.cert, kms.OpDestroyObject, byID(w.id))
 	st.Want(t, "a change at a node that lacks the revocation", err, kms.CodeUnauthenticated)

@@ -42,7 +42,8 @@ func admit(r *gate.Request, o *kms.Object) error {
 	if err := checkRoom(r, catalog.ObjectSize(o)); err != nil {
 		return err
 	}
-	return r.RequireBelow(r.View.IDs().ObjectsOf(o.Account), r.Limits().MaxKeys, "The account", "KMIP objects")
+	return r.RequireBelow(r.View.IDs().ObjectsOf(o.Account), r.Limits().MaxKeys, "The account",
+		"KMIP objects, with the destroyed ones that can still be restored")
 }
 
 func checkRoom(r *gate.Request, growth int) error {

@@ -25,16 +25,29 @@ func TestDestroyAndRestore(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 	w.client.Register(t, "a")
-	if _, err := w.admin(kms.OpRestoreObject, byID(w.id)); !strings.Contains(fmt.Sprint(err), "kmip rename "+w.id) {
+	_, err := w.admin(kms.OpRestoreObject, restoring(w.id))
+	if !strings.Contains(fmt.Sprint(err), "kmip rename "+w.id) {
 		t.Fatalf("with its name taken: %v", err)
 	}
 	w.admin.Must(t, kms.OpRenameObject, &kms.RenameObjectRequest{ObjectID: w.id, Name: "b"})
-	if o := w.admin.Must(t, kms.OpRestoreObject, byID(w.id)).(*kms.ObjectEntry); o.State != "Compromised" {
+	if o := w.admin.Must(t, kms.OpRestoreObject, restoring(w.id)).(*kms.ObjectEntry); o.State != "Compromised" {
 		t.Errorf("%+v", o)
 	}
 	w.wantAfter(t, 31*st.Day, 2)
 	w.client.WantLocated(t, "b", w.id)
 	w.client.WantObject(t, w.id, "")
+}
+
+func restoring(id string) *kms.RestoreObjectRequest { return &kms.RestoreObjectRequest{ObjectID: id} }
+
+func TestRestoreUndoesARevocation(t *testing.T) {
+	w := newWorld(t)
+	w.client.Must(t, kms.OpRevokeObject, &kms.RevokeObjectRequest{ObjectID: w.id})
+	w.client.Must(t, kms.OpDestroyObject, byID(w.id))
+	w.admin.Must(t, kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: w.id, Active: true})
+	if o := w.admin.Objects(t)[0]; o.State != "Active" {
+		t.Errorf("%+v", o)
+	}
 }
 
 // wantAfter checks how many objects the scheduler leaves once d has passed.
@@ -66,13 +79,13 @@ func TestErasureLeavesNothing(t *testing.T) {
 	if n := bytes.Count(w.Lines(), []byte(`"eventName":"EraseObject"`)); n != 1 {
 		t.Errorf("the erasure has %d audit records", n)
 	}
-	w.WantRefused(t, "too late", w.admin, kms.OpRestoreObject, byID(w.id), kms.CodeNotFound)
+	w.WantRefused(t, "too late", w.admin, kms.OpRestoreObject, restoring(w.id), kms.CodeNotFound)
 }
 
 func TestRestoreOvertakesErasure(t *testing.T) {
 	w := newWorld(t)
 	w.client.Must(t, kms.OpDestroyObject, byID(w.id))
-	w.SetFaults(st.BeforeFirstProposal(func() { w.admin.Must(t, kms.OpRestoreObject, byID(w.id)) }))
+	w.SetFaults(st.BeforeFirstProposal(func() { w.admin.Must(t, kms.OpRestoreObject, restoring(w.id)) }))
 	w.wantAfter(t, 31*st.Day, 1)
 	w.client.WantObject(t, w.id, "")
 }

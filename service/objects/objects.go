@@ -29,6 +29,7 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpRevokeObject] = gate.Write(nil, revoke, noReplay)
 	t.Handlers[kms.OpDestroyObject] = gate.Write(nil, destroy, noReplay)
 	t.Irreplaceable(nil, kms.OpCreateObject, kms.OpRegisterObject, kms.OpRekeyObject)
+	t.Irreplaceable(nil, kms.OpSetObjectAttribute, kms.OpActivateObject) // A client finds and accepts its key by these.
 
 	t.Handlers[kms.OpListObjects] = gate.Read(nil, list)
 	t.Handlers[kms.OpRestoreObject] = gate.Write(nil, restore, replayEntry)

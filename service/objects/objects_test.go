@@ -149,6 +149,7 @@ func TestDamagedObjectIsNotMissing(t *testing.T) {
 		w.WantRefused(t, "Register", do, kms.OpRegisterObject, st.RegisterRequest("a"), kms.CodeUnavailable)
 		do.WantLocated(t, "b", sound)
 	}
+	w.admin.Must(t, kms.OpListObjects, &kms.ListObjectsRequest{Scope: "another"})
 }
 
 // claim prepares a call that gives an object the name "x".
@@ -237,7 +238,7 @@ func TestLimits(t *testing.T) {
 		}
 		full.Register(t, "a")
 		full.Must(t, kms.OpDestroyObject, byID(w.id))
-		w.admin.Must(t, kms.OpRestoreObject, byID(w.id))
+		w.admin.Must(t, kms.OpRestoreObject, restoring(w.id))
 	}
 	q := st.RegisterRequest(strings.Repeat("n", 1024))
 	q.Type = kms.SecretDataObject

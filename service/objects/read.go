@@ -58,6 +58,9 @@ func locate(r *gate.Request, q *kms.LocateObjectsRequest) (any, error) {
 		return nil, err
 	}
 	answer := &kms.LocateObjectsAnswer{}
+	if q.After != "" {
+		answer.Total = q.Offset
+	}
 	for o := range candidates {
 		if !matches(q, o, now) {
 			continue
@@ -72,6 +75,9 @@ func locate(r *gate.Request, q *kms.LocateObjectsRequest) (any, error) {
 				"Maximum Items and Offset Items.", maxLocated)
 		default:
 			answer.IDs = append(answer.IDs, o.ID)
+			if len(answer.IDs) == q.Limit && !q.Attributes.HasUniqueName() {
+				answer.Last = catalog.ObjectPlace(o)
+			}
 		}
 	}
 	return answer, nil
@@ -83,7 +89,7 @@ func candidatesOf(r *gate.Request, q *kms.LocateObjectsRequest, scope string, no
 		if err := r.TakeTurn(); err != nil {
 			return nil, err
 		}
-		return r.View.Objects(r.Scope.Account, scope, "")
+		return r.View.Objects(r.Scope.Account, scope, q.After)
 	}
 	o, err := r.View.NamedObject(r.Scope.Account, scope, q.Attributes.Name)
 	if err == nil && !matches(q, o, now) {

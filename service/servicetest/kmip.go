@@ -76,6 +76,10 @@ func prepareDestroyedObject(t *testing.T, w *World, who Credentials, s *Subject)
 	w.Must(t, s.client, kms.OpDestroyObject, objectRequest(s))
 }
 
+func restoreRequest(s *Subject) any {
+	return &kms.RestoreObjectRequest{ObjectID: s.Object, Active: true}
+}
+
 func objectRequest(s *Subject) any { return &kms.ObjectRequest{ObjectID: s.Object} }
 
 func (s *Subject) newAttributes() kms.ObjectAttributes {
@@ -93,7 +97,7 @@ var kmipRequests = map[*kms.Operation]ValidRequest{
 	kms.OpGetObjectAttributes: {prepare: prepareObject, Request: objectRequest},
 	kms.OpActivateObject:      {prepare: prepareObject, Request: objectRequest},
 	kms.OpDestroyObject:       {prepare: prepareObject, Request: objectRequest},
-	kms.OpRestoreObject:       {prepare: prepareDestroyedObject, Request: objectRequest},
+	kms.OpRestoreObject:       {prepare: prepareDestroyedObject, Request: restoreRequest},
 	kms.OpCreateObject: {prepare: prepareObject, Request: func(s *Subject) any {
 		return &kms.CreateObjectRequest{Bytes: 32, Attributes: s.newAttributes()}
 	}},

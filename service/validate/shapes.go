@@ -116,6 +116,7 @@ var shapes = map[string]*Shape{
 	"ObjectName": {Min: 1, Max: 1024, CountBytes: true},
 	"ObjectScope": {Min: 1, Max: 64, Pattern: pattern(`\w[\w.-]*`), Code: kms.CodeValidation,
 		Message: "A scope's name has 1 to 64 letters, digits, '_', '.' and '-', such as mysql-prod."},
+	"Fingerprint":       {Min: 8, Max: 64},
 	"ObjectValue":       {Min: 1, Max: kms.DefaultMaxSecretValue, Secret: true},
 	"ClientCertificate": {Min: 1, Max: 8192, CountBytes: true, Secret: true},
 

@@ -226,6 +226,11 @@ func (i IDs) ObjectUsage(account, id string) fsm.Ref {
 // ObjectsOf returns the ID of the set of an account's KMIP objects.
 func (i IDs) ObjectsOf(account string) fsm.ScopeID { return i.scope("objects", account) }
 
+// ObjectsIn returns the ID of the set of the objects in one of KMIP's scopes.
+func (i IDs) ObjectsIn(account, scope string) fsm.ScopeID {
+	return i.scope("objects in", account, scope)
+}
+
 // ObjectsNamed returns the ID of the set that holds the one KMIP object with a name, unless it is destroyed.
 func (i IDs) ObjectsNamed(account, scope, name string) fsm.ScopeID {
 	return i.scope("objects named", account, scope, name)
@@ -233,7 +238,7 @@ func (i IDs) ObjectsNamed(account, scope, name string) fsm.ScopeID {
 
 // ScopesOfObject returns the IDs of all sets that a KMIP object's record belongs to.
 func (i IDs) ScopesOfObject(o *kms.Object) []fsm.ScopeID {
-	all := []fsm.ScopeID{i.ObjectsOf(o.Account)}
+	all := []fsm.ScopeID{i.ObjectsOf(o.Account), i.ObjectsIn(o.Account, o.Scope)}
 	if o.Destroyed == 0 && o.Attributes.HasUniqueName() {
 		all = append(all, i.ObjectsNamed(o.Account, o.Scope, o.Attributes.Name))
 	}

@@ -14,7 +14,7 @@ import (
 var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary", "ca-file", "checkpoint", "compare",
 	"credentials", "data", "expires", "from", "grantee", "idempotency-key", "issuer", "jwks-file", "key",
 	"material-id", "only", "origin", "out", "policy", "policy-arn", "policy-file", "principal", "recipient", "resource",
-	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file"}
+	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep"}
 
 // CheckEmptyFlags refuses an empty value that would turn a guard off, because it is what an unset variable gives. For a
 // grave command, the flags that choose the cluster are guards too.

@@ -192,6 +192,6 @@ func (i *issuer) print(w io.Writer, c *kms.KMIPClientEntry) {
 		"PRIVATE KEY", i.path("key.pem"), "BOTH IN ONE", i.path("client.pem"))
 	if len(c.Certificates) > 1 {
 		fmt.Fprintf(w, "\nOnce the client has fetched its key with the new files:\n"+
-			"  lockstep kmip client revoke %s --older\n", c.Name)
+			"  lockstep kmip client revoke %s --keep %x\n", c.Name, i.fingerprint[:6])
 	}
 }

@@ -93,11 +93,12 @@ func printObject(w io.Writer, o *kms.ObjectEntry) {
 const exampleID = "6f1c2a9e-3b7d-4e58-9a04-c2d81f5b7e36"
 
 func (a commands) restore() *cobra.Command {
-	r := &kms.ObjectRequest{}
+	r := &kms.RestoreObjectRequest{}
 	cmd := &cobra.Command{Use: "restore ID", Short: "Bring back an object that a client has destroyed",
 		Long: `Brings back an object within 30 days of its destruction, with its id, its name
 and the state that it had. After that, only a backup has it.`,
 		Example: "  lockstep kmip restore " + exampleID}
+	cmd.Flags().BoolVar(&r.Active, "active", false, "also make it Active again, as MongoDB needs")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRestoreObject, (*client.Client).RestoreObject), r,
 		cli.ArgsInto(&r.ObjectID), printObject)
 }
