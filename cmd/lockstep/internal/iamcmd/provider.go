@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -276,7 +277,7 @@ The first matching mapping wins. A value with a comma is quoted: 'role=shop,"cn=
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateTrustAnchor, (*client.Client).CreateTrustAnchor), r,
 		func(args []string) (err error) {
 			r.Name = args[0]
-			if r.Mappings, err = parseMappings(mappings); err != nil {
+			if r.Mappings, err = parseMappings(a.Resolver(cmd.Context()), mappings); err != nil {
 				return err
 			}
 			r.Certificate, err = a.readOptionalFile(ca)
@@ -302,7 +303,7 @@ Credentials already issued by AssumeRole stay valid; 'role revoke-sessions' on t
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateTrustAnchor, (*client.Client).UpdateTrustAnchor), r,
 		func(args []string) (err error) {
 			r.Provider = args[0]
-			if r.Mappings, err = parseMappings(mappings); err != nil {
+			if r.Mappings, err = parseMappings(a.Resolver(cmd.Context()), mappings); err != nil {
 				return err
 			}
 			r.Certificate, err = a.readOptionalFile(ca)
@@ -310,10 +311,13 @@ Credentials already issued by AssumeRole stay valid; 'role revoke-sessions' on t
 		}, describeAnchor)
 }
 
-func parseMappings(given []string) (all []kms.CertificateMapping, err error) {
+func parseMappings(r *names.Resolver, given []string) (all []kms.CertificateMapping, err error) {
 	for _, one := range given {
 		m, err := parseMapping(one)
 		if err != nil {
+			return nil, err
+		}
+		if m.Role, err = r.Name("role", m.Role); err != nil {
 			return nil, err
 		}
 		all = append(all, m)
