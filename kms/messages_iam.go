@@ -321,6 +321,9 @@ type (
 		Name           string         `json:"-" path:"name" is:"required,IdentityName"`
 		PolicyName     string         `json:"policy_name" is:"required,PolicyName"`
 		PolicyDocument PolicyDocument `json:"policy_document"`
+		// Expected is the document that the policy must still have, or "" if it must not exist. If it differs, the
+		// request fails with "conflict".
+		Expected *string `json:"expected,omitempty" since:"4"`
 	}
 
 	// GetInlinePolicyRequest names an inline policy.
@@ -333,6 +336,9 @@ type (
 	DeleteInlinePolicyRequest struct {
 		Name       string `json:"-" path:"name" is:"required,IdentityName"`
 		PolicyName string `json:"policy_name" is:"required,PolicyName"`
+		// Expected is the document that the policy must still have, or "" if it must not exist. If it differs, the
+		// request fails with "conflict".
+		Expected *string `json:"expected,omitempty" since:"4"`
 	}
 
 	// InlinePolicyAnswer carries an inline policy.

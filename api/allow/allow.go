@@ -43,21 +43,9 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	had, err := c.present(r)
-	if err != nil {
-		return nil, err
-	}
-	rights := t.where(func(one right) bool {
-		if has(asked, one) {
-			return !c.Remove
-		}
-		return has(had, one)
-	})
-	if len(rights) > 0 {
-		_, err = r.Do(c.operations().Put, &kms.PutInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
-			PolicyDocument: kms.PolicyDocument(t.document(rights))})
-	} else if len(had) > 0 {
-		_, err = r.Do(c.operations().Delete, &kms.DeleteInlinePolicyRequest{Name: c.Name, PolicyName: t.policy})
+	had, rights, err := c.edit(r, asked)
+	for try := 1; try < maxTries && kms.CodeOf(err) == kms.CodeConflict; try++ {
+		had, rights, err = c.edit(r, asked)
 	}
 	if err != nil {
 		return nil, err
@@ -74,9 +62,34 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 	}
 	if !result.Changed {
 		result.Warning = strings.TrimSpace("Nothing was taken back, because this had not been allowed. " +
-			"" + result.Warning)
+			result.Warning)
 	}
 	return result, nil
+}
+
+const maxTries = 5
+
+// edit reads the policy and writes it anew. It fails with CodeConflict if somebody else wrote it in between.
+func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err error) {
+	t := c.Target
+	had, document, err := c.present(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	rights = t.where(func(one right) bool {
+		if has(asked, one) {
+			return !c.Remove
+		}
+		return has(had, one)
+	})
+	if len(rights) > 0 {
+		_, err = r.Do(c.operations().Put, &kms.PutInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
+			PolicyDocument: kms.PolicyDocument(t.document(rights)), Expected: &document})
+	} else if len(had) > 0 {
+		_, err = r.Do(c.operations().Delete, &kms.DeleteInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
+			Expected: &document})
+	}
+	return had, rights, err
 }
 
 func has(rights []right, one right) bool { return slices.Contains(wordsOf(rights), one.word) }
@@ -117,18 +130,18 @@ func (c Change) inline(r *names.Resolver, policy string) (*kms.InlinePolicyAnswe
 
 // present returns the rights that the policy gives now. It refuses an edited policy, because writing that anew would
 // drop the condition or the Deny that somebody has added.
-func (c Change) present(r *names.Resolver) ([]right, error) {
+func (c Change) present(r *names.Resolver) (_ []right, document string, _ error) {
 	t := c.Target
 	answer, err := c.inline(r, t.policy)
 	if kms.CodeOf(err) == kms.CodeNotFound {
-		return nil, nil
+		return nil, "", nil
 	} else if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	rights, _ := t.read(answer.PolicyDocument)
 	if strings.TrimSpace(answer.PolicyDocument) != t.document(rights) {
-		return nil, kms.Errorf(kms.CodeInvalidState, "Nothing was changed, because the policy for this was edited by "+
-			"hand. Go on editing it: 'lockstep %s policy get %s %s' prints it.", c.Noun, c.Name, t.policy)
+		return nil, "", kms.Errorf(kms.CodeInvalidState, "Nothing was changed, because the policy for this was "+
+			"edited by hand. Go on editing it: 'lockstep %s policy get %s %s' prints it.", c.Noun, c.Name, t.policy)
 	}
-	return rights, nil
+	return rights, answer.PolicyDocument, nil
 }

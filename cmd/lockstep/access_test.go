@@ -4,10 +4,13 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -135,6 +138,33 @@ func TestAllowSaysWhatItCouldNotDo(t *testing.T) {
 	root.gets(1, "key allow k --role app", "still may not encrypt")
 	root.gets(1, "secret allow kv/x/ --role app", "because of its key")
 	root.gets(1, "secret allow kv/a/b/ --role app", "edited by hand")
+}
+
+// Another command runs between one command's read of the policy and its write.
+func TestAllowUndoesNoConcurrentChange(t *testing.T) {
+	root := newRoot(t)
+	shop := root.hires("shop")
+	root.does("key create --alias k", "key allow k --user shop --to decrypt")
+	sealed := shop.piping(root.does("encrypt k"))
+	overtaken := func(slow, fast string) {
+		target, _ := url.Parse(root.env["LOCKSTEP_ADDR"])
+		overtake := sync.OnceFunc(func() { root.does(fast) })
+		s := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+			if r.In.Method == "POST" {
+				overtake()
+			}
+			r.SetURL(target)
+			r.Out.Host = r.In.Host
+		}})
+		defer s.Close()
+		root.does(slow + " --addr " + s.URL)
+	}
+	overtaken("key allow k --user shop --to encrypt", "key disallow k --user shop --to decrypt")
+	shop.does("encrypt k")
+	sealed.isDenied("decrypt")
+	overtaken("key disallow k --user shop --to encrypt", "key allow k --user shop --to decrypt")
+	shop.isDenied("encrypt k")
+	sealed.does("decrypt")
 }
 
 func TestBuiltInPolicies(t *testing.T) {

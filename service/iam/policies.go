@@ -400,6 +400,9 @@ func checkPutInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyReq
 func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.PutInlinePolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_put", func(_ *gate.Change, i *kms.Identity) error {
+			if err := checkExpected(i, q.PolicyName, q.Expected); err != nil {
+				return err
+			}
 			if i.Inline = maps.Clone(i.Inline); i.Inline == nil {
 				i.Inline = map[string]string{}
 			}
@@ -419,13 +422,20 @@ func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest)
 }
 
 // maxInlineTotal gives a user as much room as a role, which is more than at AWS, because 'lockstep key allow' writes
-// one
-// policy for each key.
+// one policy for each key.
 func maxInlineTotal(s *identityType) int {
 	if s == user {
 		return role.maxInlineSize
 	}
 	return s.maxInlineSize
+}
+
+// checkExpected keeps a caller that edits a policy from undoing what another wrote since it read that policy.
+func checkExpected(i *kms.Identity, name string, expected *string) error {
+	if expected != nil && *expected != i.Inline[name] {
+		return kms.Errorf(kms.CodeConflict, "The policy %s was changed meanwhile. Try again.", name)
+	}
+	return nil
 }
 
 func errNoInline(s *identityType, name string) error {
@@ -449,6 +459,9 @@ func getInline(s *identityType) func(*gate.Request, *kms.GetInlinePolicyRequest)
 func deleteInline(s *identityType) func(*gate.Request, *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_deleted", func(_ *gate.Change, i *kms.Identity) error {
+			if err := checkExpected(i, q.PolicyName, q.Expected); err != nil {
+				return err
+			}
 			if _, ok := i.Inline[q.PolicyName]; !ok {
 				return errNoInline(s, q.PolicyName)
 			}
