@@ -1,0 +1,115 @@
+// Command change measures the processor time of a change on three nodes, side by side with other systems: creating a
+// key beside a put of 600 bytes at etcd's HTTP gateway, and writing a secret beside OpenBao with an audit file. All
+// requests go to the leader.
+//
+//	go run ./bench/change
+//	go run ./bench/change -bao /usr/bin/bao -program /usr/bin/lockstep
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/bench/lab"
+)
+
+// options are the command's flags.
+type options struct {
+	rounds, changes, basePort int
+	etcd, bao, program        string
+}
+
+func main() {
+	var o options
+	flag.IntVar(&o.rounds, "rounds", 5, "measured rounds")
+	flag.IntVar(&o.changes, "changes", 500, "changes of one client in a round; 16 clients make four times as many")
+	flag.IntVar(&o.basePort, "base-port", 29200, "first of the 300 ports that the servers may use")
+	flag.StringVar(&o.etcd, "etcd", "etcd", "etcd's program, which Debian has in etcd-server")
+	flag.StringVar(&o.bao, "bao", os.Getenv("LOCKSTEP_BAO"), "OpenBao's program; without it, no secrets are written")
+	flag.StringVar(&o.program, "program", "", "absolute path of another lockstep binary to measure as well")
+	flag.Parse()
+	lab.Main("change", "", func(ctx context.Context, dir string) error {
+		s := &servers{options: o, ctx: ctx, dir: dir}
+		defer s.stop()
+		return run(s)
+	})
+}
+
+// blank is the place in a request that gets the number of each change. Its digits are valid base64 too.
+const blank = "000000000000"
+
+// target is one kind of change at one cluster.
+type target struct {
+	name, url, body, header string
+	status                  int
+	pids                    []int
+	sent                    uint64
+}
+
+func run(s *servers) error {
+	if s.rounds < 1 || s.changes < 1 {
+		return errors.New("-rounds and -changes must be at least 1")
+	}
+	if err := s.start(); err != nil {
+		return err
+	}
+	fmt.Printf("%s, medians of %d rounds\n", lab.Environment(), s.rounds)
+	for _, clients := range []int{1, 16} {
+		if err := compare(s.options, s.keys, clients); err != nil {
+			return err
+		}
+	}
+	if s.bao == "" {
+		return nil
+	}
+	return compare(s.options, s.secrets, 1)
+}
+
+// compare prints each target's cost, and its ratio to that of the first. The order rotates, so that drift in the
+// machine's speed affects all alike. The first round warms the servers up.
+func compare(o options, targets []*target, clients int) error {
+	cpu, latency := make([][]float64, len(targets)), make([][]float64, len(targets))
+	for round := range o.rounds + 1 {
+		for turn := range targets {
+			i := (round + turn) % len(targets)
+			r, err := targets[i].load(clients, o.changes*min(clients, 4))
+			if err != nil {
+				return fmt.Errorf("%s: %w", targets[i].name, err)
+			}
+			if round > 0 {
+				cpu[i] = append(cpu[i], r.CPU)
+				latency[i] = append(latency[i], r.P50)
+			}
+		}
+	}
+	fmt.Printf("\nclients: %-13d CPU of all nodes   latency  ratio (rounds)\n", clients)
+	for i, t := range targets {
+		ratios := slices.Clone(cpu[i])
+		for round := range ratios {
+			ratios[round] /= cpu[0][round]
+		}
+		fmt.Printf("  %-24s %9.0f µs %6.0f µs  %.2f (%.2f to %.2f)\n", t.name, lab.Median(cpu[i]),
+			lab.Median(latency[i]), lab.Median(ratios), slices.Min(ratios), slices.Max(ratios))
+	}
+	return nil
+}
+
+func (t *target) load(clients, changes int) (r *lab.Result, err error) {
+	l := lab.Load{Status: t.status, Connections: clients, Limit: changes, PIDs: t.pids}
+	if l.Address, l.Request, err = lab.NewRequest(t.url, t.body, t.header); err != nil {
+		return nil, err
+	}
+	if at := bytes.Index(l.Request, []byte(blank)); at >= 0 {
+		l.Vary = func(q lab.Request, n uint64) { copy(q[at:], fmt.Sprintf("%0*d", len(blank), t.sent+n)) }
+	}
+	if r, err = l.Run(); err == nil && r.Failed > 0 {
+		err = errors.New(r.FirstError)
+	}
+	t.sent += uint64(changes)
+	return r, err
+}

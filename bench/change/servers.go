@@ -1,0 +1,204 @@
+package main
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
+)
+
+const (
+	nodes      = 3
+	secretPath = "/v1/kv/data/" + blank
+	secretBody = `{"data":{"password":"correct horse battery staple"}}`
+)
+
+// servers starts and stops the clusters of a run.
+type servers struct {
+	options
+	ctx           context.Context
+	dir           string
+	keys, secrets []*target // the other system first
+	stops         []func()
+}
+
+func (s *servers) stop() {
+	for _, stop := range s.stops {
+		stop()
+	}
+}
+
+func (s *servers) start() error {
+	if err := launch.Build(s.ctx, s.dir, "cmd/lockstep"); err != nil {
+		return err
+	}
+	if err := s.startEtcd(); err != nil {
+		return fmt.Errorf("starting etcd (see -etcd): %w", err)
+	}
+	if s.bao != "" {
+		if err := s.startBao(); err != nil {
+			return fmt.Errorf("starting OpenBao: %w", err)
+		}
+	}
+	if err := s.startLockstep("Lockstep", s.dir, s.basePort); err != nil || s.program == "" {
+		return err
+	}
+	other := filepath.Join(s.dir, "other")
+	if err := os.Mkdir(other, 0o700); err != nil {
+		return err
+	}
+	if err := os.Symlink(s.program, filepath.Join(other, "lockstep")); err != nil {
+		return err
+	}
+	return s.startLockstep("-program", other, s.basePort+10)
+}
+
+func (s *servers) startLockstep(name, dir string, port int) error {
+	c, err := lab.StartDev(s.ctx, lab.DevOptions{Dir: dir, BasePort: port, Vault: true})
+	if err != nil {
+		return err
+	}
+	s.stops = append(s.stops, c.Close)
+	leader, err := c.Leader(s.ctx)
+	if err != nil {
+		return err
+	}
+	var pids []int
+	for _, node := range c.Nodes {
+		pids = append(pids, node.PID)
+	}
+	s.keys = append(s.keys, &target{name: name + ", CreateKey", url: c.Nodes[leader].URL + "/v1/keys", body: "{}",
+		header: c.Root().Header(), status: http.StatusCreated, pids: pids})
+	s.secrets = append(s.secrets, &target{name: name + ", KV write", url: local(port+200+leader) + secretPath,
+		body: secretBody, header: "X-Vault-Token: " + c.Root().ID + "." + c.Root().Secret, status: http.StatusOK,
+		pids: pids})
+	return nil
+}
+
+func local(port int) string { return fmt.Sprint("http://127.0.0.1:", port) }
+
+func (s *servers) launch(of *target, program string, args ...string) (*launch.Process, error) {
+	p, err := launch.Start(exec.Command(program, args...))
+	if err == nil {
+		of.pids = append(of.pids, p.PID())
+		s.stops = append(s.stops, func() { _ = p.WaitOrKill(0) })
+	}
+	return p, err
+}
+
+// ask reports whether a request to another system succeeded. Without a body it is a GET.
+func (s *servers) ask(url, token, body string, answer any) bool {
+	method := http.MethodPost
+	if body == "" {
+		method = http.MethodGet
+	}
+	q, err := http.NewRequestWithContext(s.ctx, method, url, strings.NewReader(body))
+	if err != nil {
+		return false
+	}
+	q.Header.Set("X-Vault-Token", token)
+	r, err := (&http.Client{Timeout: time.Minute}).Do(q)
+	if err != nil {
+		return false
+	}
+	defer r.Body.Close()
+	return r.StatusCode < 300 && (answer == nil || json.NewDecoder(r.Body).Decode(answer) == nil)
+}
+
+func (s *servers) startEtcd() (err error) {
+	t := &target{name: "etcd, put", header: "Accept: application/json", status: http.StatusOK,
+		body: `{"key":"` + blank + `","value":"` + base64.StdEncoding.EncodeToString(make([]byte, 600)) + `"}`}
+	s.keys = append(s.keys, t)
+	api, peer := s.basePort+20, s.basePort+30
+	var p *launch.Process
+	for i := range nodes {
+		p, err = s.launch(t, s.etcd, "--name", strconv.Itoa(i),
+			"--data-dir", filepath.Join(s.dir, fmt.Sprint("etcd-", i)),
+			"--listen-client-urls", local(api+i), "--advertise-client-urls", local(api+i),
+			"--listen-peer-urls", local(peer+i), "--initial-advertise-peer-urls", local(peer+i),
+			"--initial-cluster", "0="+local(peer)+",1="+local(peer+1)+",2="+local(peer+2))
+		if err != nil {
+			return err
+		}
+	}
+	return p.Await(s.ctx, time.Minute, func() bool {
+		for i := range nodes {
+			var status struct {
+				Leader string
+				Header map[string]string
+			}
+			if s.ask(local(api+i)+"/v3/maintenance/status", "", "{}", &status) &&
+				status.Leader == status.Header["member_id"] {
+				t.url = local(api+i) + "/v3/kv/put"
+			}
+		}
+		return t.url != ""
+	})
+}
+
+const baoConfig = `
+api_addr     = "http://127.0.0.1:%[1]d"
+cluster_addr = "https://127.0.0.1:%[2]d"
+listener "tcp" {
+  address         = "127.0.0.1:%[1]d"
+  cluster_address = "127.0.0.1:%[2]d"
+  tls_disable     = true
+}
+storage "raft" {
+  path = %[3]q
+  retry_join { leader_api_addr = %[4]q }
+}
+audit "file" "trail" {
+  options { file_path = %[5]q }
+}
+`
+
+func (s *servers) startBao() error {
+	api := s.basePort + 40
+	first := local(api)
+	t := &target{name: "OpenBao, KV write", url: first + secretPath, body: secretBody, status: http.StatusOK}
+	s.secrets = append(s.secrets, t)
+	var p *launch.Process
+	for i := range nodes {
+		dir, err := os.MkdirTemp(s.dir, "bao-")
+		if err != nil {
+			return err
+		}
+		config := fmt.Appendf(nil, baoConfig, api+i, api+10+i, dir, first, filepath.Join(s.dir, "bao.audit"))
+		if err := os.WriteFile(dir+".hcl", config, 0o600); err != nil {
+			return err
+		}
+		if p, err = s.launch(t, s.bao, "server", "-config", dir+".hcl"); err != nil {
+			return err
+		}
+	}
+	var made struct {
+		Keys  []string
+		Token string `json:"root_token"`
+	}
+	// Each step fails harmlessly until those before it are done, and once it is done itself.
+	return p.Await(s.ctx, 2*time.Minute, func() bool {
+		if made.Keys == nil && !s.ask(first+"/v1/sys/init", "", `{"secret_shares":1,"secret_threshold":1}`, &made) {
+			return false
+		}
+		t.header = "X-Vault-Token: " + made.Token
+		for i := range nodes {
+			s.ask(local(api+i)+"/v1/sys/unseal", "", `{"key":"`+made.Keys[0]+`"}`, nil)
+		}
+		s.ask(first+"/v1/sys/mounts/kv", made.Token, `{"type":"kv-v2"}`, nil)
+		var state struct{ Data struct{ Voters []string } }
+		return lab.Pause(s.ctx, time.Second) == nil &&
+			s.ask(first+"/v1/sys/storage/raft/autopilot/state", made.Token, "", &state) &&
+			len(state.Data.Voters) == nodes && s.ask(t.url, made.Token, t.body, nil)
+	})
+}
