@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/lease"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
@@ -116,6 +117,9 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease = lease.New(n.clock.Boot, n.Bound)
+	if _, system := n.clock.(systemClock); system {
+		n.lease.CheckWith(platform.NewBootBound().Latest)
+	}
 	n.pollNow = make(chan struct{}, 1)
 	n.readIndexRounds = rpc.NewCoalescer(n.ctx, rpc.Pace{}, n.readIndexRound)
 	n.polls = rpc.NewCoalescer(n.ctx, rpc.Pace{Gap: n.pollGap, Burst: n.timing.PollGap}, n.poll)

@@ -17,8 +17,9 @@ import (
 // Lease certifies that a node's catalog has every change that was acknowledged before the node asked for it. It is safe
 // for concurrent use, and Left takes no lock.
 type Lease struct {
-	now   func() time.Duration
-	bound func() time.Duration
+	now    func() time.Duration
+	latest func() time.Duration
+	bound  func() time.Duration
 
 	current atomic.Pointer[Period] // nil if there is no lease
 	drops   atomic.Uint64          // number of calls of Drop
@@ -42,7 +43,10 @@ type Request struct {
 }
 
 // New returns a Lease with no time left. bound returns the revocation bound that is in force.
-func New(now, bound func() time.Duration) *Lease { return &Lease{now: now, bound: bound} }
+func New(now, bound func() time.Duration) *Lease { return &Lease{now: now, latest: now, bound: bound} }
+
+// CheckWith makes Left use a cheaper clock, which must never be behind the boot clock. Call it before any other method.
+func (l *Lease) CheckWith(latest func() time.Duration) { l.latest = latest }
 
 // Left returns the rest of the lease, or 0. A lease lasts for the shorter of two bounds: its own, and the one in force.
 func (l *Lease) Left() time.Duration {
@@ -50,7 +54,7 @@ func (l *Lease) Left() time.Duration {
 	if p == nil {
 		return 0
 	}
-	return max(0, p.Start+min(p.Bound, l.bound())-l.now())
+	return max(0, p.Start+min(p.Bound, l.bound())-l.latest())
 }
 
 // Period returns the period of the lease, even if it has expired. It is zero if there is no lease.
