@@ -17,7 +17,7 @@ const (
 type group struct {
 	// lines holds the rendered records, which are not yet linked into the hash chain. It is guarded by Log.mu while the
 	// group is Log.pending, and then owned by the goroutine that runs Log.commit.
-	lines       []*[]byte
+	lines       []*chain.Unlinked
 	wantHead    bool         // guarded like lines: end the batch with a signature over the chain (AuditHead)
 	wantStop    bool         // guarded like lines: append AuditStopped last
 	wantNotices bool         // guarded like lines: write a batch for Log.notices even if lines is empty
@@ -78,7 +78,7 @@ func (l *Log) renewPending() {
 
 // enqueue adds a rendered record to the group that will be written next, and returns that group. The caller must not
 // modify the line until the channel group.settled is closed.
-func (l *Log) enqueue(line *[]byte) (*group, error) {
+func (l *Log) enqueue(line *chain.Unlinked) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -86,10 +86,10 @@ func (l *Log) enqueue(line *[]byte) (*group, error) {
 		return nil, ErrClosed
 	case l.hungErr != nil:
 		return nil, l.hungErr
-	case l.pendingBytes+len(*line) > maxPendingBytes:
+	case l.pendingBytes+len(line.Text) > maxPendingBytes:
 		return nil, ErrFull
 	}
-	l.pendingBytes += len(*line)
+	l.pendingBytes += len(line.Text)
 	l.pending.lines = append(l.pending.lines, line)
 	l.wake()
 	return l.pending, nil
@@ -253,7 +253,7 @@ func (l *Log) renderBatch(g *group, b *batch) {
 		l.appendNotice(b, n)
 	}
 	for _, line := range g.lines {
-		l.appendChained(b, *line)
+		l.appendChained(b, line)
 	}
 	if g.wantHead && b.signer != nil {
 		l.sign(b)
@@ -269,16 +269,13 @@ func (l *Log) appendNotice(b *batch, n notice) {
 	if r.EventID == ([16]byte{}) {
 		r.EventID = l.nextID()
 	}
-	l.noticeBuf = r.appendUnclosed(l.noticeBuf[:0])
-	l.appendChained(b, l.noticeBuf)
+	l.appendChained(b, l.noticeBuf.Set(r.appendUnclosed(l.noticeBuf.Text[:0])))
 }
 
 // appendChained appends a record to the batch and completes it with its link in the chain.
-func (l *Log) appendChained(b *batch, record []byte) {
-	start := len(b.Lines)
-	b.Lines = append(b.Lines, record...)
+func (l *Log) appendChained(b *batch, record *chain.Unlinked) {
 	l.seq++
-	b.Lines, l.hash = chain.AppendLink(b.Lines, start, l.seq, l.hash)
+	b.Lines, l.hash = record.AppendLine(b.Lines, l.seq, l.hash)
 	b.Lines = append(b.Lines, '\n')
 	b.Ends = append(b.Ends, len(b.Lines))
 }

@@ -103,40 +103,40 @@ type Log struct {
 	logger       *slog.Logger
 	runID        uint64                        // random and immutable; the first half of every event ID
 	eventCounter atomic.Uint64                 // counter for the second half of event IDs
-	linePool     sync.Pool                     // of *[]byte
+	linePool     sync.Pool                     // of *chain.Unlinked
 	blocked      atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
 	refusals     refusalCounter
 
-	resumedFrom Found      // owned by the commit goroutine: the record from which this run continues the chain
-	seq         uint64     // owned by the commit goroutine: sequence number of the last record
-	hash        chain.Hash // owned by the commit goroutine: hash of the last record's line
-	noticeBuf   []byte     // owned by the commit goroutine: buffer for rendering a notice
+	resumedFrom Found          // owned by the commit goroutine: the record from which this run continues the chain
+	seq         uint64         // owned by the commit goroutine: sequence number of the last record
+	hash        chain.Hash     // owned by the commit goroutine: hash of the last record's line
+	noticeBuf   chain.Unlinked // owned by the commit goroutine: buffer for rendering a notice
 
 	work         chan struct{} // buffered 1: wakes the commit goroutine; closed by Close
 	goroutines   sync.WaitGroup
 	timeoutTimer *time.Timer // calls expire, which fails the writes that have timed out
 
 	mu            sync.Mutex
-	sinks         []*sinkQueue // the slice is immutable
-	foundChainEnd Found        // guarded by mu: the highest record found in the files at startup
-	chainStarted  bool         // guarded by mu: the first batch has been built
-	pending       *group       // guarded by mu: collects new records; never nil
-	pendingBytes  int          // guarded by mu: bytes in pending
-	notices       []notice     // guarded by mu: records about the log itself that wait to be written
-	lateRecords   []notice     // guarded by mu: records queued by Later
-	numDropped    int64        // guarded by mu: records that Later dropped and that are not yet reported
-	spareLines    []*[]byte    // guarded by mu: a slice to reuse for the next pending group
-	freeBatches   []*batch     // guarded by mu: free list
-	busy          bool         // guarded by mu: the commit goroutine is working on a batch
-	timerArmed    bool         // guarded by mu: timeoutTimer is set
-	hungErr       error        // guarded by mu: non-nil while hung writes leave too few sinks
-	signer        Signer       // guarded by mu
-	closed        bool         // guarded by mu
-	commitExited  bool         // guarded by mu: the commit goroutine has ended
-	closeErr      error        // guarded by mu
-	ackedSeq      uint64       // guarded by mu: sequence number of the last record that enough sinks have
-	headSeq       uint64       // guarded by mu: last record covered by a signature that enough sinks have
-	headTime      time.Time    // guarded by mu
+	sinks         []*sinkQueue      // the slice is immutable
+	foundChainEnd Found             // guarded by mu: the highest record found in the files at startup
+	chainStarted  bool              // guarded by mu: the first batch has been built
+	pending       *group            // guarded by mu: collects new records; never nil
+	pendingBytes  int               // guarded by mu: bytes in pending
+	notices       []notice          // guarded by mu: records about the log itself that wait to be written
+	lateRecords   []notice          // guarded by mu: records queued by Later
+	numDropped    int64             // guarded by mu: records that Later dropped and that are not yet reported
+	spareLines    []*chain.Unlinked // guarded by mu: a slice to reuse for the next pending group
+	freeBatches   []*batch          // guarded by mu: free list
+	busy          bool              // guarded by mu: the commit goroutine is working on a batch
+	timerArmed    bool              // guarded by mu: timeoutTimer is set
+	hungErr       error             // guarded by mu: non-nil while hung writes leave too few sinks
+	signer        Signer            // guarded by mu
+	closed        bool              // guarded by mu
+	commitExited  bool              // guarded by mu: the commit goroutine has ended
+	closeErr      error             // guarded by mu
+	ackedSeq      uint64            // guarded by mu: sequence number of the last record that enough sinks have
+	headSeq       uint64            // guarded by mu: last record covered by a signature that enough sinks have
+	headTime      time.Time         // guarded by mu
 }
 
 // blockedPeriod is a period during which too few sinks accept records.
@@ -171,7 +171,7 @@ func New(o Options) (*Log, error) {
 	var seed [8]byte
 	rand.Read(seed[:])
 	l := &Log{options: o, logger: o.Logger, runID: binary.BigEndian.Uint64(seed[:]), work: make(chan struct{}, 1)}
-	l.linePool.New = func() any { return new([]byte) }
+	l.linePool.New = func() any { return new(chain.Unlinked) }
 	l.renewPending()
 	l.addSinks(o.Sinks)
 	l.timeoutTimer = time.AfterFunc(time.Hour, l.expire)
@@ -209,15 +209,15 @@ func (l *Log) Append(r *Record) error {
 }
 
 func (l *Log) append(r *Record) error {
-	line := l.linePool.Get().(*[]byte)
-	*line = r.appendUnclosed((*line)[:0])
-	r.Size = len(*line)
+	line := l.linePool.Get().(*chain.Unlinked)
+	line.Set(r.appendUnclosed(line.Text[:0]))
+	r.Size = len(line.Text)
 	g, err := l.enqueue(line)
 	if err == nil {
 		<-g.settled
 		err = g.err
 	}
-	if cap(*line) <= maxReusedLineBytes {
+	if cap(line.Text) <= maxReusedLineBytes {
 		l.linePool.Put(line)
 	}
 	if err != nil {
@@ -237,7 +237,7 @@ func (l *Log) AppendAll(records []Record) error {
 		line := records[i].appendUnclosed(make([]byte, 0, 2<<10))
 		records[i].Size = len(line)
 		var g *group
-		if g, err = l.enqueue(&line); err == nil {
+		if g, err = l.enqueue(new(chain.Unlinked).Set(line)); err == nil {
 			groups = append(groups, g)
 		}
 		if waiting += len(line); waiting >= maxDocument || i == len(records)-1 {

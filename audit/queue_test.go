@@ -163,7 +163,7 @@ func TestSlowSinkMissesWhatDoesNotFit(t *testing.T) {
 		big := append(record("Big").appendUnclosed(nil), `,"door":"`+strings.Repeat("x", 5<<17)+`"`...)
 		const n = 24
 		for range n {
-			g, err := r.log.enqueue(&big)
+			g, err := r.log.enqueue(new(chain.Unlinked).Set(big))
 			must(t, err)
 			<-g.settled
 			must(t, g.err)
@@ -207,7 +207,7 @@ func TestGapBehindAGap(t *testing.T) {
 			strings.Repeat("x", maxQueueBytes-200))
 		for range 3 {
 			line := big
-			g, err := r.log.enqueue(&line)
+			g, err := r.log.enqueue(new(chain.Unlinked).Set(line))
 			must(t, err)
 			<-g.settled
 		}
@@ -340,7 +340,7 @@ func TestTooManyRecordsWait(t *testing.T) {
 		all.Go(func() { must(t, r.call()) })
 		synctest.Wait()
 		big := make([]byte, maxPendingBytes-10)
-		g, err := r.log.enqueue(&big)
+		g, err := r.log.enqueue(new(chain.Unlinked).Set(big))
 		must(t, err)
 		if err := r.log.Append(record("OneTooMany")); !errors.Is(err, ErrFull) || kms.CodeOf(err) != kms.CodeAuditBlocked {
 			t.Errorf("got %v", err)

@@ -26,6 +26,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"hash"
 	"strconv"
 	"time"
 )
@@ -74,13 +75,45 @@ const (
 // AppendLink completes the record that starts at b[start] and returns the hash of the line. The record's last object,
 // additionalEventData, must still be open and must already have a field.
 func AppendLink(b []byte, start int, seq uint64, prev Hash) ([]byte, Hash) {
-	b = append(b, seqKey...)
-	b = strconv.AppendUint(b, seq, 10)
-	b = appendHash(b, prevKey, prev)
+	b = appendPlace(b, seq, prev)
 	hash := Hash(sha256.Sum256(b[start:]))
-	b = appendHash(b, hashKey, hash)
-	return append(b, lineEnd...), hash
+	return appendEnd(b, hash), hash
 }
+
+// Unlinked is a record that has no place in the chain yet. The link comes last in a line, so all that precedes it can
+// be hashed beforehand, and for many records in parallel. An Unlinked can be used again.
+type Unlinked struct {
+	Text   []byte
+	digest hash.Hash
+	sum    Hash
+}
+
+// Set takes a record in the form that AppendLink expects, and hashes it.
+func (u *Unlinked) Set(text []byte) *Unlinked {
+	if u.digest == nil {
+		u.digest = sha256.New()
+	}
+	u.Text = text
+	u.digest.Reset()
+	u.digest.Write(text)
+	return u
+}
+
+// AppendLine appends the record to b, and completes it as AppendLink does. It may be called once after each Set.
+func (u *Unlinked) AppendLine(b []byte, seq uint64, prev Hash) ([]byte, Hash) {
+	b = append(b, u.Text...)
+	hashed := len(b)
+	b = appendPlace(b, seq, prev)
+	u.digest.Write(b[hashed:])
+	u.digest.Sum(u.sum[:0])
+	return appendEnd(b, u.sum), u.sum
+}
+
+func appendPlace(b []byte, seq uint64, prev Hash) []byte {
+	return appendHash(strconv.AppendUint(append(b, seqKey...), seq, 10), prevKey, prev)
+}
+
+func appendEnd(b []byte, h Hash) []byte { return append(appendHash(b, hashKey, h), lineEnd...) }
 
 func appendHash(b []byte, key string, h Hash) []byte {
 	b = append(b, key...)
