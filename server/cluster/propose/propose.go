@@ -65,9 +65,9 @@ type Proposer struct {
 	submitted    chan submittedEntry // entries given to Raft, in order
 	forwardSlots chan struct{}       // a token for each batch on its way to the leader
 
-	forwardedTxns atomic.Int64  // number of transactions on their way to the leader
-	nextBatch     growingBatch  // the next batch; owned by the dispatcher
-	retryDelay    time.Duration // delay before retrying unsent transactions; owned by the dispatcher
+	underway   atomic.Int64  // number of transactions that were sent and have no result yet
+	nextBatch  growingBatch  // the next batch; owned by the dispatcher
+	retryDelay time.Duration // delay before retrying unsent transactions; owned by the dispatcher
 	// peakCallers is the recent peak of concurrent transactions, which decays with each batch. It is owned by the
 	// dispatcher.
 	peakCallers int
@@ -196,6 +196,9 @@ func (pr *Proposer) send() bool {
 			outer := pr.queue.take(math.MaxInt, math.MaxInt, func(p *pendingTxn) bool { return !p.membership })
 			pr.failBatch(outer, split, false)
 		}
+		if !pr.queue.hasForwarded() && pr.letsBatchGrow() { // A forwarded batch has grown at its own node.
+			return false
+		}
 		now := pr.cfg.Boot()
 		batch := pr.queue.take(maxEntryBytes, fsm.MaxTxns, func(p *pendingTxn) bool {
 			return p.membership || split == nil && (p.remote || !pr.yields.mustWait(p.txn, now))
@@ -209,8 +212,7 @@ func (pr *Proposer) send() bool {
 	if leader == "" || leader == pr.cfg.Name {
 		return false
 	}
-	if left := pr.batchDelay(); left > 0 {
-		pr.retryDelay = min(pr.retryDelay, left)
+	if pr.letsBatchGrow() {
 		return false
 	}
 	select {
@@ -225,11 +227,10 @@ func (pr *Proposer) send() bool {
 		<-pr.forwardSlots
 		return false
 	}
-	pr.forwardedTxns.Add(int64(len(batch)))
-	pr.nextBatch, pr.peakCallers = growingBatch{}, pr.peakCallers*7/8
+	pr.noteSent(batch)
 	go func() {
 		pr.forward(leader, batch)
-		pr.forwardedTxns.Add(-int64(len(batch)))
+		pr.underway.Add(-int64(len(batch)))
 		<-pr.forwardSlots
 		pr.queue.wakeDispatcher()
 	}()
@@ -264,6 +265,7 @@ func (pr *Proposer) submitBatch(stamp func() int64, batch []*pendingTxn) bool {
 		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)
 		return true
 	}
+	pr.noteSent(batch)
 	future := pr.cfg.Submit(data)
 	select {
 	case pr.submitted <- submittedEntry{future, batch}:
@@ -281,6 +283,9 @@ func (pr *Proposer) collectResults() {
 		case f := <-pr.submitted:
 			err := f.future.Error()
 			outcomes, _ := f.future.Response().([]fsm.Outcome)
+			if pr.underway.Add(-int64(len(f.batch))) == 0 && pr.queue.hasItems() {
+				pr.queue.wakeDispatcher()
+			}
 			switch {
 			case err != nil:
 				pr.failBatch(f.batch, err, !neverLogged(err))

@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -116,6 +117,12 @@ func (q *queue) hasItems() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.items) > 0
+}
+
+func (q *queue) hasForwarded() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.items, func(p *pendingTxn) bool { return p.remote })
 }
 
 // Queue describes one queue: its depth, its limit, and the number of items refused since startup because it was full.
