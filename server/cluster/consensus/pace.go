@@ -94,7 +94,18 @@ func (p *pacedPipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.Appe
 	}
 	p.sendLock <- struct{}{}
 	defer func() { <-p.sendLock }()
+	if p.isOvertaken(q) {
+		return nil, nil // Raft reads responses from Consumer, and ignores this future.
+	}
 	return p.send(q, a)
+}
+
+// isOvertaken reports whether q tells the follower nothing new, while Raft is about to send it an entry. That is so for
+// the request that an idle pipeline has delayed until the next change. The caller must hold sendLock.
+func (p *pacedPipeline) isOvertaken(q *raft.AppendEntriesRequest) bool {
+	last := &p.lastRequest
+	return len(q.Entries) == 0 && p.sent > 0 && q.PrevLogEntry == last.PrevLogEntry &&
+		q.LeaderCommitIndex <= last.LeaderCommitIndex && p.signals.lastStoredIndex.Load() > q.PrevLogEntry
 }
 
 // isIdle reports whether the follower has accepted every request, has every entry, and knows that all entries are
