@@ -34,6 +34,9 @@ func (b *builder) dropSecret(record fsm.ID) {
 // Secret returns a copy of a secret that the caller may modify. The error is ErrNotFound, or CodeUnavailable if the
 // record cannot be decrypted.
 func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
+	if recent := v.recentSecret(s, name); recent != nil {
+		return cloneSecret(recent.secret), nil
+	}
 	ref := v.IDs().Secret(s, name)
 	if !v.Has(ref) {
 		return nil, ErrNotFound
@@ -42,12 +45,17 @@ func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.keepSecret(body.(*kms.Secret))
 	return body.(*kms.Secret), nil
 }
 
 // SecretValue returns the ciphertext of an existing version of a secret. It returns CodeUnavailable if the record
-// cannot be read.
+// cannot be read. The caller must not change the ciphertext.
 func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
+	recent := v.recentSecret(s.Scope, s.Name)
+	if ciphertext := recent.ciphertext(version); ciphertext != nil {
+		return ciphertext, nil
+	}
 	if v.reads != nil {
 		v.read(fsm.KindSecret, v.IDs().Secret(s.Scope, s.Name).ID)
 	}
@@ -56,6 +64,7 @@ func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
+	recent.keepValue(body.(*kms.SecretValue))
 	return body.(*kms.SecretValue).Ciphertext, nil
 }
 

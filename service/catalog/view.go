@@ -50,6 +50,8 @@ type snapshot struct {
 	recentKeys [256]atomic.Pointer[Key]
 	// recentCredentials caches the access keys that were looked up in this view, with their identities' permissions.
 	recentCredentials [256]atomic.Pointer[auth.Credential]
+	// recentSecrets is nil until a secret is read in this view.
+	recentSecrets atomic.Pointer[recentSecrets]
 }
 
 var _ auth.Directory = (*View)(nil)
