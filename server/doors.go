@@ -9,8 +9,6 @@ import (
 
 	"github.com/gorilla/mux"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for systems that have none
-
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/api/awskms"
 	"github.com/lockstep-kms/lockstep/api/awsquery"

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for systems that have none
-
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/auth"

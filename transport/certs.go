@@ -120,11 +120,11 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	}
 }
 
-var validName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+var validName = text.Pattern(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
 // ValidName reports whether name is a valid node or operator name. A name has 1 to 63 characters from a-z, 0-9, "-" and
 // ".", and begins and ends with a letter or digit.
-func ValidName(name string) bool { return validName.MatchString(name) }
+func ValidName(name string) bool { return validName().MatchString(name) }
 
 // NewCA creates a P-256 CA that can sign node, operator and server certificates, but not other CAs. name is used only
 // as the common name in the certificate.

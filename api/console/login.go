@@ -3,7 +3,6 @@ package console
 import (
 	"net/url"
 	"path"
-	"regexp"
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/internal/text"
@@ -27,8 +26,8 @@ type waitingCommand struct {
 }
 
 var (
-	challengePattern = regexp.MustCompile(`^[\w-]{43}$`)
-	statePattern     = regexp.MustCompile(`^[\w-]{16,64}$`)
+	challengePattern = text.Pattern(`^[\w-]{43}$`)
+	statePattern     = text.Pattern(`^[\w-]{16,64}$`)
 )
 
 // readCommand reads a waitingCommand from the address or the form.
@@ -39,8 +38,8 @@ func readCommand(v *visit) (*waitingCommand, error) {
 	if c.Port, c.Seconds = uint16(port), uint16(seconds); c.Port == 0 {
 		c.State = ""
 	}
-	wayBack := c.Port == 0 || c.Port >= 1024 && statePattern.MatchString(c.State)
-	if portErr != nil || secondsErr != nil || !wayBack || !challengePattern.MatchString(c.Challenge) {
+	wayBack := c.Port == 0 || c.Port >= 1024 && statePattern().MatchString(c.State)
+	if portErr != nil || secondsErr != nil || !wayBack || !challengePattern().MatchString(c.Challenge) {
 		return nil, kms.Errorf(kms.CodeInvalidRequest,
 			"This page belongs to 'lockstep login'. Run that command, and open the whole address that it prints.")
 	}

@@ -9,6 +9,7 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"os"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -16,6 +17,9 @@ import (
 )
 
 func main() {
+	if !hasSystemRoots(systemBundles) {
+		x509.SetFallbackRoots(fallbackRoots())
+	}
 	if filecmd.IsPlugin(os.Args[0]) {
 		app := &cli.App{Streams: cli.SystemStreams(), Version: version}
 		os.Exit(filecmd.RunPlugin(context.Background(), app, os.Args[1:]))

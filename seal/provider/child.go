@@ -8,13 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -136,7 +136,7 @@ func (p *program) run(ctx context.Context, operation string, input []byte, env [
 		err = errors.New("it printed nothing")
 	default:
 		out := outcome{stdout: bytes.Clone(stdout.bytes)}
-		if line := keyNameLine.FindSubmatch(stderr.bytes); line != nil {
+		if line := keyNameLine().FindSubmatch(stderr.bytes); line != nil {
 			out.keyName = string(line[1])
 		}
 		return out
@@ -148,11 +148,11 @@ func (p *program) run(ctx context.Context, operation string, input []byte, env [
 }
 
 // keyDigits matches a wrapping key or a large part of one, which a script under 'set -x' would print.
-var keyDigits = regexp.MustCompile(`[0-9a-f]{24,}`)
+var keyDigits = text.Pattern(`[0-9a-f]{24,}`)
 
 // quote returns the end of a program's messages as one printable line.
 func quote(said []byte) string {
-	line := strings.Join(strings.Fields(string(keyDigits.ReplaceAll(said, []byte("[redacted]")))), " ")
+	line := strings.Join(strings.Fields(string(keyDigits().ReplaceAll(said, []byte("[redacted]")))), " ")
 	return kms.PrintableTo(line[max(0, len(line)-maxQuoted):], maxQuoted)
 }
 

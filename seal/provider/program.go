@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // A program encrypts this text of 112 bytes, which has no line end:
@@ -23,7 +23,7 @@ import (
 const programHeader = "lockstep-key-1 "
 
 // keyNameLine is the line of standard error in which a program may name the key that it encrypted with.
-var keyNameLine = regexp.MustCompile(`(?m)^key-name: ([A-Za-z0-9._/-]{1,64})\r?$`)
+var keyNameLine = text.Pattern(`(?m)^key-name: ([A-Za-z0-9._/-]{1,64})\r?$`)
 
 // program is a Provider that starts a child process for each call. A vendor's library thus never runs beside the keys,
 // and no login grows stale. The contract is in DESIGN.md.

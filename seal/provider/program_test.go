@@ -250,7 +250,7 @@ func FuzzProgramOutput(f *testing.F) {
 		if err == nil && (len(key) != keySize || !bytes.Contains(text, []byte(someCluster))) {
 			t.Error("a wrong text was accepted")
 		}
-		if said := quote(text); len(said) > maxQuoted || keyDigits.MatchString(said) || strings.Contains(said, "\n") {
+		if said := quote(text); len(said) > maxQuoted || keyDigits().MatchString(said) || strings.Contains(said, "\n") {
 			t.Errorf("%q", said)
 		}
 	})

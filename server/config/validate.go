@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/internal/egress"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
@@ -26,17 +27,17 @@ import (
 )
 
 var (
-	nodeNamePattern  = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
-	accountIDPattern = regexp.MustCompile(`^[0-9]{12}$`)
+	nodeNamePattern  = text.Pattern(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+	accountIDPattern = text.Pattern(`^[0-9]{12}$`)
 	regionPattern    = regexp.MustCompile(`^[a-z]{2}(-[a-z]+)+-[0-9]+$`)
-	partitionPattern = regexp.MustCompile(`^[a-z][a-z-]{0,31}$`)
+	partitionPattern = text.Pattern(`^[a-z][a-z-]{0,31}$`)
 )
 
 // Validate checks c and returns all problems as one joined error.
 func (c *Node) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if !nodeNamePattern.MatchString(c.Name) {
+	if !nodeNamePattern().MatchString(c.Name) {
 		bad("name: give this node a name of 1 to 63 characters a-z, 0-9, '-' and '.'")
 	}
 	if c.DataDir == "" {
@@ -45,10 +46,10 @@ func (c *Node) Validate() error {
 	c.validateAPI(bad)
 	c.validateVault(bad)
 	c.validatePeers(bad)
-	if !partitionPattern.MatchString(c.Partition) {
+	if !partitionPattern().MatchString(c.Partition) {
 		bad("partition: %q is not an ARN partition such as aws", c.Partition)
 	}
-	if !accountIDPattern.MatchString(c.OperatorAccountID) {
+	if !accountIDPattern().MatchString(c.OperatorAccountID) {
 		bad("operator_account_id: an account id has 12 digits")
 	}
 	if len(c.Regions) == 0 {
@@ -287,7 +288,7 @@ func (c *Node) validatePeers(bad func(string, ...any)) {
 	}
 	self := false
 	for i, p := range c.Peers {
-		if !nodeNamePattern.MatchString(p.Name) {
+		if !nodeNamePattern().MatchString(p.Name) {
 			bad("peers: %q is not a node name", p.Name)
 		}
 		if _, _, err := net.SplitHostPort(p.Addr); err != nil {
@@ -350,7 +351,7 @@ func (c *Node) validateBackup(bad func(string, ...any)) {
 }
 
 func (c *Node) validateSite(bad func(string, ...any)) {
-	if c.Site != "" && !nodeNamePattern.MatchString(c.Site) {
+	if c.Site != "" && !nodeNamePattern().MatchString(c.Site) {
 		bad("site: up to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at each end")
 	}
 }
@@ -369,4 +370,4 @@ func (c *Node) validateAutoUnseal(bad func(string, ...any)) {
 }
 
 // IsName reports whether s can name a node or a site.
-func IsName(s string) bool { return nodeNamePattern.MatchString(s) }
+func IsName(s string) bool { return nodeNamePattern().MatchString(s) }

@@ -3,10 +3,10 @@ package keys
 import (
 	"context"
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -19,7 +19,7 @@ import (
 const SecretsAlias = kms.ManagedAliasPrefix + "kv"
 
 // managedName matches the NAME part of a managed alias, which has the form of a service name.
-var managedName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+var managedName = text.Pattern(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
 // CreatesManagedKey returns an option for an operation that may name an alias of the form alias/aws/NAME. If that alias
 // does not exist yet, the operation creates it and its key, provided that the caller may perform action on the key.
@@ -27,7 +27,7 @@ func CreatesManagedKey(action string) gate.Option {
 	return func(u *gate.Handler) {
 		u.OnMissingAlias = func(r *gate.Request, alias string, refusal error) error {
 			name, managed := strings.CutPrefix(alias, kms.ManagedAliasPrefix)
-			if !managed || !managedName.MatchString(name) {
+			if !managed || !managedName().MatchString(name) {
 				return refusal
 			}
 			return &gate.NeedsCreate{Refusal: refusal, Make: func(ctx context.Context) error {

@@ -2,9 +2,10 @@ package archive
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // PreviousName is the file name of the backup that a node saves before it replaces the cluster's state by a restore.
@@ -16,7 +17,7 @@ type PreviousName struct {
 	Node  string // the node that saved the backup
 }
 
-var previousNamePattern = regexp.MustCompile(`^before-restore-(\d{8}T\d{6}Z)-(\d{1,19})-([a-z0-9.-]{1,63})\.backup$`)
+var previousNamePattern = text.Pattern(`^before-restore-(\d{8}T\d{6}Z)-(\d{1,19})-([a-z0-9.-]{1,63})\.backup$`)
 
 func (n PreviousName) String() string {
 	return fmt.Sprintf("before-restore-%s-%d-%s%s", n.Saved.UTC().Format(nameTimeLayout), n.Index, n.Node, Suffix)
@@ -24,7 +25,7 @@ func (n PreviousName) String() string {
 
 // ParsePreviousName parses the file name of a PreviousName. ok is false for any other name.
 func ParsePreviousName(file string) (n PreviousName, ok bool) {
-	m := previousNamePattern.FindStringSubmatch(file)
+	m := previousNamePattern().FindStringSubmatch(file)
 	if m == nil {
 		return n, false
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // sharePrefix matches the start of a key share. The prefix cannot occur in the rest of a share, whose encoding uses
@@ -37,6 +39,6 @@ func SplitShares(text string) (all []string) {
 const maxShareWords = 1024
 
 // HasShare reports whether a text appears to contain a key share.
-func HasShare(text string) bool { return sharePattern.MatchString(text) }
+func HasShare(text string) bool { return sharePattern().MatchString(text) }
 
-var sharePattern = regexp.MustCompile(`(?i)lockstep1[0-9a-z]{60}`)
+var sharePattern = text.Pattern(`(?i)lockstep1[0-9a-z]{60}`)

@@ -3,7 +3,6 @@ package kubecmd
 import (
 	"context"
 	"log/slog"
-	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -143,12 +143,12 @@ func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []by
 	return encrypted.CiphertextBlob, materialObservation{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
 }
 
-var safeUIDPattern = regexp.MustCompile(`^[\w-]{1,64}$`)
+var safeUIDPattern = text.Pattern(`^[\w-]{1,64}$`)
 
 // callLabel returns a call's name for the log and the audit trail. It includes the uid under which the API server logs
 // the call.
 func callLabel(method, uid string) string {
-	if safeUIDPattern.MatchString(uid) {
+	if safeUIDPattern().MatchString(uid) {
 		return method + " " + uid
 	}
 	return method

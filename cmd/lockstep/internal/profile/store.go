@@ -6,8 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // Store is the folder with one person's named profiles and logins. It is "" if the environment names no home.
@@ -36,11 +37,11 @@ func (s Store) Check() error {
 	return nil
 }
 
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)
+var namePattern = text.Pattern(`^[A-Za-z0-9][\w.-]{0,63}$`)
 
 // File returns the file of a named profile, whether or not it exists.
 func (s Store) File(name string) (string, error) {
-	if !namePattern.MatchString(name) {
+	if !namePattern().MatchString(name) {
 		return "", fmt.Errorf("%.70q is not a name for a profile, which has up to 64 letters, digits and '._-'", name)
 	}
 	return filepath.Join(string(s), "profiles", name+".yaml"), s.Check()
@@ -49,7 +50,7 @@ func (s Store) File(name string) (string, error) {
 // Names returns the names of the profiles in order.
 func (s Store) Names() (names []string) {
 	for _, entry := range s.list("profiles") {
-		if name, ok := strings.CutSuffix(entry.Name(), ".yaml"); ok && namePattern.MatchString(name) {
+		if name, ok := strings.CutSuffix(entry.Name(), ".yaml"); ok && namePattern().MatchString(name) {
 			names = append(names, name)
 		}
 	}

@@ -10,12 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 const (
@@ -100,7 +100,7 @@ func (d *device) checkFileType() error {
 	return err
 }
 
-var validUUID = regexp.MustCompile(`^[[:xdigit:]][[:xdigit:]-]{35}$`)
+var validUUID = text.Pattern(`^[[:xdigit:]][[:xdigit:]-]{35}$`)
 
 func (d *device) header() (*header, error) {
 	if err := d.checkFileType(); err != nil {
@@ -111,7 +111,7 @@ func (d *device) header() (*header, error) {
 		return nil, err
 	}
 	uuid := field(dump, "UUID")
-	if field(dump, "Version") != "2" || !validUUID.MatchString(uuid) {
+	if field(dump, "Version") != "2" || !validUUID().MatchString(uuid) {
 		return nil, fmt.Errorf("%s is not a LUKS2 volume", d.path)
 	}
 	metadata, err := output(d.command(nil, "luksDump", "--dump-json-metadata", d.path))
@@ -123,7 +123,7 @@ func (d *device) header() (*header, error) {
 		return nil, fmt.Errorf("%s: %w", d.path, err)
 	}
 	h.uuid, h.name = uuid, uuid
-	if name, ok := strings.CutPrefix(field(dump, "Label"), labelPrefix); ok && validName.MatchString(name) {
+	if name, ok := strings.CutPrefix(field(dump, "Label"), labelPrefix); ok && validName().MatchString(name) {
 		h.name = name
 	}
 	return h, nil

@@ -12,13 +12,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -40,7 +40,7 @@ type report struct {
 
 // validName matches the allowed volume names. They fit in a LUKS2 label after labelPrefix, and need no escaping in a
 // path or a systemd unit name.
-var validName = regexp.MustCompile(`^[A-Za-z0-9][\w-]{0,37}$`)
+var validName = text.Pattern(`^[A-Za-z0-9][\w-]{0,37}$`)
 
 // Command returns 'lockstep volume'.
 func Command(app *cli.App) *cobra.Command {
@@ -59,7 +59,7 @@ the volume opens only while that key may be used. Requires Linux and cryptsetup.
 func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume) (*report, error)) *cobra.Command {
 	cmd.Args = cli.Exactly("DEVICE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if a.name != "" && !validName.MatchString(a.name) {
+		if a.name != "" && !validName().MatchString(a.name) {
 			return cli.UsageErrorf("--name has up to 38 letters, digits, - and _, and begins with a letter or digit")
 		}
 		if err := errors.Join(a.CheckOutput(), platform.Harden()); err != nil {
