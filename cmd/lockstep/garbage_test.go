@@ -14,7 +14,7 @@ func TestGarbageFollowsWhatIsScanned(t *testing.T) {
 		"secrets":                     {400, 8, 8},
 		"very many secrets":           {4000, 40, 5},
 	} {
-		if got := gcPercent(c.liveMiB<<20, c.scannedMiB<<20); got != c.percent {
+		if got := gcPercent(c.liveMiB<<20, c.scannedMiB<<20, 32<<20); got != c.percent {
 			t.Errorf("%s: %d percent, want %d", name, got, c.percent)
 		}
 	}

@@ -23,8 +23,8 @@ import (
 // ballastSize is the size of an allocation that is never touched. It uses no physical memory, but the garbage collector
 // counts it, and so lets this much garbage accumulate before it runs. A node with few keys has a live heap of only a
 // few MiB. Without the ballast, the collector would run dozens of times a second under load and use a seventh of all
-// CPU time.
-const ballastSize = 32 << 20
+// CPU time. More cores make garbage faster, and each collection stops them all twice, so the size grows with them.
+func ballastSize() int64 { return int64(max(4, runtime.GOMAXPROCS(0))) * 8 << 20 }
 
 func newServerCommand() *cobra.Command {
 	var path string
@@ -86,9 +86,9 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		defer signal.Stop(hangups)
 		memory.FollowCgroup(ctx)
 		// The ballast counts against the memory limit, so a small limit gets a small ballast.
-		ballast := make([]byte, min(ballastSize, debug.SetMemoryLimit(-1)/16))
+		ballast := make([]byte, min(ballastSize(), debug.SetMemoryLimit(-1)/16))
 		defer runtime.KeepAlive(ballast)
-		go paceGarbage(ctx)
+		go paceGarbage(ctx, uint64(ballastSize()))
 		for {
 			if err := runNode(ctx, cfg, hangups, stops, cancel); !errors.Is(err, server.ErrRestart) {
 				return err
