@@ -240,7 +240,7 @@ func BenchmarkAppend(b *testing.B) {
 			name = "fsync"
 		}
 		for _, sinks := range []int{1, 2} {
-			for _, clients := range []int{1, 16, 64} {
+			for _, clients := range []int{1, 16, 64, 1024} {
 				b.Run(fmt.Sprintf("%s/sinks=%d/clients=%d", name, sinks, clients), func(b *testing.B) {
 					var all []Sink
 					for range sinks {

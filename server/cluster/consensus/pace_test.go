@@ -96,3 +96,19 @@ func TestPipelineRestsOnlyWithNothingToSay(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptyRequestIsDroppedOnlyAheadOfAnEntry(t *testing.T) {
+	for name, c := range map[string]struct {
+		stored, commit uint64
+		sent           int
+	}{"ahead of an entry": {6, 4, 0}, "with a commit": {6, 5, 1}, "no entry follows": {5, 4, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			p, f, _ := leading(t, false)
+			p.signals.lastStoredIndex.Store(c.stored)
+			q := &raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 5, PrevLogTerm: 7, LeaderCommitIndex: c.commit}
+			if _, err := p.AppendEntries(q, nil); err != nil || len(f.got) != c.sent {
+				t.Errorf("%s: %d requests were sent, want %d: %v", name, len(f.got), c.sent, err)
+			}
+		})
+	}
+}
