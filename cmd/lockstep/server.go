@@ -88,7 +88,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		// The ballast counts against the memory limit, so a small limit gets a small ballast.
 		ballast := make([]byte, min(ballastSize(), debug.SetMemoryLimit(-1)/16))
 		defer runtime.KeepAlive(ballast)
-		go paceGarbage(ctx, uint64(ballastSize()))
+		go paceGarbage(ctx, uint64(len(ballast)))
 		for {
 			if err := runNode(ctx, cfg, hangups, stops, cancel); !errors.Is(err, server.ErrRestart) {
 				return err
