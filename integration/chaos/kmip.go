@@ -38,7 +38,7 @@ var kmipRefusals = map[int64]kms.Code{1: kms.CodeNotFound, 3: kms.CodeUnauthenti
 
 // kmipClient is the users' client of the KMIP door.
 type kmipClient struct {
-	cert  *tls.Certificate
+	cert  atomic.Pointer[tls.Certificate]
 	known atomic.Bool // whether the cluster is thought to have the client; a restore or a failover can lose it
 	idle  sync.Map    // at most one net.Conn for each *node
 }
@@ -68,16 +68,18 @@ func (u *users) createKMIPClient(ctx context.Context, n *node) error {
 		return nil
 	}
 	c := u.root.clientFor(n)
-	if u.kmip.cert == nil {
+	if u.kmip.cert.Load() == nil {
 		who, err := c.GetCallerIdentity(ctx)
 		if err != nil {
 			return err
 		}
-		if u.kmip.cert, err = newKMIPCertificate(who.Account); err != nil {
+		cert, err := newKMIPCertificate(who.Account)
+		if err != nil {
 			return err
 		}
+		u.kmip.cert.CompareAndSwap(nil, cert)
 	}
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: u.kmip.cert.Certificate[0]})
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: u.kmip.cert.Load().Certificate[0]})
 	q := &kms.CreateKMIPClientRequest{Name: kmipUser, Scope: kmipUser, Certificate: string(text)}
 	if _, err := c.CreateKMIPClient(ctx, q); err != nil && codeOf(err) != kms.CodeAlreadyExists {
 		return err
@@ -97,7 +99,7 @@ func (u *users) connectKMIP(ctx context.Context, n *node) (net.Conn, error) {
 	}
 	host, _, _ := net.SplitHostPort(n.peer)
 	return tls.Client(conn, &tls.Config{ServerName: host, RootCAs: web.TLSClientConfig.RootCAs,
-		Certificates: []tls.Certificate{*u.kmip.cert}, CurvePreferences: []tls.CurveID{tls.CurveP256}}), nil
+		Certificates: []tls.Certificate{*u.kmip.cert.Load()}, CurvePreferences: []tls.CurveID{tls.CurveP256}}), nil
 }
 
 // callKMIP sends one operation, and returns the payload of the response.

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// keepRegistering registers KMIP objects, destroys and restores some, and looks for each at once at any node.
+// keepRegistering registers KMIP objects, destroys and restores some, and looks for each at once.
 func (u *users) keepRegistering(ctx context.Context, rng *rand.Rand) {
 	var made []check.ObjectCall
 	for u.servesKMIP() && transport.Pause(ctx, time.Duration(20+rng.IntN(1500))*time.Millisecond) {
@@ -32,6 +32,24 @@ func (u *users) keepRegistering(ctx context.Context, rng *rand.Rand) {
 			if c.Outcome == check.Done {
 				made = append(made, c)
 			}
+		}
+	}
+}
+
+// registerOwned is writeOwnedSecret for objects. It tries its last name again, which a restore may have freed, so that
+// merges meet namesakes.
+func (u *users) registerOwned() {
+	ctx, rng := context.Background(), newRand(u.schedule.Seed, 2_000_000+u.ownedNames)
+	n := u.pickHealthyNode(rng)
+	if !u.servesKMIP() || !u.levelTaken(int(level.KMIP.Level)) {
+		return
+	}
+	u.kmip.idle.Delete(n) // The node may have been restarted.
+	u.ownedNames++
+	for _, number := range []uint64{u.ownedNames, u.ownedNames - 1} {
+		c := check.ObjectCall{Op: check.Op{Object: fmt.Sprint("owned-", number), Value: fmt.Sprint(rng.Uint64())}}
+		if u.createKMIPClient(ctx, n) != nil || !isFinal(u.callAbout(ctx, n, check.Register, &c)) {
+			return
 		}
 	}
 }
@@ -52,8 +70,12 @@ func (u *users) registerTwice(ctx context.Context, rng *rand.Rand, name string) 
 	return calls
 }
 
+// lookFor asks every member, because few of them lag at any moment.
 func (u *users) lookFor(ctx context.Context, rng *rand.Rand, c check.ObjectCall) {
-	_ = u.callAbout(ctx, pick(rng, u.members()...), pick(rng, check.Locate, check.Get), &c)
+	for _, n := range u.members() {
+		verb := pick(rng, check.Locate, check.Get)
+		u.Go(func() { _ = u.callAbout(ctx, n, verb, new(c)) })
+	}
 }
 
 // destroyObject destroys an object, and mostly has an operator bring it back. The history has the results.

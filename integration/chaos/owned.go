@@ -61,6 +61,7 @@ func (r *run) encryptUnder(k *ownedKey) {
 	if c.createdAt = r.now(); err == nil {
 		k.ciphertexts = append(k.ciphertexts, c)
 		r.writeOwnedSecret()
+		r.users.registerOwned()
 	}
 }
 

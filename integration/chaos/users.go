@@ -30,6 +30,7 @@ type users struct {
 	folders     []*folder // owned by keepEditing while the users run
 	ownedFolder *folder   // written by the steps of the schedule; see writeOwnedSecret
 	kmip        kmipClient
+	ownedNames  uint64 // the number of names that registerOwned has tried
 
 	keys        []string     // ids of the keys created so far; guarded by mu
 	signingKeys []string     // those of them that sign; guarded by mu

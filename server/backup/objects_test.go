@@ -136,7 +136,9 @@ func TestMergedDestroyedObjectWaitsAnew(t *testing.T) {
 	lost.destroyObject(id)
 	w.Advance(20 * day)
 	lists(t, w.merge(lost.save()).Added, "kmip restore "+id)
-	w.objectsAfter(29 * day)
+	if until := w.asRoot().Objects(t)[1].RestorableUntil; until.Sub(kms.Time(w.Now())) < 29*day {
+		t.Errorf("the object is kept only until %v", until)
+	}
 	w.client().WantObject(t, id, kms.CodeNotFound)
 	w.restoreObject(id)
 	w.client().WantObject(t, id, "")

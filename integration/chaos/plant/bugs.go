@@ -138,7 +138,7 @@ var productBugs = []Bug{
 	}},
 	// The lookup of a KMIP object's name does not record itself, so two objects may get one name.
 	{Name: "dropped-name", Rules: misordered, edits: []edit{
-		{"service/catalog/objects.go", "holder, err := v.NamedObject(", `if BUG { v = v.Peek("planted") }; OLD`},
+		{"service/catalog/objects.go", "if v.Members(", `if BUG { v = v.Peek("planted") }; OLD`},
 	}},
 	// A merge leaves out a KMIP object whose name is taken.
 	{Name: "namesake-not-merged", Rules: kept, Careless: true, edits: []edit{
