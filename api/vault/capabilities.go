@@ -72,9 +72,10 @@ func needsOf(t target) needs {
 }
 
 // question returns the question whether the caller may perform an action on what a target names.
-func (t target) question(action string) iam.Question {
+func (t target) question(path, capability, action string) iam.Question {
+	path, _ = apiPath("/v1/" + path)
 	service, name, _ := strings.Cut(action, ":")
-	q := iam.Question{Action: action, Service: service}
+	q := iam.Question{Action: action, Service: service, Vault: policyView(path, capability)}
 	switch {
 	case service == "vault" && t.mount == "":
 		q.Resource = "mount/" + strings.TrimSuffix(strings.TrimSuffix(t.vars["path"], "/"), "/tune")
@@ -130,9 +131,9 @@ func capabilitiesSelf(r *request) (*response, error) {
 		if targets[i], err = r.targetOf(path); err != nil {
 			return nil, err
 		}
-		for _, actions := range needsOf(targets[i]) {
+		for capability, actions := range needsOf(targets[i]) {
 			for _, action := range strings.Fields(strings.ReplaceAll(actions, "|", " ")) {
-				if one := targets[i].question(action); !slices.Contains(q.All, one) {
+				if one := targets[i].question(path, capability, action); !slices.Contains(q.All, one) {
 					q.All = append(q.All, one)
 				}
 			}
@@ -144,8 +145,8 @@ func capabilitiesSelf(r *request) (*response, error) {
 	}
 	data := object{}
 	for i, t := range targets {
-		data[paths[i]] = needsOf(t).met(func(action string) bool {
-			return answers.Allowed[slices.Index(q.All, t.question(action))]
+		data[paths[i]] = needsOf(t).met(func(capability, action string) bool {
+			return answers.Allowed[slices.Index(q.All, t.question(paths[i], capability, action))]
 		})
 	}
 	if len(paths) == 1 {
@@ -155,9 +156,10 @@ func capabilitiesSelf(r *request) (*response, error) {
 }
 
 // met returns the capabilities whose actions are allowed, in Vault's order.
-func (n needs) met(allowed func(action string) bool) (all []string) {
-	lacking := func(choices string) bool { return !slices.ContainsFunc(strings.Split(choices, "|"), allowed) }
+func (n needs) met(allowed func(capability, action string) bool) (all []string) {
 	for _, capability := range slices.Sorted(maps.Keys(n)) {
+		isAllowed := func(action string) bool { return allowed(capability, action) }
+		lacking := func(choices string) bool { return !slices.ContainsFunc(strings.Split(choices, "|"), isAllowed) }
 		if !slices.ContainsFunc(strings.Fields(n[capability]), lacking) {
 			all = append(all, capability)
 		}

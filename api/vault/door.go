@@ -152,6 +152,7 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	}
 	r := d.newRequest(w, q, in)
 	defer r.wipe()
+	r.view = policyView(path, capabilityOf(verb))
 	a, err := r.dispatch(path, verb, targets)
 	if err != nil {
 		d.fail(w, q, err)

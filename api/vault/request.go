@@ -29,6 +29,8 @@ type request struct {
 	mount, mountType string // as in target
 	noMount          bool   // set once the gate has found that the account lacks the mount
 
+	view gate.VaultRequest // the source of the condition keys vault:*
+
 	keyAlias        string // cached result of alias
 	keyAliasInvalid bool
 }
@@ -87,6 +89,7 @@ func call[A any](r *request, op *kms.Operation, message any, options ...func(*ga
 	if r.mountType != "" {
 		c.Mount, c.MountType = r.mount, r.mountType
 	}
+	c.Vault = r.viewFor(op)
 	for _, option := range options {
 		option(c)
 	}

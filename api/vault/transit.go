@@ -127,6 +127,7 @@ func encryptionResult(in *encryptionInput) (result, error) {
 
 func parseEncrypt(r *request) (*kms.Operation, *crypto.TransitRequest) {
 	q := r.transitRequest()
+	r.view.Alias = q.KeyID
 	r.text("type") // Only createMissingKey needs the type, but it is always a known field, with a single value.
 	if q.Plaintext = r.binary("plaintext"); !r.has("plaintext") {
 		r.refuse("missing plaintext to encrypt")
@@ -163,6 +164,9 @@ func createMissingKey(r *request, inputs []encryptionInput, notFound error) erro
 // createSymmetricKey creates the request's key, unless another request has just done so.
 func (r *request) createSymmetricKey(t keyType, derived bool) error {
 	_, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newCreateKeyRequest(r.alias(), t, derived))
+	if err == nil { // The encryption that follows is part of the creation, although the key exists by then.
+		r.view.Capability, r.view.Alias = "create", ""
+	}
 	switch kms.CodeOf(err) {
 	case kms.CodeAlreadyExists:
 		return nil

@@ -236,6 +236,8 @@ var conditionKeys = map[string][]string{
 	"iam": {" permissionsboundary policyarn ", ""},
 	"kv":  {" viasecret ", ""},
 	"sts": {" externalid rolesessionname transitivetagkeys ", " sourceidentity "},
+
+	"vault": {" capability numberedpath path ", ""},
 	"aws": {
 		" currenttime epochtime federatedprovider multifactorauthpresent principalaccount principalarn principalisawsservice principaltype" +
 			" requestedregion resourceaccount securetransport sourcearn sourceip tagkeys tokenissuetime useragent userid username viaawsservice ",

@@ -26,6 +26,7 @@ func All() *policy.Vocabulary {
 			"kms:expirationmodel":       toStrings(kms.ExpirationModels),
 			"kms:wrappingalgorithm":     toStrings(kms.WrappingAlgorithms),
 			"kms:wrappingkeyspec":       toStrings(kms.WrappingKeySpecs),
+			"vault:capability":          {"create", "read", "update", "patch", "delete", "list"},
 		}}
 	for _, op := range kms.Operations {
 		action := policy.Action{Name: op.Action}

@@ -45,6 +45,9 @@ type Call struct {
 	// client certificate.
 	AuthMount string
 
+	// Vault is the request that the call serves at Vault's door, and nil at the other doors.
+	Vault *VaultRequest
+
 	// FallbackAlias is a second alias name that the request may mean. It is used if the alias in Request does not
 	// exist. A REST path that ends in alias/a, for example, can name either alias/alias/a or alias/a.
 	FallbackAlias string

@@ -16,6 +16,7 @@ type Question struct {
 	Alias  string // the alias by which a key is named
 	// Service and Resource are the parts of an ARN in the caller's account and region, such as kv and secret/NAME.
 	Service, Resource string
+	Vault             gate.VaultRequest // the request that would perform the action
 }
 
 // Answers says for each of the Questions whether the caller's policies allow it.
@@ -43,6 +44,9 @@ func answerQuestions(r *gate.Request, q *Questions) (any, error) {
 }
 
 func allowQuestion(r *gate.Request, q Question) error {
+	own := r.Call.Vault
+	r.Call.Vault = &q.Vault
+	defer func() { r.Call.Vault = own }()
 	query := &auth.Query{Action: q.Action, Resource: "*", ResourceAccount: r.Scope.Account}
 	switch {
 	case q.Resource != "":
