@@ -24,6 +24,9 @@ type (
 		DropOldest *bool `json:"drop_oldest,omitempty"`
 		// Tuning holds settings of Vault that have no effect here, and are kept for the tools that read them back.
 		Tuning map[string]string `json:"tuning,omitempty"`
+		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves the mount. The default is 2. With 1,
+		// the default of max_versions is 10.
+		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion"`
 	}
 
 	// UpdateMountRequest changes the given settings of a mount.
@@ -41,6 +44,8 @@ type (
 		// Tuning holds settings of Vault that have no effect here, and are kept for the tools that read them back. An
 		// empty value removes its entry, and entries that are not named stay.
 		Tuning map[string]string `json:"tuning,omitempty"`
+		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves an enabled mount.
+		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion"`
 	}
 
 	// MountAnswer describes a mount.
@@ -61,6 +66,8 @@ type (
 		VersionsAtRisk int `json:"versions_at_risk,omitempty"`
 		// SecretsAtRisk has the ARNs of up to ten of those secrets, as far as the caller may list them.
 		SecretsAtRisk []string `json:"secrets_at_risk,omitempty"`
+		// KVVersion is the version of KV as which Vault's API serves the mount. It is absent for a transit mount.
+		KVVersion int `json:"kv_version,omitempty"`
 	}
 
 	// ListMountsRequest pages through the mounts.

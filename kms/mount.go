@@ -32,6 +32,18 @@ type Mount struct {
 	CASRequired bool              `cbor:"7,keyasint,omitempty"`
 	DropOldest  bool              `cbor:"8,keyasint,omitempty"`
 	Tuning      map[string]string `cbor:"9,keyasint,omitempty"`
+	// Version1 says that Vault's API serves the secrets as KV version 1. Only an enabled mount has it.
+	Version1 bool `cbor:"10,keyasint,omitempty"`
+}
+
+// SettingRequireMounts names the setting that refuses the first secret of a mount that is not enabled.
+const SettingRequireMounts = "require_mounts"
+
+func formRequireMounts(value string) (string, error) {
+	if value != "true" && value != "false" {
+		return "", Errorf(CodeValidation, "The setting %s must be true or false.", SettingRequireMounts)
+	}
+	return value, nil
 }
 
 // IsReservedMount reports whether the first segment of a path means something other than secrets to Vault's clients.

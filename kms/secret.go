@@ -96,6 +96,12 @@ func (s *Secret) Current() SecretVersion {
 	return s.Versions[len(s.Versions)-1]
 }
 
+// HasValue reports whether the newest version can be read. In KV version 1, only such a secret exists.
+func (s *Secret) HasValue() bool {
+	v := s.Current()
+	return v.Version != 0 && v.Deleted == 0 && !v.Destroyed
+}
+
 // Version returns version number n, or nil if there is no such version.
 func (s *Secret) Version(n int) *SecretVersion {
 	if i := slices.IndexFunc(s.Versions, func(v SecretVersion) bool { return v.Version == n }); i >= 0 {

@@ -14,6 +14,7 @@ var Settings = map[string]struct {
 	}},
 	SettingSiteAwayAfter:    {"1h", formSiteAwayAfter},
 	SettingAcknowledgeSites: {"1", formAcknowledgeSites},
+	SettingRequireMounts:    {"false", formRequireMounts},
 }
 
 // SettingRevocationBound names the setting that limits how long a node may keep honouring revoked permissions after it

@@ -45,6 +45,9 @@ var capabilities = map[string]needs{
 	"{mount}/destroy/{path...}":  {"update": "kv:DestroySecretVersions"},
 	"{mount}/config":             {"read": "", "update": "vault:UpdateMount"},
 
+	"{mount}/{path...}": {"read": "kv:GetSecret", "create": "kv:PutSecret", "update": "kv:PutSecret",
+		"delete": "kv:DeleteSecretVersions", "list": "kv:ListSecrets"},
+
 	"sys/mounts": {"read": ""},
 	"sys/mounts/{path...}": {"read": "", "create": "vault:CreateMount", "update": "vault:CreateMount",
 		"delete": "vault:DeleteMount"},
@@ -97,18 +100,23 @@ func (t target) question(path, capability, action string) iam.Question {
 func (r *request) targetOf(path string) (target, error) {
 	path, _ = apiPath("/v1/" + path)
 	all := r.door.targets(path)
-	switch {
-	case len(all) == 0:
-		return target{}, nil
-	case all[0].mountType == "":
-		return all[0], nil
+	if !mayBeVersion1(path) {
+		switch {
+		case len(all) == 0:
+			return target{}, nil
+		case all[0].mountType == "":
+			return all[0], nil
+		}
 	}
 	m, err := r.findMount(path)
 	if err != nil {
 		return target{}, replaceNotFound(err, nil)
 	}
+	if m.KVVersion == 1 {
+		return version1Target(path), nil
+	}
 	for _, t := range all {
-		if t.mount == m.Path && t.mountType == m.Type {
+		if t.mountType == "" || t.mount == m.Path && t.mountType == m.Type {
 			return t, nil
 		}
 	}

@@ -134,9 +134,9 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	var err error
 	verb := verbOf(q)
 	switch {
+	case ok && mayBeVersion1(path):
 	case len(targets) == 0:
-		err = kms.Errorf(kms.CodeNotFound, "unsupported path: of Vault's API, Lockstep serves logins, transit "+
-			"and KV version 2")
+		err = errUnsupportedPath()
 	case targets[0].mountType == "" && targets[0].verbs[verb] == nil:
 		err = targets[0].wrongVerb(w)
 	}
@@ -147,7 +147,7 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	}
 	in := d.shared.Admit(w, q)
 	defer in.Release()
-	if slices.ContainsFunc(targets, func(t target) bool { return t.isRevocation(verb) }) {
+	if verb == remove || slices.ContainsFunc(targets, func(t target) bool { return t.isRevocation(verb) }) {
 		in.MarkEssential()
 	}
 	r := d.newRequest(w, q, in)

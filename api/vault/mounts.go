@@ -61,7 +61,7 @@ func optionsOf(m *kms.MountAnswer) object {
 			options[name] = value
 		}
 	}
-	if m.Type == kms.MountKV {
+	if m.KVVersion == 2 { // As in Vault, version 1 has the option only if it was given.
 		options["version"] = "2"
 	}
 	if len(options) == 0 {
@@ -160,7 +160,7 @@ func writeMount(r *request) (*response, error) {
 	return nil, r.enableMount(version, s)
 }
 
-const msgOnlyVersion2 = "KV version 1 is not supported: use the type kv-v2, or the option version=2"
+const msgKVVersion = "the option version must be 1 or 2"
 
 func (r *request) enableMount(version string, s *kms.UpdateMountRequest) error {
 	q := &kms.CreateMountRequest{Path: s.Path, Type: r.text("type"), Description: s.Description, Tuning: s.Tuning}
@@ -169,9 +169,15 @@ func (r *request) enableMount(version string, s *kms.UpdateMountRequest) error {
 		// Vault's users expect writes never to stop. Vault keeps the last 10 versions for that.
 		q.Type, q.DropOldest = kms.MountKV, new(true)
 	case q.Type == kms.MountKV, q.Type == "kv-v1", q.Type == "generic":
-		r.refuse(msgOnlyVersion2)
+		if version != "" && version != "1" {
+			r.refuse(msgKVVersion)
+		}
+		if version != "" || q.Type == "kv-v1" {
+			s.Tuning[optionPrefix+"version"] = "1"
+		}
+		q.Type, q.KVVersion = kms.MountKV, new(1)
 	case q.Type != kms.MountTransit:
-		r.refuse("type must be transit or kv-v2: Lockstep has no other secrets engines")
+		r.refuse("type must be transit, kv or kv-v2: Lockstep has no other secrets engines")
 	case version != "":
 		r.refuse(`secrets engine "transit" does not allow setting a version`)
 	}
@@ -196,8 +202,15 @@ func (r *request) enableMount(version string, s *kms.UpdateMountRequest) error {
 }
 
 func (r *request) tuneMount(version string, s *kms.UpdateMountRequest) error {
-	if version != "" && version != "2" {
-		r.refuse(msgOnlyVersion2)
+	switch version {
+	case "":
+	case "1":
+		s.KVVersion = new(1)
+		s.Tuning[optionPrefix+"version"] = version
+	case "2":
+		s.KVVersion = new(2)
+	default:
+		r.refuse(msgKVVersion)
 	}
 	r.tuning(s.Tuning)
 	_, err := call[kms.MountAnswer](r, kms.OpUpdateMount, s)

@@ -108,7 +108,7 @@ func TestKVMounts(t *testing.T) {
 		PUT sys/mounts/auth/x {"type":"transit"} => 400 reserved
 		PUT sys/mounts/kv {"type":"transit"} => 400 reserved
 		PUT sys/mounts/a:b {"type":"transit"} => 400 only letters
-		PUT sys/mounts/v1 {"type":"kv"} => 400 version 1
+		PUT sys/mounts/v1 {"type":"kv","options":{"version":"3"}} => 400 1 or 2
 		PUT sys/mounts/pki {"type":"pki"} => 400 no other secrets engines
 		PUT sys/mounts/secret {"type":"kv-v2"} => 204
 		PUT sys/mounts/transit {"type":"transit"} => 204`)

@@ -26,8 +26,9 @@ type request struct {
 	refused   error // set if the body could not be read or the node is busy
 	responses []any // responses from the gate, which must be wiped
 
-	mount, mountType string // as in target
-	noMount          bool   // set once the gate has found that the account lacks the mount
+	mount, mountType string            // as in target
+	noMount          bool              // set once the gate has found that the account lacks the mount
+	path             *gate.MountedPath // nil if the path cannot be in a mount of KV version 1
 
 	view gate.VaultRequest // the source of the condition keys vault:*
 
@@ -86,6 +87,7 @@ func call[A any](r *request, op *kms.Operation, message any, options ...func(*ga
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
 		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},
 	}
+	c.Path = r.path
 	if r.mountType != "" {
 		c.Mount, c.MountType = r.mount, r.mountType
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/mounts"
 )
 
@@ -88,8 +89,36 @@ func (r *request) findMount(path string) (*kms.MountAnswer, error) {
 	return call[kms.MountAnswer](r, kms.OpDescribeMount, &mounts.FindRequest{Path: path}, allowStale)
 }
 
-// dispatch serves the request at one of the targets.
-func (r *request) dispatch(path, verb string, all []target) (a *response, err error) {
+// dispatch serves the request as KV version 1 if the path is in such a mount, and otherwise at one of the targets.
+func (r *request) dispatch(path, verb string, all []target) (*response, error) {
+	if !mayBeVersion1(path) {
+		return r.serveTarget(path, verb, all)
+	}
+	r.path = &gate.MountedPath{Text: path}
+	if verb == list {
+		r.path.Text = strings.TrimSuffix(path, "/") + "/"
+	}
+	if len(all) > 0 {
+		malformed := r.firstErr
+		if a, err := r.serveTarget(path, verb, all); r.path.Mount == nil {
+			return a, err
+		}
+		r.firstErr = malformed // What the other route has found wrong with the body does not count.
+	}
+	r.path.AsVersion1 = true
+	a, err := r.serveTarget(path, verb, []target{version1Target(path)})
+	if r.noMount {
+		return nil, errUnsupportedPath()
+	}
+	return a, err
+}
+
+func errUnsupportedPath() error {
+	return kms.Errorf(kms.CodeNotFound, "unsupported path: of Vault's API, Lockstep serves logins, transit and KV, "+
+		"and no mount of KV version 1 is enabled there")
+}
+
+func (r *request) serveTarget(path, verb string, all []target) (a *response, err error) {
 	t, err := r.choose(path, all)
 	if err != nil {
 		return nil, err

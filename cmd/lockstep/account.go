@@ -89,7 +89,8 @@ func (a commands) setting() *cobra.Command {
 			"go on honouring old rights.\n\nsite_away_after (1s to 7d, default 1h) is how long a site must have been "+
 			"away before rotated key material is used without it.\n\nacknowledge_sites (1 or 2, default 1) is how "+
 			"many sites must have a new key, new material or a secret before it is acknowledged. With 2, these are "+
-			"refused while no second site is in contact.",
+			"refused while no second site is in contact.\n\nrequire_mounts (default false) refuses the first secret "+
+			"of a mount that is not enabled, so that a mistyped path fails.",
 		a.settingGet(), a.settingPut()))
 }
 

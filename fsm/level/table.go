@@ -39,6 +39,8 @@ var Table = []*Feature{
 	KeyStores,
 	VersionGaps,
 	MountContents,
+	KVVersion1,
+	RequiredMounts,
 	Rejoins,
 	BoundedStorage,
 	Lineage,
@@ -164,6 +166,12 @@ var Mounts = &Feature{Name: "Mounts", Level: 3, Records: []fsm.Kind{fsm.KindMoun
 // MountContents are the scopes by which a change of a mount notices a concurrent new key or secret in it.
 var MountContents = &Feature{Name: "Guards on the contents of mounts", Level: 4,
 	Schemas: []string{"kms.Secret in the scopes of its folders", "kms.Alias in the scope of its mount"}}
+
+// KVVersion1 marks the mounts that Vault's API serves as KV version 1.
+var KVVersion1 = &Feature{Name: "Mounts of KV version 1", Level: 4, Fields: []string{"kms.Mount.Version1"}}
+
+// RequiredMounts is the setting that refuses writes to a mistyped mount. Release 3 would accept them.
+var RequiredMounts = &Feature{Name: "Required mounts", Level: 4, Values: []string{"setting require_mounts"}}
 
 // VersionGaps covers the numbers that versions skip in a new epoch, and what a merge must know of a secret's past.
 // Release 3 would take the skipped numbers for versions, and destroy real ones under max_versions.

@@ -29,7 +29,7 @@ type builder struct {
 	credentials    *btree.Map[string, *Credential]
 	tenants        *btree.Map[string, *tenant] // last published copy of each account, by account ID
 	settings       *btree.Map[string, *Setting]
-	secrets        *btree.Map[string, fsm.ID]
+	secrets        *btree.Map[string, secretEntry]
 	mounts         *btree.Map[string, *mountEntry]
 	stores         *btree.Map[string, *storeEntry]
 	unreadable     *btree.Map[string, struct{}]
@@ -64,7 +64,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		credentials: btree.NewMap[string, *Credential](treeDegree),
 		tenants:     btree.NewMap[string, *tenant](treeDegree),
 		settings:    btree.NewMap[string, *Setting](treeDegree),
-		secrets:     btree.NewMap[string, fsm.ID](treeDegree),
+		secrets:     btree.NewMap[string, secretEntry](treeDegree),
 		mounts:      btree.NewMap[string, *mountEntry](treeDegree),
 		stores:      btree.NewMap[string, *storeEntry](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),

@@ -89,6 +89,24 @@ func (v *View) MountOf(s kms.Scope, path string) (*kms.Mount, error) {
 	return nil, ErrNotFound
 }
 
+// Version1MountOf returns the mount of KV version 1 that contains name. The errors are those of StoredMount.
+func (v *View) Version1MountOf(account, name string) (*kms.Mount, error) {
+	for end, depth := 0, 0; end < len(name) && depth < kms.MaxMountDepth; end++ {
+		if name[end] != '/' {
+			continue
+		}
+		depth++
+		switch m, err := v.StoredMount(account, name[:end]); {
+		case errors.Is(err, ErrNotFound):
+		case err != nil || m.Version1:
+			return m, err
+		case m.Enabled != 0: // No mount can be enabled inside it.
+			return nil, ErrNotFound
+		}
+	}
+	return nil, ErrNotFound
+}
+
 // TransitNames yields the names of the keys in a transit mount that follow after, in the order of their aliases. Like
 // AliasNames, the sequence stays valid after the view is released.
 func (v *View) TransitNames(s kms.Scope, mount, after string) iter.Seq[string] {
@@ -130,7 +148,7 @@ func (v *View) holdsKeys(s kms.Scope, path string) bool {
 // firstSecret returns the lowest name of a scope's secrets that is not below from, or "".
 func (v *View) firstSecret(s kms.Scope, from string) (name string) {
 	scope := secretIndexKey(s, "")
-	v.secrets.Ascend(scope+from, func(place string, _ fsm.ID) bool {
+	v.secrets.Ascend(scope+from, func(place string, _ secretEntry) bool {
 		if rest, inScope := strings.CutPrefix(place, scope); inScope {
 			name = rest
 		}
@@ -147,8 +165,8 @@ func (v *View) HoldsSecrets(s kms.Scope, path string) bool {
 		v.readScope(func(ids IDs) fsm.ScopeID { return ids.MountsOf(s.Account) })
 		m, err := inner.MountOf(s, name[:strings.LastIndexByte(name, '/')])
 		if err != nil || len(m.Path) <= len(path) || m.Type != kms.MountKV {
-			record, _ := v.secrets.Get(secretIndexKey(s, name))
-			v.read(fsm.KindSecret, record)
+			entry, _ := v.secrets.Get(secretIndexKey(s, name))
+			v.read(fsm.KindSecret, entry.record)
 			return true
 		}
 		name = v.firstSecret(s, m.Path+"/"+afterFolder)

@@ -11,6 +11,11 @@ import (
 
 // The catalog keeps only the names of secrets, for listings. Their records are decrypted on demand.
 
+type secretEntry struct {
+	record   fsm.ID
+	hasValue bool
+}
+
 // secretIndexKey returns a secret's key in the cluster-wide index of secrets.
 func secretIndexKey(s kms.Scope, name string) string { return s.Account + " " + s.Region + " " + name }
 
@@ -18,13 +23,13 @@ func (b *builder) putSecret(f *loadedRecord, body *kms.Secret) {
 	if place := secretIndexKey(body.Scope, body.Name); f.record.Deleted {
 		b.secrets.Delete(place)
 	} else {
-		b.secrets.Set(place, f.ref.ID)
+		b.secrets.Set(place, secretEntry{f.ref.ID, body.HasValue()})
 	}
 }
 
 func (b *builder) dropSecret(record fsm.ID) {
-	for place, id := range b.secrets.Copy().Scan {
-		if id == record {
+	for place, s := range b.secrets.Copy().Scan {
+		if s.record == record {
 			b.secrets.Delete(place)
 			return
 		}
@@ -69,6 +74,15 @@ const afterFolder = "\xff"
 // SecretNames returns CodeUnavailable if any secret of the account cannot be decrypted. Omitting the secret would be
 // unsafe, because a client such as a database would conclude that its key does not exist.
 func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (iter.Seq[string], error) {
+	return v.secretNames(s, prefix, after, folders, false)
+}
+
+// NamesWithValues lists a folder like SecretNames, but only counts secrets whose newest version can be read.
+func (v *View) NamesWithValues(s kms.Scope, folder, after string) (iter.Seq[string], error) {
+	return v.secretNames(s, folder, after, true, true)
+}
+
+func (v *View) secretNames(s kms.Scope, prefix, after string, folders, withValue bool) (iter.Seq[string], error) {
 	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsOf(s.Account) })
 	for key := range v.unreadable.Scan {
 		if id, is := strings.CutPrefix(key, refKey(fsm.Ref{Kind: fsm.KindSecret})); is {
@@ -85,10 +99,13 @@ func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (ite
 		}
 		for more := true; more; {
 			more = false
-			index.Ascend(scope+max(prefix, from), func(place string, _ fsm.ID) bool {
+			index.Ascend(scope+max(prefix, from), func(place string, entry secretEntry) bool {
 				name, inScope := strings.CutPrefix(place, scope)
 				if !inScope || !strings.HasPrefix(name, prefix) {
 					return false
+				}
+				if withValue && !entry.hasValue {
+					return true
 				}
 				slash := strings.IndexByte(name[len(prefix):], '/')
 				if !folders || slash < 0 {

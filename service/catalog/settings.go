@@ -17,6 +17,8 @@ var (
 	SiteAwayAfter = defineSetting(kms.SettingSiteAwayAfter, level.WaitingVersions, time.ParseDuration, kms.MaxSiteBound)
 	// AcknowledgeSites is how many sites must have a new key or secret.
 	AcknowledgeSites = defineSetting(kms.SettingAcknowledgeSites, level.WaitingVersions, strconv.Atoi, 2)
+	// RequireMounts is whether a mount must be enabled before its first secret.
+	RequireMounts = defineSetting(kms.SettingRequireMounts, level.RequiredMounts, strconv.ParseBool, true)
 )
 
 // settingFeatures has, for every setting, the feature that added it, or nil if the first release had it.

@@ -37,12 +37,12 @@ type snapshot struct {
 	settings        *btree.Map[string, *Setting]
 	mounts          *btree.Map[string, *mountEntry]
 	stores          *btree.Map[string, *storeEntry]
-	secrets         *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
-	unreadable      *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
-	due             ordered.Set[dueItem]         // keys on which the scheduler must act
-	waiting         ordered.Set[dueItem]         // keys with versions that wait for sites, all at time 0
-	kinds           map[countedKind]int          // number of keys of each kind
-	keyBytes        int64                        // see AllKeyBytes
+	secrets         *btree.Map[string, secretEntry] // record IDs, by secretIndexKey
+	unreadable      *btree.Map[string, struct{}]    // live records that cannot be decrypted, by refKey
+	due             ordered.Set[dueItem]            // keys on which the scheduler must act
+	waiting         ordered.Set[dueItem]            // keys with versions that wait for sites, all at time 0
+	kinds           map[countedKind]int             // number of keys of each kind
+	keyBytes        int64                           // see AllKeyBytes
 	revocationBound time.Duration
 
 	// recentKeys caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated

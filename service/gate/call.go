@@ -55,6 +55,8 @@ type Call struct {
 	// Mount is the path of a mount that the caller's account must have, with the type MountType. Otherwise the call
 	// fails with the cause ErrNoMount. It is "" if the call needs no mount.
 	Mount, MountType string
+	// Path is set by the Vault door for a path that a mount of KV version 1 would give another meaning.
+	Path *MountedPath
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
 	IdempotencyKey     string // "" if the call will not be retried

@@ -87,7 +87,9 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	}()
 	result, err := s.do(ctx, r)
 	ended = true
-	r.observe(err)
+	if err != ErrVersion1 {
+		r.observe(err)
+	}
 	return result, err
 }
 
@@ -101,6 +103,11 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	err := r.Call.Refused
 	if err == nil {
 		answer, err = r.run(ctx)
+	}
+	if err == ErrVersion1 {
+		r.generatedMaterial.Wipe()
+		r.Release()
+		return nil, err
 	}
 	if err == nil && r.applied {
 		err = r.acknowledge(ctx, answer)

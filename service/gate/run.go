@@ -175,6 +175,9 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}
+	if err := r.findVersion1Mount(); err != nil {
+		return nil, err
+	}
 	if !r.checked {
 		r.checked = true
 		if err := r.takeQuota(); err != nil {
@@ -202,6 +205,10 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 }
 
 func (r *Request) checkMount() error {
+	if p := r.Call.Path; p != nil && p.AsVersion1 && p.Mount == nil {
+		return kms.Errorf(kms.CodeNotFound, "%s is in no mount of KV version 1.", kms.Printable(p.Text)).
+			WithCause(ErrNoMount)
+	}
 	if r.Call.Mount == "" {
 		return nil
 	}

@@ -62,6 +62,7 @@ func (m *merger) planMount(r *gate.Request, mount kms.Mount, named bool) (*plan,
 		}
 	}
 	limit, dropOldest := mount.MaxVersions, mount.DropOldest
+	wasVersion1 := mount.Version1
 	mount.MaxVersions, mount.DropOldest = 0, false
 	if err := mounts.Inherit(r, &mount); err != nil {
 		p.noteSkipped("mount", mount.Path, "of account %s is inside a mount that cannot be read", mount.Account)
@@ -70,6 +71,9 @@ func (m *merger) planMount(r *gate.Request, mount kms.Mount, named bool) (*plan,
 	doubt := ""
 	if m.backup.LogTime()+epochStartSlack < deletionsKnownSince(r.View.State(), fsm.KindMount) {
 		doubt = "; it may have been removed on purpose since this old backup"
+	}
+	if wasVersion1 && !mount.Version1 {
+		doubt += "; it was KV version 1, and stays version 2 for the secrets that it has now"
 	}
 	if mount.MaxVersions != limit || mount.DropOldest != dropOldest {
 		p.noteAdded("mount", mount.Path, "of account %s comes back, but with max_versions %d and drop_oldest %t%s",

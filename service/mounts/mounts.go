@@ -53,7 +53,8 @@ func authorize(r *gate.Request, path string) error {
 
 func answer(_ *gate.Request, m *kms.Mount) *kms.MountAnswer {
 	return &kms.MountAnswer{Path: m.Path, Type: m.Type, EnabledAt: kms.When(m.Enabled), Description: m.Description,
-		MaxVersions: m.MaxVersions, CASRequired: m.CASRequired, DropOldest: m.DropOldest, Tuning: maps.Clone(m.Tuning)}
+		MaxVersions: m.MaxVersions, CASRequired: m.CASRequired, DropOldest: m.DropOldest, Tuning: maps.Clone(m.Tuning),
+		KVVersion: kvVersion(m)}
 }
 
 // answerWithRisk is like answer, and counts the versions at risk if the request sets what destroys them. The response
@@ -93,7 +94,7 @@ func checkCreate(r *gate.Request, q *kms.CreateMountRequest) error {
 
 func settingsOf(q *kms.CreateMountRequest) *kms.UpdateMountRequest {
 	return &kms.UpdateMountRequest{Path: q.Path, Description: q.Description, MaxVersions: q.MaxVersions,
-		CASRequired: q.CASRequired, DropOldest: q.DropOldest, Tuning: q.Tuning}
+		CASRequired: q.CASRequired, DropOldest: q.DropOldest, Tuning: q.Tuning, KVVersion: q.KVVersion}
 }
 
 func checkUpdate(r *gate.Request, s *kms.UpdateMountRequest) error {
@@ -159,6 +160,7 @@ func Inherit(r *gate.Request, m *kms.Mount) error {
 			if err == nil {
 				m.MaxVersions, m.DropOldest = outer.MaxVersions, outer.DropOldest
 				m.CASRequired = m.CASRequired || outer.CASRequired
+				m.Version1 = outer.Version1
 			}
 			return err
 		}
@@ -174,10 +176,13 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 		return nil, errInUse(other.Path, "")
 	}
 	hasSecrets := held(r, q.Path, r.View.HoldsSecrets) != ""
+	isVersion1 := gate.OrElse(q.KVVersion, 2) == 1
 	switch {
 	// A path of one segment is the mount of its secrets already. A longer one would take them from another mount.
 	case hasSecrets && (q.Type == kms.MountTransit || strings.Contains(q.Path, "/")):
 		return nil, errInUse(q.Path, ", by secrets")
+	case hasSecrets && isVersion1:
+		return nil, errInUse(q.Path, ", by secrets that are served as KV version 2")
 	case q.Type == kms.MountKV && held(r, q.Path, r.View.HoldsKeys) != "":
 		return nil, errInUse(q.Path, ", by transit keys")
 	}
@@ -188,6 +193,9 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	m.Enabled = r.LogNow()
+	if isVersion1 && q.MaxVersions == nil && m.MaxVersions == 0 {
+		m.MaxVersions = keptInVersion1
+	}
 	c, settings := &gate.Change{Event: "mount.created"}, settingsOf(q)
 	if hasSecrets { // Their owners rely on every version being kept.
 		settings.DropOldest = nil
@@ -226,6 +234,9 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 	}
 	if m.Type != kms.MountKV && (m.MaxVersions != 0 || m.CASRequired || m.DropOldest) {
 		return nil, kms.Errorf(kms.CodeValidation, "max_versions, cas_required and drop_oldest are for KV mounts only.")
+	}
+	if err := setKVVersion(r, &m, s.KVVersion); err != nil {
+		return nil, err
 	}
 	if !inUse { // Vault's clients enable every KV mount with drop_oldest, and no secret relies on its absence yet.
 		old.DropOldest = m.DropOldest

@@ -1,6 +1,8 @@
 package secrets
 
 import (
+	"iter"
+
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
@@ -15,7 +17,13 @@ func listFolder(r *gate.Request, q *paging.FolderRequest) (any, error) {
 	if q.After != "" {
 		after = q.Prefix + q.After
 	}
-	names, err := r.View.SecretNames(r.Scope, q.Prefix, after, true)
+	var names iter.Seq[string]
+	var err error
+	if p := r.Call.Path; p != nil && p.AsVersion1 {
+		names, err = r.View.NamesWithValues(r.Scope, q.Prefix, after)
+	} else {
+		names, err = r.View.SecretNames(r.Scope, q.Prefix, after, true)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
@@ -15,12 +16,26 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids := r.View.IDs()
-	if m.Type != kms.MountKV && !r.View.Has(ids.Secret(s.Scope, s.Name)) {
+	switch {
+	case r.View.Has(r.View.IDs().Secret(s.Scope, s.Name)):
+	case m.Type != kms.MountKV:
 		return nil, kms.Errorf(kms.CodeValidation, "%s/ is a transit mount: use another for secrets, such as kv/.",
 			m.Path)
+	case m.Enabled == 0 && catalog.RequireMounts.In(r.View) && !r.View.HoldsSecrets(s.Scope, m.Path):
+		return nil, kms.Errorf(kms.CodeNotFound, "There is no mount %s/, and the setting %s is on. If the name is "+
+			"right: 'lockstep mount enable %[1]s --type kv'", m.Path, kms.SettingRequireMounts).
+			WithCause(gate.ErrNoMount)
 	}
 	return m, nil
+}
+
+// allowEarlier checks that the caller may read a version that is not the newest. Whoever overwrites a value in KV
+// version 1 expects its readers to lose it, so there it takes the right to bring values back.
+func allowEarlier(r *gate.Request, s *kms.Secret) error {
+	if m, _ := r.View.Version1MountOf(s.Scope.Account, s.Name); m == nil {
+		return nil
+	}
+	return allow(r, kms.OpUndeleteSecretVersions, s.Name)
 }
 
 func folderOf(name string) string { return name[:strings.LastIndexByte(name, '/')] }

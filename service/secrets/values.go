@@ -251,6 +251,11 @@ func get(r *gate.Request, q *kms.GetSecretRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if q.Version != 0 && q.Version < s.Current().Version {
+		if err := allowEarlier(r, s); err != nil {
+			return nil, err
+		}
+	}
 	v, value, err := readVersion(r, s, q.Version)
 	if err != nil {
 		return nil, err

@@ -113,6 +113,7 @@ var shapes = map[string]*Shape{
 
 	// Mounts.
 	"MountPath": {Min: 1, Max: 128, CountBytes: true},
+	"KVVersion": {Min: 1, Max: 2},
 	"MountType": {Enum: []string{kms.MountKV, kms.MountTransit}},
 
 	// Keys migrated from Vault.

@@ -201,7 +201,7 @@ func (r *vaultRun) enableMount(ctx context.Context, q *kms.CreateMountRequest) e
 	switch {
 	case err != nil && kms.CodeOf(err) != kms.CodeNotFound:
 		return err
-	case err == nil && here.Type != q.Type:
+	case err == nil && here.Type != q.Type && (here.EnabledAt != nil || here.Type != kms.MountKV):
 		return fmt.Errorf("it is a mount of the type %s here", here.Type)
 	case err == nil && here.EnabledAt != nil, r.dryRun:
 		return nil
@@ -239,6 +239,9 @@ func (r *vaultRun) enableKVMount(ctx context.Context, m *kvMigration, entry vaul
 	case len(own.Names) == 0 && (here == nil || here.EnabledAt == nil):
 		q.Description, q.DropOldest = &entry.Description, new(true)
 		q.MaxVersions, q.CASRequired = &config.MaxVersions, &config.CASRequired
+		if m.isVersion1 {
+			q.KVVersion, q.MaxVersions = new(1), nil
+		}
 		m.keptHere = config.MaxVersions
 	case here != nil && (here.MaxVersions != config.MaxVersions || here.CASRequired != config.CASRequired):
 		r.report.addNote("%s/ keeps its settings here. In Vault, max_versions is %d and cas_required is %t.",

@@ -42,7 +42,9 @@ func withSettings(cmd *cobra.Command, s *kms.UpdateMountRequest) func([]string) 
 	keep := flags.Int("max-versions", 0, "KV: versions to keep; 0: as each secret says")
 	cas := flags.Bool("cas-required", false, "KV: refuse writes without check-and-set")
 	drop := flags.Bool("drop-oldest", false, "KV: at 250 versions, a write destroys the oldest")
+	version := flags.Int("kv-version", 0, "KV: 1 or 2, for Vault's clients; a new mount has 2")
 	return func(args []string) error {
+		s.KVVersion = given(cmd, "kv-version", version)
 		s.Description, s.MaxVersions = given(cmd, "description", description), given(cmd, "max-versions", keep)
 		s.CASRequired, s.DropOldest = given(cmd, "cas-required", cas), given(cmd, "drop-oldest", drop)
 		return pathInto(&s.Path)(args)
@@ -59,6 +61,7 @@ func given[T any](cmd *cobra.Command, flag string, value *T) *T {
 func printMount(w io.Writer, m *kms.MountAnswer) {
 	cli.NonZeroPairs(w, "PATH", m.Path, "TYPE", m.Type, "DESCRIPTION", m.Description, "ENABLED", m.EnabledAt)
 	if m.Type == kms.MountKV {
+		cli.NonZeroPairs(w, "KV VERSION", m.KVVersion)
 		cli.Pairs(w, "MAX VERSIONS", m.MaxVersions, "DROP OLDEST", m.DropOldest, "CAS REQUIRED", m.CASRequired)
 	}
 	if m.VersionsAtRisk > 0 {
@@ -77,7 +80,8 @@ func (a commands) enable() *cobra.Command {
 		Long: `Enables a mount in all regions of your account. The key NAME of a transit mount
 has the alias alias/transit:PATH:NAME. If secrets' names begin with PATH/, only a
 KV mount whose PATH has no slash can be enabled. It keeps those secrets, and
---drop-oldest then needs 'mount tune'.`,
+--drop-oldest and --kv-version 1 then need 'mount tune'. A new mount of KV
+version 1 keeps the last 10 values of each secret.`,
 		Example: "  lockstep mount enable team/transit --type transit\n" +
 			"  lockstep mount enable jobs --type kv --max-versions 10"}
 	cmd.Flags().StringVar(&r.Type, "type", "", "transit or kv")
@@ -88,6 +92,7 @@ KV mount whose PATH has no slash can be enabled. It keeps those secrets, and
 		err := settings(args)
 		r.Path, r.Description, r.MaxVersions = s.Path, s.Description, s.MaxVersions
 		r.CASRequired, r.DropOldest = s.CASRequired, s.DropOldest
+		r.KVVersion = s.KVVersion
 		return err
 	}
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateMount, (*client.Client).CreateMount), r, fill,
@@ -103,7 +108,7 @@ The higher of the mount's and a secret's own --max-versions holds, so 0 puts a
 secret's lower number into effect. The output counts the versions at risk.`,
 		Example: "  lockstep mount tune jobs --max-versions 10"}
 	fill := withSettings(cmd, r)
-	cmd.MarkFlagsOneRequired("description", "max-versions", "cas-required", "drop-oldest")
+	cmd.MarkFlagsOneRequired("description", "max-versions", "cas-required", "drop-oldest", "kv-version")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateMount, (*client.Client).UpdateMount), r, fill,
 		printMount)
 }
