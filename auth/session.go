@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Session is the content of a session token. The token holds all of the session's state; no node stores it. A token is
+// Session is the content of a session token. Unless it is Stored, the token holds all of its state. Such a token is
 // CBOR with integer keys, encrypted under a key of the keyring. A decoded Session is immutable.
 type Session struct {
 	Schema      uint8         `cbor:"0,keyasint"` // always 1
@@ -55,6 +55,10 @@ type Session struct {
 	// NotAfter is the time, in Unix milliseconds, by which every session must end that descends from this one. Only a
 	// node that is cut off sets it. See level.Sites.
 	NotAfter int64 `cbor:"21,keyasint,omitempty"`
+	// Stored means that the session, or else the first of its Parents, has a record, and ends with it.
+	Stored bool `cbor:"22,keyasint,omitempty"`
+	// Counted means that each request must first take one of the uses in that record.
+	Counted bool `cbor:"23,keyasint,omitempty"`
 
 	document *policy.Document // Policy, parsed
 	cached   atomic.Pointer[cachedPrincipal]
@@ -150,7 +154,8 @@ func (s *Session) Child() *Session {
 	return &Session{Account: s.Account, Role: s.Role, RoleID: s.RoleID, Generation: s.Generation, Name: s.Name,
 		Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy, PolicyARNs: s.PolicyARNs,
 		Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject, OfKey: s.OfKey, Transitive: s.Transitive,
-		Parents: append(slices.Clone(s.Parents), s.AccessKeyID), NotAfter: s.NotAfter}
+		Parents: append(slices.Clone(s.Parents), s.AccessKeyID), NotAfter: s.NotAfter, Stored: s.Stored,
+		Counted: s.Counted}
 }
 
 // Inherited returns the transitive tags. A session created from this one gets them in addition to its own tags.

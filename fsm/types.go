@@ -39,6 +39,8 @@ const (
 	KindAuthMount     Kind = 24
 	KindRevocations   Kind = 25
 	KindKeyStore      Kind = 26
+	KindSecretID      Kind = 27
+	KindStoredToken   Kind = 28
 )
 
 // numKinds is one more than the highest kind, so that arrays can be indexed by kind.
@@ -56,7 +58,7 @@ var kindNames = [...]string{
 	KindOldestTerm: "oldest keyring term", KindSecret: "secret", KindSecretValue: "secret value",
 	KindMount:     "mount",
 	KindAuthMount: "auth mount", KindRevocations: "list of revoked sessions",
-	KindKeyStore: "key store",
+	KindKeyStore: "key store", KindSecretID: "secret id", KindStoredToken: "stored token",
 }
 
 // String returns the kind's name, for messages.

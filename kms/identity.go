@@ -45,6 +45,16 @@ type Identity struct {
 	// Changed has the time of the last change of each part that gives rights, for merges. The parts are "inline NAME",
 	// "policy NAME", "group NAME", "boundary" and "trust". The part "" stands for all.
 	Changed map[string]int64 `cbor:"18,keyasint,omitempty"`
+
+	Logins *RoleLogins `cbor:"19,keyasint,omitempty"` // nil unless a role has such settings
+}
+
+// LoginSettings returns a copy of i.Logins, or the zero value.
+func (i *Identity) LoginSettings() RoleLogins {
+	if i.Logins == nil {
+		return RoleLogins{}
+	}
+	return *i.Logins
 }
 
 // Key returns a string that identifies i within its account, for use in its record id. Names that differ only in case

@@ -59,6 +59,8 @@ type (
 		// the maximum duration of a session, in seconds
 		MaxSessionDuration int        `json:"max_session_duration,omitzero"`
 		SessionsValidFrom  *time.Time `json:"sessions_valid_from,omitempty"`
+		// a role's settings for the logins of Vault's clients
+		Logins *RoleLogins `json:"logins,omitempty"`
 	}
 
 	// UserAnswer carries a user.
@@ -125,6 +127,25 @@ type (
 		Description *string `json:"description,omitempty" is:"noted,Note"`
 		// MaxSessionDuration is the maximum duration of a session of the role, in seconds.
 		MaxSessionDuration *int `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"`
+
+		// the role_id of AppRole logins; without one, no secret id works
+		RoleID *string `json:"role_id,omitempty" is:"AppRoleID" since:"4"`
+		// the longest lifetime of a new secret id in seconds, or 0 for no end
+		SecretIDTTL *int `json:"secret_id_ttl,omitempty" is:"noted,LoginLimit" since:"4"`
+		// the most logins with a new secret id, or 0 for any number
+		SecretIDUses *int `json:"secret_id_uses,omitempty" is:"noted,LoginLimit" since:"4"`
+		// the seconds that a token lasts until it is renewed, or 0 for sessions that cannot be renewed
+		TokenTTL *int `json:"token_ttl,omitempty" is:"noted,LoginLimit" since:"4"`
+		// the seconds after the login at which renewals end; 0 means token_ttl, or no end for periodic tokens
+		TokenMaxTTL *int `json:"token_max_ttl,omitempty" is:"noted,LoginLimit" since:"4"`
+		// whether each renewal gives token_ttl, whatever the client asks for
+		TokenPeriodic *bool `json:"token_periodic,omitempty" is:"noted" since:"4"`
+		// the number of requests that a token may make, or 0 for any
+		TokenUses *int `json:"token_uses,omitempty" is:"noted,LoginLimit" since:"4"`
+		// whether a web identity token's azp may be other than the provider's client ids
+		AnyAZP *bool `json:"any_azp,omitempty" is:"noted" since:"4"`
+		// the seconds by which a web identity token's times may be off; 0 means 300
+		ClockLeeway *int `json:"clock_leeway,omitempty" is:"noted,ClockLeeway" since:"4"`
 	}
 
 	// UpdateAssumeRolePolicyRequest replaces the trust policy of a role. The trust policy lists the principals that may

@@ -165,6 +165,7 @@ var identityOperations = []*Operation{
 	OpCreateGroup, OpGetGroup, OpListGroups, OpDeleteGroup, OpAddUserToGroup, OpRemoveUserFromGroup, OpListGroupsForUser,
 	OpCreateRole, OpGetRole, OpListRoles, OpDeleteRole, OpUpdateRole, OpUpdateAssumeRolePolicy, OpTagRole, OpUntagRole, OpRevokeSessions,
 	OpCreateAccessKey, OpListAccessKeys, OpUpdateAccessKey, OpDeleteAccessKey, OpGetAccessKeyLastUsed,
+	OpCreateSecretID, OpImportSecretID, OpListSecretIDs, OpDeleteSecretID,
 	OpCreatePolicy, OpGetPolicy, OpListPolicies, OpDeletePolicy,
 	OpCreatePolicyVersion, OpGetPolicyVersion, OpListPolicyVersions, OpSetDefaultPolicyVersion, OpDeletePolicyVersion,
 	OpTagPolicy, OpUntagPolicy, OpListEntitiesForPolicy,

@@ -814,7 +814,7 @@ func (c *Client) GetRole(ctx context.Context, r *kms.IdentityRequest, opts ...Op
 	return do[kms.RoleAnswer](ctx, c, c.routes["GetRole"][0], r, opts)
 }
 
-// UpdateRole changes a role's description or its maximum session duration.
+// UpdateRole changes a role's description, its maximum session duration or its settings for logins.
 func (c *Client) UpdateRole(ctx context.Context, r *kms.UpdateRoleRequest, opts ...Option) (*kms.RoleAnswer, error) {
 	return do[kms.RoleAnswer](ctx, c, c.routes["UpdateRole"][0], r, opts)
 }
@@ -842,6 +842,26 @@ func (c *Client) UntagRole(ctx context.Context, r *kms.UntagIdentityRequest, opt
 // RevokeSessions revokes all sessions of a role, or those issued before a given time.
 func (c *Client) RevokeSessions(ctx context.Context, r *kms.RevokeSessionsRequest, opts ...Option) (*kms.RoleAnswer, error) {
 	return do[kms.RoleAnswer](ctx, c, c.routes["RevokeSessions"][0], r, opts)
+}
+
+// CreateSecretID issues a secret id for AppRole logins.
+func (c *Client) CreateSecretID(ctx context.Context, r *kms.CreateSecretIDRequest, opts ...Option) (*kms.SecretIDAnswer, error) {
+	return do[kms.SecretIDAnswer](ctx, c, c.routes["CreateSecretID"][0], r, opts)
+}
+
+// ImportSecretID registers a secret id that programs have already.
+func (c *Client) ImportSecretID(ctx context.Context, r *kms.ImportSecretIDRequest, opts ...Option) (*kms.SecretIDAnswer, error) {
+	return do[kms.SecretIDAnswer](ctx, c, c.routes["ImportSecretID"][0], r, opts)
+}
+
+// ListSecretIDs lists a role's secret ids by accessor.
+func (c *Client) ListSecretIDs(ctx context.Context, r *kms.ListSecretIDsRequest, opts ...Option) (*kms.ListSecretIDsAnswer, error) {
+	return do[kms.ListSecretIDsAnswer](ctx, c, c.routes["ListSecretIDs"][0], r, opts)
+}
+
+// DeleteSecretID deletes a secret id.
+func (c *Client) DeleteSecretID(ctx context.Context, r *kms.DeleteSecretIDRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DeleteSecretID"][0], r, new(kms.Empty), opts)
 }
 
 // AttachRolePolicy attaches a managed policy to a role.

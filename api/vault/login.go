@@ -16,6 +16,7 @@ func login(r *request) (*response, error) {
 	// Normally a malformed body is reported only after authentication. Here the credentials are in the body, so the
 	// error is reported at once.
 	r.refused = cmp.Or(r.refused, r.firstErr)
+	r.token = "" // A token that the client still holds plays no part, and loses no use.
 	switch mount := r.vars["auth"]; {
 	case r.has("jwt"):
 		return loginJWT(r)
@@ -32,10 +33,10 @@ func login(r *request) (*response, error) {
 // atMount makes the mount of the login select the account.
 func (r *request) atMount(c *gate.Call) { c.AuthMount = r.vars["auth"] }
 
-// loginAppRole takes an access key as role_id and secret_id, and answers with a session, which the client may revoke.
+// loginAccessKey takes an access key as role_id and secret_id, and answers with a session, which the client may revoke.
 // Only at the mount approle, unless an operator has defined it, is the token the access key itself: programs rely on
 // that token never expiring.
-func loginAppRole(r *request) (*response, error) {
+func loginAccessKey(r *request) (*response, error) {
 	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
 	r.refused = cmp.Or(r.refused, r.firstErr)
 	t, err := call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, allowStale, r.atMount)
@@ -58,7 +59,7 @@ func loginAppRole(r *request) (*response, error) {
 
 func loginJWT(r *request) (*response, error) {
 	q := &iam.TokenLogin{Role: r.text("role"), WebIdentityToken: kms.SensitiveString(strings.TrimSpace(r.text("jwt")))}
-	s, err := call[kms.SessionAnswer](r, kms.OpAssumeRoleWithWebIdentity, q, r.atMount)
+	s, err := call[iam.Login](r, kms.OpAssumeRoleWithWebIdentity, q, r.atMount)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func loginCertificate(r *request) (*response, error) {
 	q := &iam.CertificateLogin{Name: r.text("name")}
 	// A token that the client still holds must not take the place of its certificate.
 	withoutToken := func(c *gate.Call) { c.Auth.Header = http.Header{} }
-	s, err := call[kms.SessionAnswer](r, kms.OpAssumeRole, q, r.atMount, withoutToken)
+	s, err := call[iam.Login](r, kms.OpAssumeRole, q, r.atMount, withoutToken)
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
 		why := "no trust anchor of the mount's account maps it to a role"
 		if r.http.TLS == nil || len(r.http.TLS.PeerCertificates) == 0 {
@@ -84,8 +85,15 @@ func loginCertificate(r *request) (*response, error) {
 }
 
 // sessionResponse answers a login to a role. The metadata has the name that the client sent, or else the role's.
-func sessionResponse(s *kms.SessionAnswer, key, name string) *response {
+func sessionResponse(s *iam.Login, key, name string) *response {
 	role := strings.Split(s.AssumedRoleARN, "/")[1]
-	return authResponse(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration),
-		object{key: cmp.Or(name, role), "arn": s.AssumedRoleARN})
+	metadata := object{key: cmp.Or(name, role)}
+	for name, value := range s.Metadata {
+		metadata[name] = value
+	}
+	metadata["arn"] = s.AssumedRoleARN
+	a := authResponse(s.SessionToken, s.AccessKeyID, s.Lease, metadata)
+	a.auth["num_uses"] = s.Uses
+	a.warnings = s.Warnings
+	return a
 }

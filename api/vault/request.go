@@ -32,6 +32,8 @@ type request struct {
 
 	view gate.VaultRequest // the source of the condition keys vault:*
 
+	useCounted bool // see countUse
+
 	keyAlias        string // cached result of alias
 	keyAliasInvalid bool
 }
@@ -80,9 +82,12 @@ func authHeader(token kms.SensitiveString) http.Header {
 
 // call runs an operation through the gate and returns its response, which has type A.
 func call[A any](r *request, op *kms.Operation, message any, options ...func(*gate.Call)) (*A, error) {
+	if err := r.countUse(op); err != nil {
+		return nil, err
+	}
 	q, source := r.http, r.door.shared.Source(r.http)
 	c := &gate.Call{
-		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr,
+		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr, UseCounted: r.useCounted,
 		Region: q.Header.Get(wire.HeaderRegion), MaxPlaintext: r.door.maxPlaintext,
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
 		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},

@@ -152,7 +152,7 @@ func (rt route) isRevocation(verb string) bool {
 }
 
 var revokingRoutes = []string{"{mount}/delete/{path...}", "{mount}/destroy/{path...}", "transit/keys/{key}/config",
-	"auth/token/revoke-self"}
+	"auth/token/revoke-self", "auth/{role...}/secret-id/destroy", "auth/{role...}/secret-id-accessor/destroy"}
 
 // alias returns the alias of the key named in the request path.
 func (r *request) alias() string {

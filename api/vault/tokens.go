@@ -2,9 +2,12 @@ package vault
 
 import (
 	"cmp"
+	"math"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
 )
 
@@ -14,6 +17,13 @@ var tokenRoutes = []route{
 	{"auth/token/create", verbs{write: createToken}},
 	{"auth/token/revoke-self", verbs{write: revokeSelf}},
 	{"auth/{auth...}/login", verbs{write: login}},
+	{"auth/{role...}/role-id", verbs{read: readRoleID}},
+	{"auth/{role...}/secret-id", verbs{write: createSecretID, list: listSecretIDs}},
+	{"auth/{role...}/custom-secret-id", verbs{write: importSecretID}},
+	{"auth/{role...}/secret-id/lookup", verbs{write: bySecret.lookUp}},
+	{"auth/{role...}/secret-id/destroy", verbs{write: bySecret.destroy, remove: bySecret.destroy}},
+	{"auth/{role...}/secret-id-accessor/lookup", verbs{write: byAccessor.lookUp}},
+	{"auth/{role...}/secret-id-accessor/destroy", verbs{write: byAccessor.destroy, remove: byAccessor.destroy}},
 	{"sys/capabilities-self", verbs{write: capabilitiesSelf}},
 }
 
@@ -26,8 +36,8 @@ func (r *request) identify() (*iam.Token, error) {
 	return call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, allowStale)
 }
 
-// authResponse returns the response to a login or renewal. It reports every token as renewable, although no renewal
-// prolongs a session. Clients log in again when renewals run short, and without renewals some never would.
+// authResponse returns the response to a login or renewal. It reports every token as renewable, although only stored
+// ones are prolonged. Clients log in again when renewals run short, and without renewals some never would.
 func authResponse(token kms.SensitiveString, accessor string, lease time.Duration, metadata object) *response {
 	return &response{auth: object{
 		"client_token": token, "accessor": accessor, "policies": []string{}, "token_policies": []string{}, "metadata": metadata,
@@ -38,6 +48,22 @@ func authResponse(token kms.SensitiveString, accessor string, lease time.Duratio
 
 // seconds converts d to whole seconds. It returns at least 1, because 0 means "forever" to Vault clients.
 func seconds(d time.Duration) int { return max(1, int(d/time.Second)) }
+
+// wholeSeconds rounds up, so that only no time at all becomes 0, which means a default or no limit.
+func wholeSeconds(d time.Duration) int { return int(min(math.Ceil(d.Seconds()), math.MaxInt32)) }
+
+// countUse takes one use of a token that has counted uses, however many calls to the gate the request makes.
+func (r *request) countUse(op *kms.Operation) error {
+	if r.useCounted || op == kms.OpUseOwnSession || !auth.IsCountedToken(r.token) {
+		return nil
+	}
+	_, err := call[kms.Empty](r, kms.OpUseOwnSession, &kms.Empty{}, func(c *gate.Call) {
+		c.Malformed = nil
+		c.Mount = ""
+	})
+	r.useCounted = err == nil
+	return err
+}
 
 func metadataOf(t *iam.Token) object { return object{"role_name": t.Name, "arn": t.ARN} }
 
@@ -58,12 +84,22 @@ func lookupSelf(r *request) (*response, error) {
 		data["issue_time"], data["orphan"] = t.Issued, !t.Child
 		data["path"], data["renewable"] = "auth/token/create", true // see authResponse
 	}
+	if l := t.Settings; l.TokenTTL > 0 {
+		data["creation_ttl"] = l.TokenTTL
+		data["num_uses"] = t.UsesLeft
+		data["explicit_max_ttl"] = 0
+		if l.TokenPeriodic {
+			data["period"] = l.TokenTTL
+			data["explicit_max_ttl"] = l.TokenMaxTTL
+		}
+	}
 	return &response{data: data}, nil
 }
 
-// renewSelf confirms that a token still works, and reports the lease that a session has left. It extends nothing.
+// renewSelf prolongs a stored token. Of any other it confirms that it still works, and reports the lease that is left.
 func renewSelf(r *request) (*response, error) {
-	lease := cmp.Or(r.duration("increment"), defaultLease)
+	increment := r.duration("increment")
+	lease := cmp.Or(increment, defaultLease)
 	t, err := call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{Renew: true}, allowStale)
 	if err != nil {
 		return nil, err
@@ -71,7 +107,15 @@ func renewSelf(r *request) (*response, error) {
 	if !t.Expires.IsZero() {
 		lease = t.Left
 	}
+	if t.Renewable {
+		renewed, err := call[iam.Renewal](r, kms.OpRenewOwnSession, &iam.Renewal{Seconds: wholeSeconds(increment)})
+		if err != nil {
+			return nil, err
+		}
+		lease = time.Duration(renewed.Seconds) * time.Second
+	}
 	a := authResponse(r.token, t.AccessKeyID, lease, metadataOf(t))
+	a.auth["num_uses"] = t.UsesLeft
 	a.auth["orphan"] = !t.Child
 	return a, nil
 }

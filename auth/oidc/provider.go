@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
@@ -26,7 +27,8 @@ type Provider struct {
 	// Owner identifies the account that configured the provider. Each owner has its own cached keys. With a shared
 	// cache, a fast response would reveal that another owner had recently used the same issuer.
 	Owner string
-	// Issuer is the iss claim of the provider's tokens: an https URL without query, fragment or user info.
+	// Issuer is the iss claim of the provider's tokens: an https URL without query, fragment or user info. With Keys,
+	// nothing is fetched from it, so it may also be a name; see IsName.
 	Issuer    string
 	Audiences []string // accepted client ids; if empty, no token is accepted
 	// CA holds the PEM certificates of the CAs that sign the issuer's TLS certificate. If it is empty, the system's
@@ -35,6 +37,9 @@ type Provider struct {
 	// Keys is a JWK Set (RFC 7517) for an issuer that cannot be reached. If it is empty, the keys are found through
 	// OpenID Connect Discovery 1.0.
 	Keys string
+
+	AnyAZP bool          // whether a token's azp may be other than the Audiences
+	Leeway time.Duration // the allowed clock skew; 0 means 5 minutes
 }
 
 // configError is an error whose text is a complete sentence for the person who configures a provider.
@@ -79,6 +84,12 @@ func (p *Provider) checkIssuer(allowLoopbackHTTP bool) error {
 		return configErrorf("The issuer must be a URL of 1 to %d characters.", maxIssuer)
 	}
 	u, err := parseURL(p.Issuer, allowLoopbackHTTP)
+	if err != nil && IsName(p.Issuer) {
+		if p.Keys != "" {
+			return nil
+		}
+		return configErrorf("The issuer %s, unless its JWK Set is given.", err)
+	}
 	if err != nil {
 		return configErrorf("The issuer %s.", err)
 	}
@@ -86,6 +97,13 @@ func (p *Provider) checkIssuer(allowLoopbackHTTP bool) error {
 		return configError("The issuer must not have a query.")
 	}
 	return nil
+}
+
+// IsName reports whether an issuer is no https URL, such as "rke", but is fit for an ARN and for condition keys.
+func IsName(issuer string) bool {
+	return issuer != "" && len(issuer) <= maxIssuer && isPrintableASCII(issuer) &&
+		!strings.HasPrefix(strings.ToLower(issuer), "https:") && !strings.HasSuffix(issuer, "://") &&
+		!strings.ContainsAny(issuer, `*?#$"\`)
 }
 
 // parseURL parses a URL and checks that it may be fetched. Private addresses are allowed, because a Kubernetes issuer

@@ -1,6 +1,7 @@
 package oidc
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"log/slog"
@@ -102,10 +103,10 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims
 	if c.Issuer != p.Issuer {
 		return nil, fail(UnknownIssuer, nil, "The token's issuer %s is not the provider's.", quoteClaim(c.Issuer))
 	}
-	if err := c.checkAudience(p.Audiences); err != nil {
+	if err := c.checkAudience(p.Audiences, p.AnyAZP); err != nil {
 		return nil, err
 	}
-	if err := c.checkTimes(v.now()); err != nil {
+	if err := c.checkTimes(v.now(), cmp.Or(p.Leeway, leeway)); err != nil {
 		return nil, err
 	}
 	if err := v.checkSignature(ctx, p, t); err != nil {
@@ -116,20 +117,20 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims
 
 // checkAudience requires an accepted aud. If the token has an azp claim, azp must be an accepted audience too. The
 // reason is that policies see azp as the audience of such a token, as in AWS.
-func (c *Claims) checkAudience(accepted []string) error {
+func (c *Claims) checkAudience(accepted []string, anyAZP bool) error {
 	if !slices.ContainsFunc(c.Audience, func(a string) bool { return slices.Contains(accepted, a) }) {
 		if len(c.Audience) == 1 {
 			return fail(Audience, nil, "The token's audience %s is not accepted.", quoteClaim(c.Audience[0]))
 		}
 		return fail(Audience, nil, "None of the token's audiences is accepted.")
 	}
-	if c.AuthorizedParty != "" && !slices.Contains(accepted, c.AuthorizedParty) {
+	if !anyAZP && c.AuthorizedParty != "" && !slices.Contains(accepted, c.AuthorizedParty) {
 		return fail(Audience, nil, "The token's azp %s is not an accepted audience.", quoteClaim(c.AuthorizedParty))
 	}
 	return nil
 }
 
-func (c *Claims) checkTimes(now time.Time) error {
+func (c *Claims) checkTimes(now time.Time, leeway time.Duration) error {
 	if !now.Before(c.Expires.Add(leeway)) {
 		return fail(Expired, nil, "The token is expired.")
 	}

@@ -108,6 +108,8 @@ var removals = []struct {
 		"The account's keys are kept, but this cannot be undone."},
 	{[]string{"access-key delete"},
 		"This cannot be undone: a new access key has a new secret."},
+	{[]string{"role secret-id delete"},
+		"Whoever still has the secret id can register it again with `lockstep role secret-id import`."},
 	{[]string{"role revoke-sessions"},
 		"This cannot be undone, but callers can assume the role again."},
 	{[]string{"account alias create", "account alias delete", "auth-mount put", "auth-mount delete",

@@ -45,6 +45,7 @@ var Table = []*Feature{
 	BoundedStorage,
 	Lineage,
 	RestoredBounds,
+	RoleLogins,
 	BuiltinPolicies,
 }
 
@@ -144,6 +145,14 @@ var AuthMounts = &Feature{Name: "Auth mounts", Level: 3, Records: []fsm.Kind{fsm
 // RevokedSessions covers the revocation of single sessions, and the children that end with them.
 var RevokedSessions = &Feature{Name: "Revocations and children of single sessions", Level: 3,
 	Records: []fsm.Kind{fsm.KindRevocations}, Fields: []string{"auth.Session.Parents", "auth.Session.Born"}}
+
+// RoleLogins covers what a role from Vault needs for its logins.
+var RoleLogins = &Feature{Name: "Secret ids, renewable tokens and issuers without a URL", Level: 4,
+	Records: []fsm.Kind{fsm.KindSecretID, fsm.KindStoredToken}, Schemas: []string{"kms.Provider without a URL"},
+	Fields: []string{"auth.Session.Stored", "auth.Session.Counted", "kms.Identity.Logins",
+		"kms.RoleLogins.RoleID", "kms.RoleLogins.SecretIDTTL", "kms.RoleLogins.SecretIDUses",
+		"kms.RoleLogins.TokenTTL", "kms.RoleLogins.TokenMaxTTL", "kms.RoleLogins.TokenPeriodic",
+		"kms.RoleLogins.TokenUses", "kms.RoleLogins.AnyAZP", "kms.RoleLogins.ClockLeeway"}}
 
 // CollectedShares lets every node find the key shares that were submitted to another node.
 var CollectedShares = &Feature{Name: "Key shares collected at any node", Level: 3, Calls: []string{"seal.collect"}}

@@ -172,6 +172,21 @@ var kinds = []*Kind{
 		revived: revivedAs[kms.AuthMount](asItWas),
 	}),
 	encrypted(Kind{
+		ID:    fsm.KindSecretID,
+		Merge: Merge{Adds: never},
+		Limit: Limit{Cap: "secret ids of a role"},
+	}, body[kms.SecretID]{
+		name:    func(r *kms.SecretID) (_, _ string) { return "secret id", r.Role + " " + r.Accessor },
+		lost:    describeMissingSecretID(notInBackup),
+		revived: describeMissingSecretID(existsAgain),
+	}),
+	encrypted(Kind{
+		ID:         fsm.KindStoredToken,
+		Unreported: "a restore ends all sessions",
+		Merge:      Merge{Adds: never},
+		Limit:      Limit{Cap: "renewable tokens of a role"},
+	}, body[kms.StoredToken]{}),
+	encrypted(Kind{
 		ID:         fsm.KindMaterial,
 		Unreported: "its key's record lists it",
 		Merge:      Merge{Adds: "with its version", Uncompared: "its key's record says whether it was deleted"},

@@ -71,5 +71,5 @@ func (v *View) unrevoked(p *auth.Principal, s *auth.Session) bool {
 		revision, _ := v.state.Revision(ref.Kind, ref.ID)
 		p.Refs = append(p.Refs, auth.Ref{Kind: uint8(ref.Kind), ID: string(ref.ID), Revision: revision})
 	}
-	return true
+	return !s.Stored || v.keepsRecord(p, s)
 }

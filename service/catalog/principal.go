@@ -314,6 +314,9 @@ func (v *View) issuedUntil(term uint32) int64 {
 
 // Session implements auth.Directory.
 func (v *View) Session(token string) (*auth.Session, bool) {
+	if id, ok := auth.StoredTokenID(token); ok {
+		return v.storedSession(id, token)
+	}
 	if s := v.session.tokens.get(token); s != nil {
 		return s, true
 	}
@@ -327,7 +330,14 @@ func (v *View) Session(token string) (*auth.Session, bool) {
 	}
 	defer secret.Wipe(plain)
 	s, err := auth.DecodeSession(plain)
-	if err != nil || s.Issued > v.issuedUntil(seal.TokenTerm(raw)) || s.Expires-s.Issued > longestSession {
+	if err != nil || s.OwnsRecord() {
+		return nil, false
+	}
+	sealed := s.Issued
+	if s.Stored { // Its parent may be of any age.
+		sealed = max(sealed, s.Born)
+	}
+	if sealed > v.issuedUntil(seal.TokenTerm(raw)) || s.Expires-sealed > longestSession {
 		return nil, false
 	}
 	v.session.tokens.put(token, s)

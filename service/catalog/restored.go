@@ -54,6 +54,16 @@ func describeCredentialRevival(was, now *kms.Credential) string {
 	return existsAgainOr(now, "is active again")
 }
 
+// describeMissingSecretID leaves out those with counted uses, all of which a restore ends.
+func describeMissingSecretID(how string) func(one, other *kms.SecretID) string {
+	return func(one, other *kms.SecretID) string {
+		if one.UsesLeft > 0 || other != nil {
+			return ""
+		}
+		return how
+	}
+}
+
 func describeAliasRevival(was, now *kms.Alias) string {
 	if now != nil && now.KeyID == was.KeyID {
 		return ""

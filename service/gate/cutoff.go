@@ -13,7 +13,7 @@ import (
 // noticeAttempts is how many failed confirmations outlast the seconds that a node takes to count as cut off.
 const noticeAttempts = 6
 
-// mayBeCutOff reports whether the cluster has sites and no leader responds. It is slow, but unlike isCutOff it holds
+// mayBeCutOff reports whether the cluster has sites and no leader responds. It is slow, but unlike IsCutOff it holds
 // from the first moment of a cut.
 func (r *Request) mayBeCutOff(ctx context.Context) bool {
 	seen := r.Cluster.Sites(ctx)
@@ -56,9 +56,9 @@ func (r *Request) ValidUntil() int64 {
 // ErrSessionEnds is the cause of a refusal that follows from the age of the caller's session alone.
 var ErrSessionEnds = errors.New("the session is at its end")
 
-// standsWithoutLeader reports whether a node that is cut off may return a refusal unconfirmed. No change can prolong a
-// session, and clients log in again when they are refused, but not when a node is unavailable.
+// standsWithoutLeader reports whether a node that is cut off may return a refusal unconfirmed. Clients log in again
+// when they are told that their session has ended, but not when a node is unavailable.
 func (r *Request) standsWithoutLeader(refusal error) bool {
 	f, failed := errors.AsType[*auth.Failure](refusal)
-	return (failed && f.Kind == auth.FailureExpired || errors.Is(refusal, ErrSessionEnds)) && r.isCutOff()
+	return (failed && f.Kind == auth.FailureExpired || errors.Is(refusal, ErrSessionEnds)) && r.IsCutOff()
 }

@@ -41,7 +41,7 @@ func (t *Table) prepareFields() {
 	}
 }
 
-// Handler describes how one operation is served. Exactly one of Read, Change and act is set.
+// Handler describes how one operation is served. Exactly one of Read, Change and act is set, except by ReadOrWrite.
 type Handler struct {
 	message      reflect.Type              // type of the request message
 	fields       []messageField            // fields of the message
@@ -195,6 +195,24 @@ func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Ch
 		replay:  replay,
 	}
 	return u.with(options)
+}
+
+// ReadOrWrite returns the handler of an operation that writes only in some states, such as a login. It is served as a
+// read, and starts over as a change if decide returns writes. Its door must send no idempotency key.
+func ReadOrWrite[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error),
+	options ...Option) *Handler {
+	u := Write(check, decide, nil, options...)
+	u.Read = func(r *Request) (any, error) {
+		c, err := u.Change(r)
+		if err != nil {
+			return nil, err
+		}
+		if len(c.Writes) > 0 {
+			return c, nil
+		}
+		return c.Answer, nil
+	}
+	return u
 }
 
 // Replay returns a function that builds the response to a retried change. The function find authorizes the request

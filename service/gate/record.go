@@ -49,7 +49,7 @@ func (r *Request) audit(answer any, err error) error {
 		Index:     r.index,
 		Door:      r.Call.Door,
 		TraceID:   r.traceID.String(),
-		CutOff:    r.validUntil != 0 || r.isCutOff(),
+		CutOff:    r.validUntil != 0 || r.IsCutOff(),
 	}
 	if len(r.parameters) > 0 {
 		rec.Parameters = r.parameters

@@ -22,7 +22,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	switch {
-	case r.handler.Change != nil:
+	case r.handler.Change != nil && r.handler.Read == nil:
 		if r.handler.fresh {
 			if err := r.confirm(ctx); err != nil {
 				return nil, err
@@ -32,7 +32,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	case r.handler.urgent:
 	case r.handler.lasting:
 		err = r.confirmOrLease(ctx)
-	case r.Op.Crypto, r.Call.AllowStale, r.handler.whileCutOff && r.isCutOff():
+	case r.Op.Crypto, r.Call.AllowStale, r.handler.whileCutOff && r.IsCutOff():
 		r.leased = true
 		if err = r.gate.Node.Lease(); err == nil {
 			r.refreshView() // A valid lease proves only that the latest view is recent enough, so switch to it.
@@ -43,13 +43,18 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.handler.Read != nil {
-		return r.decide(ctx, r.handler.Read)
+	if r.handler.Read == nil {
+		return r.runAdmin(ctx)
 	}
-	return r.runAdmin(ctx)
+	answer, err := r.decide(ctx, r.handler.Read)
+	if _, writes := answer.(*Change); writes { // See ReadOrWrite.
+		return r.runChange(ctx)
+	}
+	return answer, err
 }
 
-func (r *Request) isCutOff() bool {
+// IsCutOff reports whether the node has a site and cannot reach the leader.
+func (r *Request) IsCutOff() bool {
 	_, cutOff := r.gate.Node.CutOff()
 	return cutOff
 }
@@ -239,6 +244,9 @@ func (r *Request) authenticate() error {
 		return err
 	}
 	if s := p.Session; s != nil {
+		if s.Counted && !r.Call.UseCounted && r.Op != kms.OpUseOwnSession {
+			return auth.Rejected(s.AccessKeyID, "A token with counted uses works only at the Vault door.")
+		}
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
 			// The session seems to have been issued in the future. It is rejected only if this node's clock and the
 			// cluster's clock agree on that, so that a single wrong clock does not end valid sessions.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -21,7 +22,7 @@ func authMountHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 func checkAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) error {
-	if q.Issuer != "" {
+	if q.Issuer != "" && !oidc.IsName(q.Issuer) {
 		if err := checkOIDC(r, &kms.Provider{URL: q.Issuer}); err != nil {
 			return err
 		}

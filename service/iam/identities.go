@@ -63,6 +63,7 @@ func Bind(t *gate.Table) {
 	sessionHandlers(t.Handlers)
 	tokenHandlers(t.Handlers)
 	authMountHandlers(t.Handlers)
+	secretIDHandlers(t.Handlers)
 	awsHandlers(t.Handlers)
 	simulationHandlers(t.Handlers)
 	t.QuestionHandlers[questionAccessKey] = gate.NewQuestionHandler(handleAccessKeyQuestion)
@@ -210,7 +211,7 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 func identityEntry(r *gate.Request, i *kms.Identity) kms.IdentityEntry {
 	return kms.IdentityEntry{Name: i.Name, ID: i.ID, ARN: i.ARN(r.Partition), Path: i.Path, CreatedAt: kms.Time(i.Created),
 		PermissionsBoundary: i.Boundary, Tags: i.Tags, Description: i.Description, AssumeRolePolicyDocument: i.Trust,
-		MaxSessionDuration: int(i.MaxSession), SessionsValidFrom: kms.When(i.ValidFrom)}
+		MaxSessionDuration: int(i.MaxSession), SessionsValidFrom: kms.When(i.ValidFrom), Logins: i.Logins}
 }
 
 // identityAnswer returns the response that carries a user, group or role.

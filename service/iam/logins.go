@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -27,10 +28,11 @@ type CertificateLogin struct {
 }
 
 func loginHandlers(all map[*kms.Operation]*gate.Handler, l *oidcLogins) {
-	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.Read(checkTokenLogin, l.logInWithToken, gate.Lasting,
-		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
-	all[kms.OpAssumeRole].AddAlternate(gate.Read(checkCertificateLogin, logInWithCertificate, gate.Lasting,
-		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
+	options := []gate.Option{gate.Lasting, gate.RequestConditions(assumeRoleConditions),
+		gate.AuditResponse(func(r *gate.Request, a *Login) []audit.Pair { return sessionAudit(r, &a.SessionAnswer) })}
+	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.ReadOrWrite(checkTokenLogin, l.logInWithToken, options...))
+	all[kms.OpAssumeRoleWithWebIdentity].AddAlternate(gate.ReadOrWrite(checkAppRoleLogin, logInWithAppRole, options...))
+	all[kms.OpAssumeRole].AddAlternate(gate.ReadOrWrite(checkCertificateLogin, logInWithCertificate, options...))
 }
 
 func checkTokenLogin(r *gate.Request, q *TokenLogin) error {
@@ -45,7 +47,7 @@ func checkTokenLogin(r *gate.Request, q *TokenLogin) error {
 	return nil
 }
 
-func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (any, error) {
+func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Change, error) {
 	m, _, err := r.View.AuthMount(r.Call.AuthMount)
 	if err != nil {
 		return nil, err
@@ -65,7 +67,12 @@ func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (any, error)
 				m.Path, issuer)
 		}
 	}
-	return l.assumeRole(r, web)
+	s, err := l.allowSession(r, web)
+	if err != nil {
+		return nil, err
+	}
+	s.params.login = &Login{}
+	return s.params.login.finish(s.issue(r))
 }
 
 // roleAtMount returns the ARN that a role's name means at a mount, and how long the role's sessions may last. A missing
@@ -94,7 +101,7 @@ func checkCertificateLogin(r *gate.Request, q *CertificateLogin) error {
 
 // logInWithCertificate issues a session of the role that the caller's certificate maps to. The name in the request
 // cannot choose among the mappings, since an earlier mapping may be there to keep a certificate from a later one.
-func logInWithCertificate(r *gate.Request, q *CertificateLogin) (any, error) {
+func logInWithCertificate(r *gate.Request, q *CertificateLogin) (*gate.Change, error) {
 	p := r.Principal
 	if !isCertificateRole(r, p.Role) {
 		return nil, r.Denied(r.Op.Action, "*")
@@ -116,7 +123,8 @@ func logInWithCertificate(r *gate.Request, q *CertificateLogin) (any, error) {
 	if i == nil || deniesCertificateSession(r, i, kms.AssumeRoleRequest{RoleARN: p.Role}) {
 		return nil, r.Denied(r.Op.Action, p.Role)
 	}
-	return issueCertificateSession(r, i, sessionParams{role: p.Role, duration: new(int(i.MaxSession))})
+	w := sessionParams{role: p.Role, duration: new(int(i.MaxSession)), login: &Login{}}
+	return w.login.finish(issueCertificateSession(r, i, w))
 }
 
 // errInvalidToken returns the error for every invalid web identity token. Different errors would tell outsiders which

@@ -238,6 +238,9 @@ func checkSignInSettings(r *gate.Request, secret kms.SensitiveString, scope stri
 
 // allowSignInSettings checks that every node can read the provider's record.
 func allowSignInSettings(r *gate.Request, p *kms.Provider) error {
+	if oidc.IsName(p.URL) && checkOIDC(r, &kms.Provider{URL: p.URL}) != nil {
+		return r.View.RequireLevel(level.RoleLogins)
+	}
 	if len(p.ClientSecret) == 0 && p.Scope == "" {
 		return nil
 	}

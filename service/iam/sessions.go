@@ -94,6 +94,7 @@ type sessionParams struct {
 	policy   kms.PolicyDocument
 	policies []string
 	tags     map[string]string
+	login    *Login // set at the Vault door, where the role's settings may ask for a stored token
 }
 
 func parseRoleField(r *gate.Request, member, arn string) error {
@@ -163,7 +164,7 @@ func checkTransitive(tags map[string]string, keys []string) error {
 // A caller with a client certificate needs no permission to assume the role that the certificate maps to, but an
 // explicit Deny still applies. A missing role gives the same error as a denial.
 func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
-	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, q.Tags}
+	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, q.Tags, nil}
 	asks, err := inheritTransitiveTags(r, *q)
 	if err != nil {
 		return nil, err
@@ -249,6 +250,14 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	if highest := int(i.MaxSession); seconds > highest {
 		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the %d seconds that sessions of this role may last.", highest)
 	}
+	settings := i.LoginSettings()
+	if settings.TokenUses > 0 && w.login == nil {
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The role counts its tokens' uses: log in through Vault's API.")
+	}
+	if settings.TokenTTL > 0 {
+		seconds = min(seconds, settings.TokenTTL)
+	}
+	notAfter := s.Expires
 	for _, arn := range w.policies {
 		if err := requireLevelOfPolicy(r, arn); err != nil {
 			return nil, err
@@ -274,6 +283,9 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	// Sessions issued before i.ValidFrom are revoked. That time may be slightly ahead of this node's clock, so start
 	// the session no earlier.
 	c, err := issueCredentials(r, s, i.Account, seconds, i.ValidFrom)
+	if err == nil && w.login != nil {
+		err = w.login.store(r, settings, s, notAfter, c)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -388,12 +400,16 @@ func (l *oidcLogins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentit
 // allowSession authenticates the caller by a token from an issuer that the role's account trusts. Until the token's
 // signature is verified, the caller is anonymous and learns nothing about the account.
 func (l *oidcLogins) allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*webSession, error) {
-	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil}
+	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil, nil}
 	account, _, err := parseRole(r, q.RoleARN)
 	if err != nil {
 		return nil, err
 	}
-	p, claims, err := l.verify(r, account, string(q.WebIdentityToken))
+	var settings kms.RoleLogins
+	if i, _ := roleByARN(r, w.role); i != nil { // An error is reported below, once the token is verified.
+		settings = i.LoginSettings()
+	}
+	p, claims, err := l.verify(r, account, string(q.WebIdentityToken), settings)
 	if err != nil {
 		return nil, err
 	}
@@ -470,7 +486,8 @@ func checkWebTags(t *oidc.SessionTags) error {
 }
 
 // verify verifies a token against the account's provider for the token's issuer.
-func (l *oidcLogins) verify(r *gate.Request, account, token string) (*catalog.Provider, *oidc.Claims, error) {
+func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms.RoleLogins) (
+	*catalog.Provider, *oidc.Claims, error) {
 	invalidToken := errInvalidToken()
 	if !l.Enter(account) {
 		return nil, nil, kms.Errorf(kms.CodeThrottled, "The node is verifying as many tokens as it may; try again later.").RetryIn(time.Second)
@@ -485,7 +502,10 @@ func (l *oidcLogins) verify(r *gate.Request, account, token string) (*catalog.Pr
 		return nil, nil, withReason(invalidToken,
 			"The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
 	}
-	claims, err := r.OIDC().Verify(r.Ctx, oidcProvider(&p.Provider), token)
+	rules := oidcProvider(&p.Provider)
+	rules.AnyAZP = settings.AnyAZP
+	rules.Leeway = time.Duration(settings.ClockLeeway) * time.Second
+	claims, err := r.OIDC().Verify(r.Ctx, rules, token)
 	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // The token is not at fault.
 		return nil, nil, withReason(kms.Errorf(kms.CodeIssuerUnreachable,
 			"The issuer of the token cannot be reached, or does not answer with its keys; try again."), "%v", err)

@@ -112,7 +112,7 @@ func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*
 		return nil, err
 	}
 	account, _, _ := parseRole(r, q.RoleARN) // withConsoleProvider has already validated the ARN.
-	_, claims, err := l.verify(r, account, got.token)
+	_, claims, err := l.verify(r, account, got.token, kms.RoleLogins{})
 	if err != nil {
 		return nil, err
 	}

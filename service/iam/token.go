@@ -16,6 +16,8 @@ func tokenHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetCallerIdentity].AddAlternate(gate.Read(nil, answerQuestions))
 	all[kms.OpGetSessionToken].AddAlternate(gate.Read(checkChild, createChild, gate.Lasting,
 		gate.AuditResponse(sessionTokenAudit)))
+	all[kms.OpRenewOwnSession] = gate.Write(nil, renewOwnSession, nil)
+	all[kms.OpUseOwnSession] = gate.Write(nil, useOwnSession, nil)
 	all[kms.OpRevokeOwnSession] = gate.Write(nil, revokeOwnSession,
 		func(*gate.Request, *gate.Records) (any, error) { return &kms.Empty{}, nil })
 }
@@ -32,6 +34,9 @@ type Token struct {
 	Issued, Expires        time.Time     // zero unless the credential is a session
 	Left                   time.Duration // until Expires
 	Child                  bool          // whether the credential is a child of another session
+	Renewable              bool          // whether kms.OpRenewOwnSession can prolong the session now
+	UsesLeft               int
+	Settings               kms.RoleLogins // those of the role, if the session is stored
 	// MountDefined reports whether an operator has defined the call's auth mount for the caller's account.
 	MountDefined bool
 }
@@ -56,9 +61,20 @@ func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
 	}
 	t.Issued, t.Expires, t.Child = kms.Time(cmp.Or(s.Born, s.Issued)), kms.Time(s.Expires), len(s.Parents) > 0
 	t.Left = t.Expires.Sub(kms.Time(r.LogNow()))
+	life := t.Expires.Sub(t.Issued)
+	if s.OwnsRecord() {
+		own, err := findOwnToken(r)
+		if err != nil {
+			return nil, err
+		}
+		t.Renewable = !r.IsCutOff()
+		t.UsesLeft = own.UsesLeft
+		t.Settings = own.settings
+		life = time.Duration(own.settings.TokenTTL) * time.Second
+	}
 	// Some clients, such as MinIO KES and vault-kubernetes-kms, log in again only when a renewal fails. The refusal in
 	// the last tenth makes them do so while their session still works.
-	if q.Renew && !t.Child && t.Left < t.Expires.Sub(t.Issued)/10 {
+	if q.Renew && !t.Child && !t.Renewable && t.Left < life/10 {
 		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends soon and cannot be prolonged: log in again.").
 			WithCause(gate.ErrSessionEnds)
 	}
@@ -82,6 +98,8 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 		return getSessionToken(r, &kms.GetSessionTokenRequest{DurationSeconds: &seconds})
 	case parent.Certificate || parent.Issuer == kms.ConsoleDoor:
 		return nil, r.Denied(r.Op.Action, "*")
+	case parent.Counted:
+		return nil, kms.Errorf(kms.CodeValidation, "A token with counted uses cannot have children.")
 	case len(parent.Parents) == auth.MaxParents:
 		return nil, kms.Errorf(kms.CodeValidation, "Child tokens nest at most %d deep.", auth.MaxParents)
 	case parent.Expires <= max(r.LogNow(), parent.Issued):

@@ -193,13 +193,16 @@ func editRole(r *gate.Request, name, event string, edit func(*kms.Identity)) (*g
 }
 
 func updateRole(r *gate.Request, q *kms.UpdateRoleRequest) (*gate.Change, error) {
-	return editRole(r, q.Name, "role.updated", func(i *kms.Identity) {
+	return editIdentity(r, role, q.Name, "role.updated", func(c *gate.Change, i *kms.Identity) error {
 		if q.Description != nil {
 			i.Description = *q.Description
 		}
 		if q.MaxSessionDuration != nil {
 			i.MaxSession = int32(*q.MaxSessionDuration)
 		}
+		err := updateLogins(r, i, q)
+		c.Answer = identityAnswer(r, i)
+		return err
 	})
 }
 

@@ -26,6 +26,8 @@ var rules = map[fsm.Kind]rule{
 	fsm.KindProvider:      {plan: comparing(compareProvider)},
 	fsm.KindAuthMount:     {plan: comparing(compareAuthMount)},
 	fsm.KindRevocations:   {plan: comparing(compareRevokedSessions), onlyThere: true},
+	fsm.KindSecretID:      {plan: comparing(compareSecretID)},
+	fsm.KindStoredToken:   {plan: comparing(compareStoredToken)},
 	fsm.KindKey:           {plan: comparing(compareKey)},
 	fsm.KindGrant:         {plan: comparing(compareGrant)},
 	fsm.KindAlias:         {plan: comparing(compareAlias)},

@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -223,6 +224,9 @@ func (c *comparison) compareRole(ours, theirs *kms.Identity) {
 		fmt.Sprintf("set its longest session to %d seconds", ours.MaxSession)) {
 		ours.MaxSession = theirs.MaxSession
 	}
+	if ours.LoginSettings() != theirs.LoginSettings() {
+		c.missing("has other settings for Vault's logins there: " + asJSON(theirs.LoginSettings()) + couldWiden)
+	}
 	if (theirs.Generation > ours.Generation || theirs.ValidFrom > ours.ValidFrom) &&
 		c.repeat("had its sessions revoked there", "has them revoked here", "assume it again") {
 		ours.Generation = max(ours.Generation, theirs.Generation)
@@ -302,5 +306,31 @@ func compareRevokedSessions(c *comparison, ours, theirs *kms.Revocations) error 
 	if added > 0 && c.repeat("revokes "+text.Count(added, "more session")+" there", "does so here", "log in again") {
 		*ours = kms.Revocations{Schema: 1, Entries: all}
 	}
+	return nil
+}
+
+// compareSecretID leaves alone those with counted uses, which work in one epoch only.
+func compareSecretID(c *comparison, ours, theirs *kms.SecretID) error {
+	c.about("secret id", ours.Role+" "+ours.Accessor, kms.Scope{Account: ours.Account})
+	expired := ours.Expires != 0 && ours.Expires <= c.r.LogNow()
+	if ours.UsesLeft > 0 || expired || theirs != nil && (theirs.Created == ours.Created || c.madeHere(ours)) {
+		return nil
+	}
+	c.remove = c.repeat(deletedThere, "is deleted here", "'lockstep role secret-id import "+ours.Role+"'")
+	*ours = kms.SecretID{Schema: 1}
+	return nil
+}
+
+// compareStoredToken cannot tell a revocation there from an expiry there, and ends the token in both cases.
+func compareStoredToken(c *comparison, ours, theirs *kms.StoredToken) error {
+	_, s, err := c.r.View.StoredToken(c.ref)
+	if theirs != nil || errors.Is(err, catalog.ErrNotFound) || ours.Expires <= c.r.LogNow() {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	c.about("token", s.Role+" "+s.AccessKeyID, kms.Scope{Account: s.Account})
+	c.remove = c.repeat("has ended there", "is revoked here", "log in again")
 	return nil
 }

@@ -231,6 +231,12 @@ var shapes = map[string]*Shape{
 			"up to 128 letters, digits and _.@-, with single slashes."},
 	"RolePart": {Min: 1, Max: 64, Pattern: namePattern},
 
+	"AppRoleID":   {Max: 256, Pattern: pattern(`[!-~]*`), Secret: true},
+	"SecretID":    {Min: 1, Max: 1024, CountBytes: true, Secret: true},
+	"Accessor":    {Min: 1, Max: 64, Secret: true},
+	"LoginLimit":  {Max: 1<<31 - 1},
+	"ClockLeeway": {Max: 3600},
+
 	// STS.
 	"SessionName": {Min: 2, Max: 64, Pattern: sessionPattern,
 		Message: `satisfy regular expression pattern: [\w+=,.@-]* and have 2 to 64 characters`},

@@ -61,6 +61,24 @@ func (i IDs) Revocations(account string, list uint8) fsm.Ref {
 	return i.ref(fsm.KindRevocations, "revocations", account, strconv.Itoa(int(list)))
 }
 
+// SecretID returns the reference to the record of a role's secret id. The ids of one role have a common prefix, which
+// is the id for the accessor "", so they are listed without an index.
+func (i IDs) SecretID(account, roleID, accessor string) fsm.Ref {
+	prefix := i.barrier.NameID("secret id", account, roleID)
+	return fsm.Ref{Kind: fsm.KindSecretID, ID: fsm.ID(string(prefix[:16]) + accessor)}
+}
+
+// StoredToken returns the reference to the record of a stored session.
+func (i IDs) StoredToken(accessKeyID string) fsm.Ref {
+	return i.ref(fsm.KindStoredToken, "stored token", accessKeyID)
+}
+
+// LoginsOf returns the IDs of the sets of a role's and of its account's secret ids, or stored tokens.
+func (i IDs) LoginsOf(kind fsm.Kind, account, roleID string) []fsm.ScopeID {
+	number := strconv.Itoa(int(kind))
+	return []fsm.ScopeID{i.scope("logins", number, account, roleID), i.scope("logins", number, account)}
+}
+
 // Credential returns the reference to an access key's record.
 func (i IDs) Credential(accessKeyID string) fsm.Ref {
 	return i.ref(fsm.KindCredential, "credential", accessKeyID)

@@ -92,6 +92,9 @@ func describeIdentity(w io.Writer, e *kms.IdentityEntry) {
 		time.Duration(e.MaxSessionDuration)*time.Second,
 		"SESSIONS VALID FROM", e.SessionsValidFrom, "TAGS", cli.FormatContext(e.Tags), "TRUST POLICY",
 		compactJSON(e.AssumeRolePolicyDocument))
+	if e.Logins != nil {
+		describeLogins(w, e.Logins)
+	}
 }
 
 // compactJSON removes insignificant whitespace from a JSON document.

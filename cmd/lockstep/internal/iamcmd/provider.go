@@ -94,7 +94,7 @@ func (a commands) oidcCreate() *cobra.Command {
 	f := cmd.Flags()
 	f.StringArrayVar(&r.ClientIDList, "client-id", nil, "audience that tokens must have, repeatable")
 	f.StringVar(&ca, "ca-file", "", "PEM file of the CA that signed the issuer's TLS certificate (default: the nodes' own roots)")
-	f.StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach")
+	f.StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach, or that is no https URL")
 	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 of a certificate, kept for tools that compare it, repeatable")
 	tagVar(cmd, &r.Tags)
 	var signIn signInFlags

@@ -24,7 +24,7 @@ func (a commands) role() *cobra.Command {
 				return &all.Roles, &all.NextMarker
 			}),
 		a.deleteCommand(k, "Remove its policies first."),
-		a.roleUpdate(), a.roleTrust(), a.revokeSessions(),
+		a.roleUpdate(), a.roleTrust(), a.revokeSessions(), a.secretID(),
 		a.tag(k), a.untag(k), a.policies(k), a.boundary(k))
 }
 
@@ -71,21 +71,31 @@ func flagSeconds(cmd *cobra.Command, flag string, d time.Duration) (*int, error)
 
 func (a commands) roleUpdate() *cobra.Command {
 	r := &kms.UpdateRoleRequest{}
-	var description string
-	var longest time.Duration
-	cmd := &cobra.Command{Use: "update NAME", Short: "Change a role's description or its longest session",
-		Example: "  lockstep role update shop --max-session 4h\n  lockstep role update shop --description="}
-	cmd.Flags().StringVar(&description, "description", "", "what the role is for")
-	cmd.Flags().DurationVar(&longest, "max-session", 0, "how long a session lasts at most, 1h to 12h")
-	cmd.MarkFlagsOneRequired("description", "max-session")
+	cmd := &cobra.Command{Use: "update NAME", Short: "Change a role's description, its sessions or its logins",
+		Long: `Changes the settings that are named; 0 or an empty text takes one away. With
+--token-ttl, Vault's clients get tokens that they can renew, and no other
+session of the role lasts longer than that.`,
+		Example: `  lockstep role update shop --max-session 4h
+  lockstep role update shop --description=
+  lockstep role update ci --role-id ci --token-ttl 20m --token-max-ttl 4h`}
+	f := cmd.Flags()
+	o := &optionalFlags{cmd: cmd}
+	optional(o, &r.Description, f.String, "description", "what the role is for")
+	o.seconds(&r.MaxSessionDuration, "max-session", "how long a session lasts at most, 1h to 12h")
+	optional(o, &r.RoleID, f.String, "role-id", "role_id of AppRole logins")
+	o.seconds(&r.SecretIDTTL, "secret-id-ttl", "how long a new secret id lasts at most")
+	optional(o, &r.SecretIDUses, f.Int, "secret-id-uses", "most logins with a new secret id")
+	o.seconds(&r.TokenTTL, "token-ttl", "how long a token lasts until it is renewed")
+	o.seconds(&r.TokenMaxTTL, "token-max-ttl", "age up to which a token can be renewed")
+	optional(o, &r.TokenPeriodic, f.Bool, "token-periodic", "renew by --token-ttl, without end by default")
+	optional(o, &r.TokenUses, f.Int, "token-uses", "number of requests that a token may make")
+	optional(o, &r.AnyAZP, f.Bool, "any-azp", "accept JWTs whose azp is no client id of the issuer")
+	o.seconds(&r.ClockLeeway, "clock-leeway", "how far a JWT's times may be off (default 5m)")
+	cmd.MarkFlagsOneRequired(o.names...)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateRole, (*client.Client).UpdateRole), r,
-		func(args []string) (err error) {
+		func(args []string) error {
 			r.Name = args[0]
-			if cmd.Flags().Changed("description") {
-				r.Description = &description
-			}
-			r.MaxSessionDuration, err = flagSeconds(cmd, "max-session", longest)
-			return err
+			return o.read()
 		}, describeRole)
 }
 

@@ -1,0 +1,71 @@
+package catalog
+
+import (
+	"fmt"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// TokenEpoch returns the epoch to which a stored session is bound. A restore ends all sessions. A failover ends only
+// those that are counted, because their last uses may have been lost.
+func (v *View) TokenEpoch(counted bool) uint64 {
+	if counted {
+		return v.Epoch()
+	}
+	return v.RestoreEpoch()
+}
+
+// StoredToken returns a token's record and its session, which may have expired. The error is ErrNotFound if the token
+// was revoked or is of an earlier epoch.
+func (v *View) StoredToken(ref fsm.Ref) (*kms.StoredToken, *auth.Session, error) {
+	if !v.Has(ref) {
+		return nil, nil, ErrNotFound
+	}
+	body, err := v.Open(ref)
+	if err != nil {
+		return nil, nil, err
+	}
+	t := body.(*kms.StoredToken)
+	s, err := auth.DecodeSession(t.Session)
+	if err != nil {
+		return nil, nil, unavailable(err)
+	}
+	if t.Epoch != v.TokenEpoch(s.Counted) {
+		return nil, nil, ErrNotFound
+	}
+	s.Expires = t.Expires
+	return t, s, nil
+}
+
+// storedSession is Session for a stored token. A renewal changes the session, so it is cached by revision.
+func (v *View) storedSession(id, token string) (*auth.Session, bool) {
+	ref := v.IDs().StoredToken(id)
+	record, live := v.get(ref)
+	if !live {
+		return nil, false
+	}
+	key := fmt.Sprintf("%s %d %d", token, v.Epoch(), record.Revision)
+	if s := v.session.tokens.get(key); s != nil {
+		return s, true
+	}
+	_, s, err := v.StoredToken(ref)
+	if err != nil || !s.HasToken(token) {
+		return nil, false
+	}
+	v.session.tokens.put(key, s)
+	return s, true
+}
+
+// keepsRecord reports whether the record is still there on which a stored session or its child depends.
+func (v *View) keepsRecord(p *auth.Principal, s *auth.Session) bool {
+	id := s.AccessKeyID
+	if len(s.Parents) > 0 {
+		id = s.Parents[0]
+	}
+	ref := v.IDs().StoredToken(id)
+	revision, live := v.state.Revision(ref.Kind, ref.ID)
+	p.Refs = append(p.Refs, auth.Ref{Kind: uint8(ref.Kind), ID: string(ref.ID), Revision: revision})
+	return live
+}

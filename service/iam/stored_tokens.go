@@ -1,0 +1,191 @@
+package iam
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// These limits hold for stored tokens and for secret ids, each by themselves.
+const (
+	maxLoginsOfRole    = 5000
+	maxLoginsOfAccount = 20000
+)
+
+// Login is the response to a login of Vault's clients.
+type Login struct {
+	kms.SessionAnswer
+	Lease    time.Duration
+	Uses     int
+	Metadata map[string]string
+	Warnings []string
+
+	change gate.Change
+}
+
+// finish takes the results of issueRoleSession, and returns the login's writes, if it has any, with its response.
+func (l *Login) finish(session any, err error) (*gate.Change, error) {
+	if err != nil {
+		return nil, err
+	}
+	l.SessionAnswer = *session.(*kms.SessionAnswer)
+	return &gate.Change{Event: "session.started", Writes: l.change.Writes, Answer: l}, nil
+}
+
+// store replaces the sealed token in c with a stored one, if the role's settings ask for that. Where nothing can be
+// stored, the sealed token stays, since a shorter token is better than none. Only counted uses cannot do without.
+func (l *Login) store(r *gate.Request, settings kms.RoleLogins, s *auth.Session, notAfter int64,
+	c *kms.SessionTokenAnswer) error {
+	l.Lease = c.Expiration.Sub(kms.Time(s.Issued))
+	if settings.TokenTTL == 0 {
+		return nil
+	}
+	scopes := r.View.IDs().LoginsOf(fsm.KindStoredToken, s.Account, s.RoleID)
+	err := requireRoom(r, scopes, "renewable tokens")
+	if r.ValidUntil() != 0 {
+		err = kms.Errorf(kms.CodeNoQuorum, "The site is cut off.").RetryIn(time.Second)
+	}
+	if err != nil && settings.TokenUses == 0 {
+		l.Warnings = []string{"this token lasts " + kms.ShortDuration(l.Lease.Round(time.Second)) +
+			" and cannot be prolonged. " + kms.AsError(err).Message}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	c.SessionToken = s.Store(settings.TokenUses > 0)
+	c.SecretAccessKey = ""
+	t := &kms.StoredToken{Schema: 1, Created: s.Issued, NotAfter: notAfter, UsesLeft: settings.TokenUses,
+		Epoch: r.View.TokenEpoch(s.Counted)}
+	t.Expires = leaseEnd(t, settings, s.Issued, 0)
+	if t.Session, err = s.Encode(); err != nil {
+		return err
+	}
+	c.Expiration = kms.Time(t.Expires)
+	l.Lease = c.Expiration.Sub(kms.Time(s.Issued))
+	l.Uses = t.UsesLeft
+	return l.change.Put(r, r.View.IDs().StoredToken(s.AccessKeyID), t, scopes...)
+}
+
+// requireRoom checks that the scopes from IDs.LoginsOf can take another record.
+func requireRoom(r *gate.Request, scopes []fsm.ScopeID, items string) error {
+	if err := r.RequireBelow(scopes[0], maxLoginsOfRole, "The role", items); err != nil {
+		return err
+	}
+	if err := r.RequireBelow(scopes[1], maxLoginsOfAccount, "The account", items); err != nil {
+		return err
+	}
+	return r.CheckGrowth()
+}
+
+// leaseEnd returns when a token ends, in Unix ms, if its holder now asks for some seconds, or with 0 for the default.
+func leaseEnd(t *kms.StoredToken, settings kms.RoleLogins, now int64, seconds int) int64 {
+	longest := cmp.Or(settings.TokenMaxTTL, settings.TokenTTL)
+	if settings.TokenPeriodic {
+		seconds = 0
+		longest = settings.TokenMaxTTL
+	}
+	end := now + int64(cmp.Or(seconds, settings.TokenTTL))*1000
+	if longest > 0 {
+		end = min(end, t.Created+int64(longest)*1000)
+	}
+	return min(end, cmp.Or(t.NotAfter, end))
+}
+
+// ownToken is the record of the caller's session, with the present settings of its role.
+type ownToken struct {
+	*kms.StoredToken
+	settings kms.RoleLogins
+}
+
+func findOwnToken(r *gate.Request) (*ownToken, error) {
+	s := r.Principal.Session
+	if !s.OwnsRecord() {
+		return nil, kms.Errorf(kms.CodeValidation, "The credential is no stored token.")
+	}
+	t, _, err := r.View.StoredToken(r.View.IDs().StoredToken(s.AccessKeyID))
+	if err != nil {
+		return nil, err
+	}
+	i, err := r.View.Identity(s.Account, kms.IdentityKey(kms.TypeRole, s.Role))
+	if err != nil {
+		return nil, err
+	}
+	return &ownToken{t, i.LoginSettings()}, nil
+}
+
+func (t *ownToken) put(r *gate.Request, event string, answer any) (*gate.Change, error) {
+	s := r.Principal.Session
+	ids := r.View.IDs()
+	c := &gate.Change{Event: event, Answer: answer}
+	return c, c.Put(r, ids.StoredToken(s.AccessKeyID), t.StoredToken,
+		ids.LoginsOf(fsm.KindStoredToken, s.Account, s.RoleID)...)
+}
+
+// Renewal is the request and the response of kms.OpRenewOwnSession.
+type Renewal struct {
+	Seconds int `is:"noted,LoginLimit"` // from now on; in a request, 0 means the role's lifetime of tokens
+}
+
+func renewOwnSession(r *gate.Request, q *Renewal) (*gate.Change, error) {
+	t, err := findOwnToken(r)
+	if err != nil {
+		return nil, err
+	}
+	now := r.LogNow()
+	end := leaseEnd(t.StoredToken, t.settings, now, q.Seconds)
+	if t.settings.TokenTTL == 0 || min(end, t.Expires) <= now {
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The token cannot be prolonged any more: log in again.")
+	}
+	t.Expires = end
+	return t.put(r, "session.renewed", &Renewal{Seconds: int((end - now) / 1000)})
+}
+
+// lastUseTime is how long, in ms, a token's record outlasts its last use, so that the request can finish.
+const lastUseTime = 60_000
+
+func useOwnSession(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
+	t, err := findOwnToken(r)
+	if err != nil {
+		return nil, err
+	}
+	if t.UsesLeft == 0 {
+		return nil, auth.Rejected(r.Principal.AccessKeyID, "The token has no use left.")
+	}
+	if t.UsesLeft--; t.UsesLeft == 0 {
+		t.Expires = min(t.Expires, r.LogNow()+lastUseTime)
+	}
+	return t.put(r, "session.used", &kms.Empty{})
+}
+
+// updateLogins gives a role the settings for logins that a request names.
+func updateLogins(r *gate.Request, i *kms.Identity, q *kms.UpdateRoleRequest) error {
+	l := i.LoginSettings()
+	l.RoleID = *cmp.Or(q.RoleID, &l.RoleID)
+	l.SecretIDTTL = *cmp.Or(q.SecretIDTTL, &l.SecretIDTTL)
+	l.SecretIDUses = *cmp.Or(q.SecretIDUses, &l.SecretIDUses)
+	l.TokenTTL = *cmp.Or(q.TokenTTL, &l.TokenTTL)
+	l.TokenMaxTTL = *cmp.Or(q.TokenMaxTTL, &l.TokenMaxTTL)
+	l.TokenPeriodic = *cmp.Or(q.TokenPeriodic, &l.TokenPeriodic)
+	l.TokenUses = *cmp.Or(q.TokenUses, &l.TokenUses)
+	l.AnyAZP = *cmp.Or(q.AnyAZP, &l.AnyAZP)
+	l.ClockLeeway = *cmp.Or(q.ClockLeeway, &l.ClockLeeway)
+	switch {
+	case l == kms.RoleLogins{}:
+		i.Logins = nil
+		return nil
+	case auth.IsAccessKeyID(l.RoleID):
+		return kms.Errorf(kms.CodeValidation, "A role id must not look like the id of an access key.")
+	case l.TokenTTL == 0 && (l.TokenMaxTTL > 0 || l.TokenPeriodic || l.TokenUses > 0):
+		return kms.Errorf(kms.CodeValidation, "The other settings of tokens need token_ttl.")
+	case l.TokenMaxTTL > 0 && l.TokenMaxTTL < l.TokenTTL:
+		return kms.Errorf(kms.CodeValidation, "token_max_ttl must not be less than token_ttl.")
+	}
+	i.Logins = &l
+	return r.View.RequireLevel(level.RoleLogins)
+}
