@@ -361,6 +361,18 @@ func roleTries() map[*kms.Operation][]try {
 				return errOnly(cl.UpdateAssumeRolePolicy(ctx, &kms.UpdateAssumeRolePolicyRequest{Name: of.name,
 					PolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+by.root()+`"}`)}))
 			}}},
+		kms.OpCreateSecretID: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.CreateSecretID(ctx, &kms.CreateSecretIDRequest{Name: name}))
+		}, false),
+		kms.OpImportSecretID: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.ImportSecretID(ctx, &kms.ImportSecretIDRequest{Name: name, SecretID: "stolen"}))
+		}, false),
+		kms.OpListSecretIDs: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.ListSecretIDs(ctx, &kms.ListSecretIDsRequest{Name: name}))
+		}, false),
+		kms.OpDeleteSecretID: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return cl.DeleteSecretID(ctx, &kms.DeleteSecretIDRequest{Name: name, Accessor: "any"})
+		}, false),
 		kms.OpRevokeSessions: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
 			return errOnly(cl.RevokeSessions(ctx, &kms.RevokeSessionsRequest{Name: name}))
 		}, false),

@@ -370,6 +370,7 @@ func ways(op *kms.Operation) (all []way) {
 		all = append(all, jsonWay(op))
 	case op.Source == kms.OpAssumeRole.Source:
 		all = append(all, queryWay("sts"))
+	case strings.Contains(op.Name, "SecretID"):
 	case op.Source == kms.OpCreateUser.Source && op != kms.OpRevokeSessions && op != kms.OpUpdateOIDCProvider:
 		all = append(all, queryWay("iam"))
 	}

@@ -92,6 +92,10 @@ var specialRoutes = map[*kms.Operation][]string{
 
 	kms.OpGetAccessKeyLastUsed:      {"GET /v1/access-keys/{id}/get-access-key-last-used"},
 	kms.OpDescribeCustomKeyStores:   {"GET /v1/custom-key-stores"},
+	kms.OpCreateSecretID:            {"POST /v1/roles/{name}/secret-ids"},
+	kms.OpImportSecretID:            {"POST /v1/roles/{name}/import-secret-id"},
+	kms.OpListSecretIDs:             {"GET /v1/roles/{name}/secret-ids"},
+	kms.OpDeleteSecretID:            {"POST /v1/roles/{name}/delete-secret-id"},
 	kms.OpRevokeSessions:            {"POST /v1/roles/{name}/revoke-sessions"},
 	kms.OpSimulatePrincipalPolicy:   {"POST /v1/policy/simulate"},
 	kms.OpWhoCan:                    {"POST /v1/keys/{key}/who-can"},

@@ -45,6 +45,10 @@ var identityAnswers = map[*kms.Operation]any{
 	kms.OpCreateGroup: &kms.GroupAnswer{Group: groupEntry},
 	kms.OpGetGroup:    &kms.GetGroupAnswer{Group: groupEntry, Users: []kms.IdentityEntry{userEntry}},
 	kms.OpListGroups:  &kms.ListGroupsAnswer{Groups: []kms.IdentityEntry{groupEntry}}, kms.OpListGroupsForUser: &kms.ListGroupsAnswer{Groups: []kms.IdentityEntry{groupEntry}},
+	kms.OpCreateSecretID: &kms.SecretIDAnswer{Entry: kms.SecretIDEntry{Accessor: "a-1"}, SecretID: "s-1"},
+	kms.OpImportSecretID: &kms.SecretIDAnswer{Entry: kms.SecretIDEntry{Accessor: "a-1"}},
+	kms.OpListSecretIDs:  &kms.ListSecretIDsAnswer{SecretIDs: []kms.SecretIDEntry{{Accessor: "a-1"}}},
+
 	kms.OpCreateRole: roleAnswer, kms.OpGetRole: roleAnswer, kms.OpUpdateRole: roleAnswer, kms.OpUpdateAssumeRolePolicy: roleAnswer, kms.OpRevokeSessions: roleAnswer,
 	kms.OpListRoles: &kms.ListRolesAnswer{Roles: []kms.IdentityEntry{roleAnswer.Role}},
 
@@ -111,6 +115,18 @@ func identityCommands() map[string]commandTest {
 		"role untag":        {"role untag shop a", "", kms.OpUntagRole, &kms.UntagIdentityRequest{Name: "shop", TagKeys: []string{"a"}}, "shop does not have these tags.\n", "{}"},
 		"revoke all":        {"role revoke-sessions shop", "", kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop"}, "AROASHOP", `"sessions_valid_from"`},
 		"revoke before":     {"role revoke-sessions shop --before 2026-01-02T04:04:05+01:00", "", kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop", Before: &testTime}, "AROASHOP", ""},
+
+		"role logins": {"role update shop --role-id r --token-ttl 1m --token-uses 0 --any-azp", "", kms.OpUpdateRole,
+			&kms.UpdateRoleRequest{Name: "shop", RoleID: new("r"), TokenTTL: new(60), TokenUses: new(0),
+				AnyAZP: new(true)}, "AROASHOP", ""},
+		"secret-id create": {"role secret-id create shop --ttl 10m --uses 1", "", kms.OpCreateSecretID,
+			&kms.CreateSecretIDRequest{Name: "shop", Lifetime: new(600), Uses: new(1)}, "s-1", `"s-1"`},
+		"secret-id import": {"role secret-id import shop", "s-1\n", kms.OpImportSecretID,
+			&kms.ImportSecretIDRequest{Name: "shop", SecretID: "s-1"}, "a-1", `"a-1"`},
+		"secret-id list": {"role secret-id list shop", "", kms.OpListSecretIDs,
+			&kms.ListSecretIDsRequest{Name: "shop"}, "a-1", `"a-1"`},
+		"secret-id delete": {"role secret-id delete shop a-1", "", kms.OpDeleteSecretID,
+			&kms.DeleteSecretIDRequest{Name: "shop", Accessor: "a-1"}, "a-1 is deleted.\n", "{}"},
 
 		"access-key create":     {"access-key create ann", "", kms.OpCreateAccessKey, ann, "SECRET ACCESS KEY  new-secret\n", `"secret_access_key": "new-secret"`},
 		"access-key root":       {"access-key create --root", "", kms.OpCreateAccessKey, &kms.IdentityRequest{Name: kms.RootName}, "AKIAANN", ""},

@@ -26,6 +26,7 @@ type Subject struct {
 	account   string // the caller's account
 	Identity  string // name for the user, group, role, policy or secret that the request refers to
 	accessKey string // access key id of the user named Identity
+	accessor  string // of a secret id of the role named Identity
 	webToken  string
 	Store     string // id of a key store
 

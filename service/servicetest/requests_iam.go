@@ -57,6 +57,13 @@ var IdentityKinds = []IdentityKind{
 		}},
 }
 
+func prepareSecretID(t *testing.T, w *World, who Credentials, s *Subject) {
+	takeNewestLevel(t, w, who, s)
+	w.Must(t, who, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: s.Identity, RoleID: &s.Identity})
+	a := w.Must(t, who, kms.OpCreateSecretID, &kms.CreateSecretIDRequest{Name: s.Identity})
+	s.accessor = a.(*kms.SecretIDAnswer).Entry.Accessor
+}
+
 // IdentityRequests returns valid requests for every operation on identities, policies, providers and sessions.
 func IdentityRequests() map[*kms.Operation]ValidRequest {
 	byName := func(s *Subject) any { return &kms.IdentityRequest{Name: s.Identity} }
@@ -164,6 +171,19 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		}},
 		kms.OpRevokeSessions: {prepare: role, Request: func(s *Subject) any {
 			return &kms.RevokeSessionsRequest{Name: s.Identity}
+		}},
+
+		kms.OpCreateSecretID: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
+			return &kms.CreateSecretIDRequest{Name: s.Identity}
+		}},
+		kms.OpImportSecretID: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
+			return &kms.ImportSecretIDRequest{Name: s.Identity, SecretID: Message}
+		}},
+		kms.OpListSecretIDs: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
+			return &kms.ListSecretIDsRequest{Name: s.Identity}
+		}},
+		kms.OpDeleteSecretID: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
+			return &kms.DeleteSecretIDRequest{Name: s.Identity, Accessor: s.accessor}
 		}},
 
 		kms.OpCreateAccessKey: {prepare: user, Request: byName},
