@@ -120,7 +120,7 @@ and replaces nothing. The exit status is 1 if something could not be moved.`,
 	return cli.Calls(cmd, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpListKeyRotations.Name,
 		kms.OpGetParametersForImport.Name, kms.OpImportKeyMaterial.Name, kms.OpDecrypt.Name,
 		kms.OpDescribeMount.Name, kms.OpCreateMount.Name, kms.OpListSecrets.Name, kms.OpDescribeSecret.Name,
-		kms.OpImportSecret.Name)
+		kms.OpImportSecret.Name, kms.OpListAliases.Name)
 }
 
 func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly bool, names []string) (err error) {
@@ -172,7 +172,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	case ctx.Err() != nil:
 		return errors.New("interrupted: run the same command again to go on")
 	}
-	return cmp.Or(r.report.failure(), draftErr)
+	return cmp.Or(r.report.failure(), draftErr, r.report.draftFailure(o.draftFile))
 }
 
 // names returns the names of all keys at the source.

@@ -11,12 +11,14 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
 )
 
-// readPolicies adds Vault's policies to the draft. What the token may not read is left out, with a note.
+// readPolicies adds Vault's policies to the draft. What the token may not read is left out, with a remark.
 func (r *vaultRun) readPolicies(ctx context.Context) {
+	r.describeMounts(ctx)
+	r.checkIdentities(ctx)
 	s := r.server.at("sys")
 	names, err := s.listNames(ctx, "policies/acl")
 	if err != nil {
-		r.report.addNote("The policies could not be listed: %s", cli.OneLine(err))
+		r.remark("The policies could not be listed: %s", cli.OneLine(err))
 	}
 	for _, name := range names {
 		if name == "root" { // It has no text.
@@ -25,6 +27,7 @@ func (r *vaultRun) readPolicies(ctx context.Context) {
 		var data struct{ Policy string }
 		if err := s.get(ctx, "policies/acl/"+escapePath(name), &data); err != nil {
 			r.report.addNote("The policy %s could not be read: %s", name, cli.OneLine(err))
+			r.report.AddUnreadablePolicy(name, err)
 			continue
 		}
 		r.report.AddPolicy(name, data.Policy)
@@ -35,7 +38,7 @@ func (r *vaultRun) readPolicies(ctx context.Context) {
 func (r *vaultRun) readAuthMethods(ctx context.Context) {
 	var methods map[string]vaultMountEntry
 	if err := r.server.at("sys").get(ctx, "auth", &methods); err != nil {
-		r.report.addNote("The auth methods could not be listed: %s", cli.OneLine(err))
+		r.remark("The auth methods could not be listed: %s", cli.OneLine(err))
 	}
 	for _, path := range slices.Sorted(maps.Keys(methods)) {
 		m := &vaultdraft.Method{Path: strings.Trim(path, "/"), Type: methods[path].Type}
@@ -44,7 +47,7 @@ func (r *vaultRun) readAuthMethods(ctx context.Context) {
 		}
 		r.report.Methods = append(r.report.Methods, m)
 		if err := readRoles(ctx, r.server.at("auth/"+m.Path), m); err != nil {
-			r.report.addNote("Not all roles of auth/%s could be read: %s", m.Path, cli.OneLine(err))
+			r.remark("Not all roles of auth/%s could be read: %s", m.Path, cli.OneLine(err))
 		}
 	}
 }

@@ -144,6 +144,7 @@ func (r *vaultReport) print(w io.Writer) {
 	for _, m := range r.FailedMounts {
 		printList(w, m.Mount+"/", []string{m.Error})
 	}
+	r.printRemarks(w)
 	printList(w, "Notes", r.Notes)
 	printList(w, "WARNING", append(r.keyWarnings(), r.Warnings...))
 }

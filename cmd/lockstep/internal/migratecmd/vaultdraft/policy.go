@@ -1,102 +1,22 @@
 package vaultdraft
 
 import (
-	"errors"
 	"fmt"
-	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/hashicorp/hcl"
-	"github.com/hashicorp/hcl/hcl/ast"
-
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// The parser recurses into brackets, so a policy is bounded. Vault stores none of this size.
-const (
-	maxPolicyBytes    = 1 << 20
-	maxPolicyBrackets = 20_000
-)
-
-// rule is one "path" block of a policy.
-type rule struct {
-	path         string
-	capabilities []string
-	limits       []string // the names of the block's other members, each of which narrows what it allows
-}
-
-var allCapabilities = []string{"create", "read", "update", "patch", "delete", "list"}
-
-// oldCapabilities translates the member "policy", which is older than "capabilities".
-var oldCapabilities = map[string][]string{
-	"deny": {"deny"}, "read": {"read", "list"}, "write": allCapabilities, "sudo": allCapabilities,
-}
-
-func parseRules(text string) (rules []rule, err error) {
-	if len(text) > maxPolicyBytes || strings.Count(text, "{")+strings.Count(text, "[") > maxPolicyBrackets {
-		return nil, errors.New("it is too large")
-	}
-	defer func() {
-		if recover() != nil { // The library panics at some malformed strings.
-			rules, err = nil, errors.New("it is not HCL or JSON")
-		}
-	}()
-	file, err := hcl.Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	for _, item := range file.Node.(*ast.ObjectList).Filter("path").Items {
-		var members map[string]any
-		var known struct {
-			Policy       string   `hcl:"policy"`
-			Capabilities []string `hcl:"capabilities"`
-		}
-		if len(item.Keys) != 1 || hcl.DecodeObject(&members, item.Val) != nil ||
-			hcl.DecodeObject(&known, item.Val) != nil {
-			return nil, errors.New("one of its paths has an unknown form")
-		}
-		path := strings.TrimPrefix(item.Keys[0].Token.Value().(string), "/")
-		// Vault unites the blocks of one path.
-		i := slices.IndexFunc(rules, func(r rule) bool { return r.path == path })
-		if i < 0 {
-			i, rules = len(rules), append(rules, rule{path: path})
-		}
-		rules[i].capabilities = slices.Concat(rules[i].capabilities, known.Capabilities, oldCapabilities[known.Policy])
-		for _, name := range slices.Sorted(maps.Keys(members)) {
-			if name != "policy" && name != "capabilities" && name != "comment" {
-				rules[i].limits = append(rules[i].limits, name)
-			}
-		}
-	}
-	return rules, nil
-}
-
-func (r rule) denies() bool { return slices.Contains(r.capabilities, "deny") }
-
-// covers reports whether r's wildcards match the path of another rule.
-func (r rule) covers(other rule) bool {
-	literal, isPrefix := strings.CutSuffix(r.path, "*")
-	segments := strings.Split(literal, "/")
-	for i, segment := range segments {
-		if segments[i] = regexp.QuoteMeta(segment); segment == "+" {
-			segments[i] = "[^/]+"
-		}
-	}
-	expression := "^" + strings.Join(segments, "/")
-	if !isPrefix {
-		expression += "$"
-	}
-	matches, _ := regexp.MatchString(expression, other.path)
-	return matches && r.path != other.path
-}
-
-// Policy is the equivalent of one of Vault's policies.
+// Policy is the equivalent of one of Vault's policies, for a token that has no other.
 type Policy struct {
-	Name     string    `json:"name"`
-	Document *Document `json:"draft,omitempty"`  // nil if it says nothing about keys or secrets
-	Review   []string  `json:"review,omitempty"` // where the draft differs from the original
+	Name     string      `json:"name"`
+	Document *Document   `json:"draft,omitempty"`           // nil if it allows nothing on keys or secrets
+	More     []*Document `json:"draft_continued,omitempty"` // what does not fit into one managed policy
+	Review   []string    `json:"review,omitempty"`          // where the draft differs from the original
+
+	rules []rule
+	err   error // why the policy could not be read
 }
 
 // Document is a policy in the cluster's language.
@@ -122,144 +42,113 @@ func review(list *[]string, format string, args ...any) {
 	}
 }
 
-// AddPolicy drafts the equivalent of a policy in Vault's language.
-func (d *Draft) AddPolicy(name, text string) {
-	p := Policy{Name: name}
-	defer func() { d.Policies = append(d.Policies, p) }()
-	rules, err := parseRules(text)
-	if err != nil {
-		review(&p.Review, "It cannot be read: %v.", err)
-		return
+// AddPolicy adds a policy in Vault's language.
+func (d *Draft) AddPolicy(name, source string) {
+	rules, err := parseRules(source)
+	d.Policies = append(d.Policies, Policy{Name: name, rules: rules, err: err})
+}
+
+// AddUnreadablePolicy adds a policy that Vault did not hand out. It may narrow the others, so its roles get no rights.
+func (d *Draft) AddUnreadablePolicy(name string, err error) {
+	d.Policies = append(d.Policies, Policy{Name: name, err: err})
+}
+
+// maxRules bounds the paths of one token. The documents of an identity have room for fewer.
+const maxRules = 4000
+
+// drafter translates rules for the mounts of a Draft.
+type drafter struct {
+	*Draft
+	areas []area
+}
+
+// translate returns the documents for a token with some blocks of policies, and the remarks of their check.
+func (d *Draft) translate(blocks []rule) (documents []*Document, remarks []string) {
+	rules, found, t := combine(blocks), newDifferences(), drafter{d, d.areas()}
+	if len(rules) > maxRules {
+		return nil, []string{fmt.Sprintf("It gets no rights, since it has more than %d paths.", maxRules)}
 	}
-	var allowed, denied []grant
 	for _, r := range rules {
-		own := d.ownGrants(r, &p)
-		allowed = append(allowed, own...)
-		// Vault uses only the most specific path that matches, where statements here add up. What a wider path allows
-		// and this one does not therefore has to be denied.
-		inherited := allCapabilities
-		if !r.denies() {
-			inherited = nil
-			for _, wider := range rules {
-				if wider.covers(r) && !wider.denies() {
-					inherited = append(inherited, wider.capabilities...)
-				}
-			}
-		}
-		lost := slices.DeleteFunc(d.grants(withoutTemplates(r.path), inherited), func(g grant) bool {
-			// A right without a name, such as kms:CreateKey, also serves the other paths.
-			return slices.Contains(own, g) || g.target == target{} || g.target.newKey
-		})
-		if denied = append(denied, lost...); len(lost) > 0 {
-			review(&p.Review, "%s takes rights away. As a Deny, that also wins over more specific paths and over "+
-				"other policies.", r.path)
+		t.checkRule(r, found)
+	}
+	statements := t.statements(rules)
+	for _, a := range t.areas {
+		own := slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return !r.pattern.overlaps(a.whole) })
+		if len(own) > 0 {
+			a.checkOtherKeys(own, found)
+			statements = append(statements, a.fenceCopies(own, found)...)
 		}
 	}
-	if statements := append(d.statements("Allow", allowed), d.statements("Deny", denied)...); statements != nil {
-		p.Document = newDocument(statements)
+	if documents = pack(statements); !t.check(rules, documents, found) {
+		documents = nil
+	}
+	return documents, found.remarks()
+}
+
+// partName returns the name of one of the managed policies that make up a draft.
+func partName(name string, i int) string {
+	if i == 0 {
+		return policyName(name)
+	}
+	return fmt.Sprintf("%s@%d", policyName(name), i+1)
+}
+
+func (d *Draft) writePolicy(s *script, p *Policy) {
+	var documents []*Document
+	if documents, p.Review = d.translate(p.rules); p.err != nil {
+		review(&p.Review, "It cannot be read: %v.", p.err)
+	}
+	s.section("Policy "+p.Name, p.Review)
+	if documents != nil {
+		p.Document, p.More = documents[0], documents[1:]
+	}
+	if len(p.More) > 0 {
+		s.comment("It has several parts. Attach all of them, in this order.")
+	}
+	for i, document := range documents {
+		s.printf("lockstep policy create %s - <<'END' || failed=1\n%s", partName(p.Name, i), hereDocument(document))
 	}
 }
 
-var template = regexp.MustCompile(`[^/]*\{\{.*?\}\}[^/]*`)
-
-// withoutTemplates widens each segment that has a template, so that a denial covers all its values.
-func withoutTemplates(path string) string { return template.ReplaceAllString(path, "+") }
-
-// ownGrants returns what a rule allows. A rule that cannot be expressed allows nothing.
-func (d *Draft) ownGrants(r rule, p *Policy) []grant {
-	grants := d.grants(withoutTemplates(r.path), r.capabilities)
-	switch {
-	case r.denies():
-		return nil
-	case len(grants) == 0:
-		if !isBuiltIn(r.path) {
-			review(&p.Review, "%s has no equivalent.", r.path)
-		}
-		return nil
-	case template.MatchString(r.path):
-		review(&p.Review, "%s is left out, since it has a template. Use a policy variable, such as ${aws:username}.",
-			r.path)
-		return nil
-	case r.limits != nil:
-		review(&p.Review, "%s is left out, since it has %s.", r.path, strings.Join(r.limits, " and "))
-		return nil
+// roleDocuments returns the draft of all policies of a role together.
+func (d *Draft) roleDocuments(r *Role) []*Document {
+	names := r.Policies
+	if !r.Config.NoDefault {
+		names = union(names, []string{"default"})
 	}
-	for _, g := range grants {
+	var blocks []rule
+	for _, name := range names {
+		i := slices.IndexFunc(d.Policies,
+			func(p Policy) bool { return strings.EqualFold(p.Name, strings.TrimSpace(name)) })
 		switch {
-		case g.target.secret != "" && strings.Contains(strings.TrimSuffix(g.target.secret, "*"), "*"):
-			review(&p.Review, "%s allows more here: the * that stands for + also matches slashes.", r.path)
-		case g.target.newKey:
-			review(&p.Review, "%s allows more here: who may create keys may also tag and name a key that has no alias.",
-				r.path)
-		case g.target.alias == kms.AliasPrefix+"*":
-			review(&p.Review, "%s allows more here: it includes keys with an alias that did not come from Vault.",
-				r.path)
-		}
-	}
-	return grants
-}
-
-// isBuiltIn reports whether a path needs no right here, such as those with which a token manages itself.
-func isBuiltIn(path string) bool {
-	return strings.HasPrefix(path, "auth/token/") || strings.HasSuffix(path, "-self") ||
-		strings.HasPrefix(path, "sys/internal/")
-}
-
-// statements groups grants: one statement has all targets of a kind that share the same actions.
-func (d *Draft) statements(effect string, grants []grant) (all []Statement) {
-	actions := map[target][]string{}
-	var targets []target
-	for _, g := range grants {
-		if actions[g.target] == nil {
-			targets = append(targets, g.target)
-		}
-		actions[g.target] = append(actions[g.target], g.action)
-	}
-	for _, t := range targets {
-		s := d.statementFor(t)
-		s.Effect, s.Action = effect, slices.Compact(slices.Sorted(slices.Values(actions[t])))
-		if t.sameKey && effect == "Allow" {
-			s.Condition["Bool"] = map[string][]string{"kms:ReEncryptOnSameKey": {"true"}}
-		}
-		i := slices.IndexFunc(all, func(earlier Statement) bool {
-			return slices.Equal(earlier.Action, s.Action) &&
-				slices.Equal(slices.Sorted(maps.Keys(earlier.Condition)), slices.Sorted(maps.Keys(s.Condition)))
-		})
-		switch {
+		case i < 0 && name != "default":
+			review(&r.Review, "Its policy %s was not found.", name)
 		case i < 0:
-			all = append(all, s)
-		case t.alias != "":
-			aliases := all[i].Condition[anyLike]
-			aliases[resourceAliases] = append(aliases[resourceAliases], t.alias)
+		case d.Policies[i].err != nil:
+			review(&r.Review, "It gets no rights, since its policy %s cannot be read and may narrow the others.", name)
+			return nil
 		default:
-			all[i].Resource = append(all[i].Resource, s.Resource...)
+			blocks = append(blocks, d.Policies[i].rules...)
 		}
 	}
-	return all
+	documents, remarks := d.translate(blocks)
+	for _, remark := range remarks {
+		review(&r.Review, "%s", remark)
+	}
+	return documents
 }
 
-const (
-	anyLike         = "ForAnyValue:StringLike"
-	resourceAliases = "kms:ResourceAliases"
-)
-
-func (d *Draft) statementFor(t target) Statement {
-	switch {
-	case t.secret != "":
-		return Statement{Resource: []string{d.arn("kv", "*", "secret/"+t.secret)}}
-	case t.name != "":
-		return Statement{Resource: []string{d.arn("kms", "*", t.name)}}
-	case t.newKey:
-		return Statement{Resource: []string{d.arn("kms", "*", "key/*")},
-			Condition: map[string]map[string][]string{"Null": {resourceAliases: {"true"}}}}
-	case t.alias == "":
-		return Statement{Resource: []string{"*"}}
+// grantCommands returns the commands that give a user or role its rights, to be joined by &&. A policy is attached only
+// if the script has made it, since an older one of that name could allow more.
+func (d *Draft) grantCommands(r *Role, kind, name string) (commands []string) {
+	for i, document := range d.roleDocuments(r) {
+		part := partName(kind+"="+name, i)
+		commands = append(commands, fmt.Sprintf("  lockstep policy create %s - <<'END' &&\n%s"+
+			"  lockstep %s policy attach %s %s", part, hereDocument(document), kind, name,
+			text.ShellWord(d.arn("iam", "", "policy/"+part))))
 	}
-	s := Statement{Resource: []string{"*"},
-		Condition: map[string]map[string][]string{anyLike: {resourceAliases: {t.alias}}}}
-	// A wildcard of the mount transit must not match the aliases of other mounts.
-	if prefix, isPattern := strings.CutSuffix(t.alias, "*"); isPattern && strings.HasPrefix("alias/transit", prefix) {
-		s.Condition["ForAllValues:StringNotLike"] = map[string][]string{resourceAliases: {"alias/transit:*"}}
+	if commands == nil {
+		return []string{"  :"}
 	}
-	return s
+	return commands
 }

@@ -3,180 +3,116 @@ package vaultdraft
 import (
 	"slices"
 	"strings"
-
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// grant is an action on a target.
-type grant struct {
-	action string
-	target target
+// routeTable lists paths below a mount, by the capabilities that Vault asks for on them. Both are separated by spaces.
+type routeTable []struct{ capabilities, paths string }
+
+// engine says how the paths of one kind of mount are served here.
+type engine struct {
+	// actions may be wide, because the door performs only those that a request's path and capability stand for.
+	actions []string
+	guarded routeTable // served if the policies allow it
+	open    routeTable // served to every token
+	missing routeTable // not served
 }
 
-// target is what an action applies to. At most one of the names is set, and each may have wildcards.
-type target struct {
-	secret string // the name of a secret
-	alias  string // an alias of a key
-	name   string // an alias itself
-	// sameKey limits an Allow on alias to re-encryption under the same key. Without that, a text could be moved to a
-	// key under which the caller may decrypt.
-	sameKey bool
-	newKey  bool // a key that is being created, and so has no alias yet
+// tools is the engine of sys/tools, which every Vault has.
+const tools Engine = "tools"
+
+var engines = map[Engine]engine{
+	KV: {
+		actions: []string{"kv:*", "vault:UpdateMount"},
+		guarded: routeTable{{"create read update patch delete", "data/* metadata/*"}, {"list", "metadata/*"},
+			{"read", "subkeys/*"}, {"update", "delete/* undelete/* destroy/* config"}},
+		open:    routeTable{{"read", "config"}},
+		missing: routeTable{{"list", "detailed-metadata detailed-metadata/*"}},
+	},
+	KVVersion1: {actions: []string{"kv:*"}, guarded: routeTable{{"create read update delete list", "*"}}},
+	Transit: {
+		actions: []string{"kms:*"},
+		guarded: routeTable{{"create update", "encrypt/+"}, {"read update delete", "keys/+"}, {"list", "keys/"},
+			{"update", "decrypt/+ rewrap/+ datakey/plaintext/+ datakey/wrapped/+ keys/+/rotate keys/+/config"},
+			{"update", "sign/+ sign/+/+ verify/+ verify/+/+ hmac/+ hmac/+/+ random random/+ random/+/+"},
+			{"read", "export/public-key/+ export/public-key/+/+"}},
+		open: routeTable{{"update", "hash hash/+"}},
+		missing: routeTable{{"read update", "config/keys cache-config"}, {"delete", "keys/+/soft-delete"},
+			{"read", "export/encryption-key/* export/signing-key/* export/hmac-key/* export/certificate-chain/*"},
+			{"read", "byok-export/* backup/+ wrapping_key"},
+			{"update", "restore restore/+ derive-key/+ keys/+/trim keys/+/import keys/+/import_version"},
+			{"update", "keys/+/csr keys/+/set-certificate keys/+/soft-delete-restore"}},
+	},
+	tools: {actions: []string{"kms:GenerateRandom"}, guarded: routeTable{{"update", "random random/+ random/+/+"}},
+		open: routeTable{{"update", "hash hash/+"}}},
 }
 
-// route says which actions a capability on a path of an engine stands for.
+// unremarkable lists what Vault's policy "default" gives to every token, and what needs no right here. A remark on
+// these would be on every role.
+var unremarkable = routeTable{
+	{"read", "auth/token/lookup-self sys/mounts sys/mounts/* sys/internal/ui/* sys/health sys/seal-status"},
+	{"list", "sys/mounts sys/mounts/*"},
+	{"read", "identity/entity/id/+ identity/entity/name/+"},
+	{"create read update", "auth/token/lookup-self auth/token/renew-self auth/token/revoke-self auth/token/create"},
+	{"update", "sys/capabilities-self sys/renew sys/leases/renew sys/leases/lookup sys/control-group/request"},
+	{"update", "sys/wrapping/wrap sys/wrapping/lookup sys/wrapping/unwrap"},
+	{"read update", "identity/oidc/provider/+/authorize"},
+	{"create read update delete list", "cubbyhole/*"},
+}.below(nil)
+
+// route is a capability on some paths.
 type route struct {
-	prefix       string   // the segments between the mount and the name
-	suffix       string   // the segment after a key's name; "+" for an optional one of any value
-	capabilities []string // any of these
-	actions      []string
+	capability string
+	pattern
 }
 
-var (
-	read, list, remove = []string{"read"}, []string{"list"}, []string{"delete"}
-	update, create     = []string{"update"}, []string{"create"}
-	write              = []string{"create", "update"}
-	writeOrPatch       = []string{"create", "update", "patch"}
-)
+type routes []route
 
-var kvRoutes = []route{
-	{"data", "", read, []string{"kv:GetSecret"}},
-	{"data", "", writeOrPatch, []string{"kv:PutSecret"}},
-	{"data", "", remove, []string{"kv:DeleteSecretVersions"}},
-	{"metadata", "", read, []string{"kv:DescribeSecret"}},
-	{"metadata", "", list, []string{"kv:ListSecrets"}},
-	{"metadata", "", writeOrPatch, []string{"kv:UpdateSecret"}},
-	{"metadata", "", remove, []string{"kv:DestroySecret"}},
-	{"delete", "", write, []string{"kv:DeleteSecretVersions"}},
-	{"undelete", "", write, []string{"kv:UndeleteSecretVersions"}},
-	{"destroy", "", write, []string{"kv:DestroySecretVersions"}},
-}
-
-var kvVersion1Routes = []route{
-	{"", "", read, []string{"kv:GetSecret"}},
-	{"", "", write, []string{"kv:PutSecret"}},
-	{"", "", list, []string{"kv:ListSecrets"}},
-	{"", "", remove, []string{"kv:DeleteSecretVersions"}},
-}
-
-var transitRoutes = []route{
-	{"encrypt", "", update, []string{"kms:Encrypt"}},
-	{"encrypt", "", create, []string{"kms:CreateKey", "kms:CreateAlias"}},
-	{"decrypt", "", write, []string{"kms:Decrypt"}},
-	{"rewrap", "", write, []string{"kms:ReEncryptFrom", "kms:ReEncryptTo"}},
-	{"datakey/plaintext", "", write, []string{"kms:GenerateDataKey"}},
-	{"datakey/wrapped", "", write, []string{"kms:GenerateDataKeyWithoutPlaintext"}},
-	{"sign", "+", write, []string{"kms:Sign"}},
-	{"hmac", "+", write, []string{"kms:GenerateMac"}},
-	{"verify", "+", write, []string{"kms:Verify", "kms:VerifyMac"}},
-	{"keys", "", read, []string{"kms:DescribeKey", "kms:GetPublicKey"}},
-	{"keys", "", write, []string{"kms:CreateKey", "kms:CreateAlias"}},
-	{"keys", "", remove, []string{"kms:ScheduleKeyDeletion", "kms:DeleteAlias"}},
-	{"keys", "rotate", write, []string{"kms:RotateKeyOnDemand"}},
-	{"keys", "config", write, []string{"kms:DescribeKey", "kms:DisableKey", "kms:EnableKey", "kms:EnableKeyRotation",
-		"kms:DisableKeyRotation", "kms:TagResource"}},
-}
-
-// grants returns what the capabilities allow on the paths that match a pattern of Vault's.
-func (d *Draft) grants(pattern string, capabilities []string) (all []grant) {
-	has := func(r route) bool {
-		return slices.ContainsFunc(r.capabilities, func(c string) bool { return slices.Contains(capabilities, c) })
-	}
-	for _, m := range d.Mounts {
-		routes, grantsOf := kvRoutes, kvGrants
-		switch m.Engine {
-		case KVVersion1:
-			routes = kvVersion1Routes
-		case Transit:
-			routes, grantsOf = transitRoutes, transitGrants
-			if rest, ok := below(pattern, m.Path+"/keys"); ok && (rest == "" || rest == "*") &&
-				slices.Contains(capabilities, "list") {
-				all = append(all, grant{action: "kms:ListAliases"})
-			}
-		}
-		for _, r := range routes {
-			if rest, ok := below(pattern, strings.TrimSuffix(m.Path+"/"+r.prefix, "/")); ok && has(r) {
-				all = append(all, grantsOf(m.Path, r, rest)...)
+func (t routeTable) below(mount []segment) (all routes) {
+	for _, row := range t {
+		for path := range strings.FieldsSeq(row.paths) {
+			p := parsePattern(path)
+			p.segments = slices.Concat(mount, p.segments)
+			for capability := range strings.FieldsSeq(row.capabilities) {
+				all = append(all, route{capability, p})
 			}
 		}
 	}
 	return all
 }
 
-// below returns the part of a pattern that applies below a path. In a pattern, + matches one segment, and a final *
-// matches anything.
-func below(pattern, path string) (rest string, ok bool) {
-	rest = pattern
-	for want := range strings.SplitSeq(path, "/") {
-		segment, after, more := strings.Cut(rest, "/")
-		if prefix, isPrefix := strings.CutSuffix(segment, "*"); isPrefix && !more {
-			return "*", strings.HasPrefix(want, prefix)
-		}
-		if segment != "+" && segment != want {
-			return "", false
-		}
-		rest = after
-	}
-	return rest, true
+func (all routes) overlap(capability string, p pattern) bool {
+	return slices.ContainsFunc(all, func(r route) bool { return r.capability == capability && r.overlaps(p) })
 }
 
-var literals = strings.NewReplacer("*", "${*}", "?", "${?}", "$", "${$}")
-
-// translate returns a pattern of Vault's as one of a policy here.
-func translate(pattern string) string {
-	literal, isPrefix := strings.CutSuffix(pattern, "*")
-	segments := strings.Split(literals.Replace(literal), "/")
-	for i := range segments {
-		if segments[i] == "+" {
-			segments[i] = "*"
-		}
-	}
-	if pattern = strings.Join(segments, "/"); isPrefix {
-		return pattern + "*"
-	}
-	return pattern
+// area is a mount with its routes.
+type area struct {
+	Mount
+	whole                  pattern
+	guarded, open, missing routes
 }
 
-func kvGrants(mount string, r route, name string) []grant {
-	isListing := r.actions[0] == "kv:ListSecrets"
-	switch {
-	case name == "" && !isListing:
-		return nil
-	case isListing && name != "" && !strings.HasSuffix(name, "*"):
-		name = strings.TrimSuffix(name, "/") + "/"
-	}
-	secret := mount + "/" + translate(name)
-	// A final + gets the form of an inner one, which tells the caller that the wildcard is wider than Vault's.
-	if name == "+" || strings.HasSuffix(name, "/+") {
-		secret += "?"
-	}
-	return []grant{{r.actions[0], target{secret: secret}}}
-}
-
-func transitGrants(mount string, r route, rest string) (all []grant) {
-	name, suffix, hasSuffix := strings.Cut(rest, "/")
-	_, matchesSuffix := below(suffix, r.suffix)
-	switch {
-	case name == "":
-		return nil
-	case !hasSuffix && strings.HasSuffix(name, "*"): // It matches every suffix, and none.
-	case !hasSuffix && (r.suffix == "" || r.suffix == "+"):
-	case hasSuffix && (r.suffix == "+" || r.suffix != "" && matchesSuffix):
-	default:
-		return nil
-	}
-	alias := kms.MountedAlias(mount, translate(name))
-	for _, action := range r.actions {
-		switch action {
-		case "kms:CreateKey":
-			all = append(all, grant{action: action}, grant{"kms:TagResource", target{newKey: true}})
-		case "kms:CreateAlias":
-			all = append(all, grant{action, target{name: alias}}, grant{action, target{newKey: true}})
-		case "kms:DeleteAlias":
-			all = append(all, grant{action, target{name: alias}}, grant{action, target{alias: alias}})
-		default:
-			all = append(all, grant{action, target{alias: alias, sameKey: r.prefix == "rewrap"}})
+func (d *Draft) areas() (all []area) {
+	mounts := append(slices.Clone(d.Mounts), Mount{Path: "sys/tools", Engine: tools})
+	for _, m := range mounts {
+		e, at := engines[m.Engine], exactly(m.Path).segments
+		a := area{m, pattern{append(at, segment{"", true}), true},
+			e.guarded.below(at), e.open.below(at), e.missing.below(at)}
+		if m.NoUpsert {
+			a.guarded = slices.DeleteFunc(a.guarded, func(r route) bool { return r.capability == "create" })
 		}
+		all = append(all, a)
 	}
 	return all
+}
+
+// here returns the paths at which the cluster serves the part of p that is in the mount.
+func (a area) here(capability string, p pattern) pattern {
+	if p = p.and(a.whole); a.IsVersion2Here {
+		folder := segment{text: "data"}
+		if capability == "list" {
+			folder.text = "metadata"
+		}
+		p.segments = slices.Insert(p.segments, len(a.whole.segments)-1, folder)
+	}
+	return p
 }

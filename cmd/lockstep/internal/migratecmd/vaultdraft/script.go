@@ -18,8 +18,13 @@ const scriptHead = `#!/bin/sh
 # run it, above all the lines marked REVIEW. It replaces no policy or role, but
 # it does replace auth mounts of the same names: see 'lockstep auth-mount list'.
 #
-# Vault uses only the most specific path among all policies of a token. Here the
-# policies of a role add up, so one cannot narrow another except by a Deny.
+# Vault uses only the most specific path among all policies of a token, where
+# policies here add up. So each role gets one draft of all its policies. A
+# policy vault-NAME stands for a token with no other: two together can allow
+# more than in Vault. All these rights work only through Vault's API.
+#
+# Every token here may hash, and read the list and the settings of mounts.
+# There is no cubbyhole, response wrapping, or export, import or trim of keys.
 set -u
 `
 
@@ -79,15 +84,14 @@ func hereDocument(d *Document) string {
 	return string(lines) + "\nEND\n"
 }
 
-// Script drafts the roles, and returns the script that creates all equivalents.
+// Script drafts the policies and roles, and returns the script that creates all equivalents.
 func (d *Draft) Script() string {
 	var s script
-	for _, p := range d.Policies {
-		s.section("Policy "+p.Name, p.Review)
-		if p.Document != nil {
-			s.printf("lockstep policy create %s - <<'END' || failed=1\n%s", policyName(p.Name),
-				hereDocument(p.Document))
-		}
+	if d.Review != nil {
+		s.section("All policies and roles", d.Review)
+	}
+	for i := range d.Policies {
+		d.writePolicy(&s, &d.Policies[i])
 	}
 	for _, m := range d.Methods {
 		d.writeMethod(&s, m)
@@ -240,39 +244,10 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 			s.printf("%s <<'END' | %s &&\n%s", i.filter, create, trust)
 		}
 	}
-	attach := []string{"  :"}
-	if arns := d.policyARNs(r); arns != nil {
-		attach = nil
-		for _, arn := range arns {
-			attach = append(attach, fmt.Sprintf("  lockstep %s policy attach %s %s", kind, name, text.ShellWord(arn)))
-		}
-	}
+	attach := d.grantCommands(r, kind, name)
 	s.printf("%s%s || failed=1\n", strings.Join(attach, " &&\n"), last)
 	if m.Type == cert {
 		s.printf("%sEND\n", authorities(r.Config.Certificate))
 	}
 	r.Commands = s.body.String()
-}
-
-// policyARNs returns the drafted policies of a role, those with a Deny first: if a later one cannot be attached, the
-// role then has too few rights and not too many.
-func (d *Draft) policyARNs(r *Role) (arns []string) {
-	names := r.Policies
-	if !r.Config.NoDefault && !slices.Contains(names, "default") {
-		names = append(slices.Clone(names), "default")
-	}
-	for _, name := range names {
-		i := slices.IndexFunc(d.Policies, func(p Policy) bool { return p.Name == name })
-		switch {
-		case i < 0 && name != "default":
-			review(&r.Review, "Its policy %s was not found.", name)
-		case i < 0 || d.Policies[i].Document == nil:
-		case slices.ContainsFunc(d.Policies[i].Document.Statement,
-			func(s Statement) bool { return s.Effect == "Deny" }):
-			arns = slices.Insert(arns, 0, d.arn("iam", "", "policy/"+policyName(name)))
-		default:
-			arns = append(arns, d.arn("iam", "", "policy/"+policyName(name)))
-		}
-	}
-	return arns
 }

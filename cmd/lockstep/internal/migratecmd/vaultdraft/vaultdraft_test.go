@@ -13,63 +13,11 @@ import (
 
 func newDraft() *Draft {
 	return &Draft{Partition: "aws", Account: "111122223333",
-		Mounts: []Mount{{"secret", KV}, {"old", KVVersion1}, {"transit", Transit}, {"team/pay", Transit}}}
-}
-
-// summary returns a policy's statements on one line, without what all of them share.
-func summary(p Policy) string {
-	if p.Document == nil {
-		return ""
-	}
-	var parts []string
-	for _, s := range p.Document.Statement {
-		targets := s.Resource
-		if aliases := s.Condition[anyLike][resourceAliases]; aliases != nil {
-			targets = aliases
-		}
-		parts = append(parts, s.Effect+" "+strings.Join(s.Action, ",")+" "+strings.Join(targets, ","))
-	}
-	return strings.ReplaceAll(strings.Join(parts, "; "), "arn:aws:kv:*:111122223333:secret/", "")
-}
-
-func TestPolicies(t *testing.T) {
-	for _, c := range []struct{ policy, want, review string }{
-		{`path "secret/data/a" { capabilities = ["read"] }`, "Allow kv:GetSecret secret/a", ""},
-		{`path "/secret/data/a?" { policy = "read" }`, "Allow kv:GetSecret secret/a${?}", ""},
-		{`path "secret/*" { capabilities = ["read", "list"] }`,
-			"Allow kv:DescribeSecret,kv:GetSecret,kv:ListSecrets secret/*", ""},
-		{`path "secret/a" { capabilities = ["read"] }`, "", "no equivalent"},
-		{`path "old/a*" { capabilities = ["read"] }`, "Allow kv:GetSecret old/a*", ""},
-		{`path "secret/metadata/" { capabilities = ["list"] }`, "Allow kv:ListSecrets secret/", ""},
-		{`path "secret/data/+/db" { capabilities = ["read"] }`, "Allow kv:GetSecret secret/*/db",
-			"also matches slashes"},
-		{`path "secret/data/+" { capabilities = ["read"] }`, "Allow kv:GetSecret secret/*?", "also matches slashes"},
-		{`path "secret/data/*" { capabilities = ["read", "create"] } path "secret/data/a" { capabilities = ["read"] }`,
-			"Allow kv:GetSecret,kv:PutSecret secret/*; Allow kv:GetSecret secret/a; Deny kv:PutSecret secret/a",
-			"Deny"},
-		{`path "secret/data/a" { capabilities = ["read"] } path "secret/data/a" { capabilities = ["deny"] }`,
-			"Deny kv:DeleteSecretVersions,kv:GetSecret,kv:PutSecret secret/a", "Deny"},
-		{`path "secret/data/a" { capabilities = ["read"] required_parameters = ["version"] }`, "",
-			"required_parameters"},
-		{`path "secret/data/*" { capabilities = ["read"] } path "secret/data/{{a.b}}/x" { capabilities = [] }`,
-			"Allow kv:GetSecret secret/*; Deny kv:GetSecret secret/*/x", "Deny"},
-		{`path "team/pay/decrypt/a.b" { capabilities = ["update"] }`, "Allow kms:Decrypt alias/transit:team/pay:a/b",
-			""},
-		{`path "transit/sign/a/sha2-256" { capabilities = ["update"] }`, "Allow kms:Sign alias/a", ""},
-		{`path "transit/keys/+/rotate" { capabilities = ["update"] }`, "Allow kms:RotateKeyOnDemand alias/*",
-			"did not come from Vault"},
-		{`path "transit/keys" { capabilities = ["list"] }`, "Allow kms:ListAliases *", ""},
-		{`path "auth/token/renew-self" { capabilities = ["update"] }`, "", ""},
-		{`path "secret/data/a" {`, "", "cannot be read"},
-	} {
-		d := newDraft()
-		d.AddPolicy("p", c.policy)
-		review := strings.Join(d.Policies[0].Review, " ")
-		if got := summary(d.Policies[0]); got != c.want || !strings.Contains(review, c.review) ||
-			c.review == "" && review != "" {
-			t.Errorf("%s\n got %s\nwant %s\n%s", c.policy, got, c.want, review)
-		}
-	}
+		Mounts: []Mount{{Path: "secret", Engine: KV}, {Path: "old", Engine: KVVersion1},
+			{Path: "was", Engine: KVVersion1, IsVersion2Here: true},
+			{Path: "transit", Engine: Transit, KeysHere: []string{"ca", "ca-v2"},
+				Keys: map[string]string{"ca": "ed25519", "ca-v1": "ed25519", "pay": "aes256-gcm96"}},
+			{Path: "team/pay", Engine: Transit, NoUpsert: true, KeysHere: []string{"own"}}}}
 }
 
 func TestNamesFromVaultAreNotCode(t *testing.T) {
@@ -79,7 +27,7 @@ func TestNamesFromVaultAreNotCode(t *testing.T) {
 	const hostile = "a'\"$(touch ran)`touch ran`;touch ran\ntouch ran\nEND\ntouch ran"
 	d := newDraft()
 	path, _ := json.Marshal("secret/data/" + hostile)
-	d.AddPolicy(hostile, `{"path": {`+string(path)+`: {"capabilities": ["deny"]}}}`)
+	d.AddPolicy(hostile, `{"path": {`+string(path)+`: {"capabilities": ["read"]}}}`)
 	for _, kind := range []string{kubernetes, jwt, appRole, hostile} {
 		list := []string{hostile}
 		d.Methods = append(d.Methods, &Method{Path: kind + hostile, Type: kind,
@@ -117,8 +65,11 @@ func FuzzPolicy(f *testing.F) {
 	f.Fuzz(func(t *testing.T, policy string) {
 		d := newDraft()
 		d.AddPolicy("p", policy)
-		if n := strings.Count(d.Script(), "\nEND\n"); n > 1 {
+		if n := strings.Count(d.Script(), "\nEND\n"); n > 1+len(d.Policies[0].More) {
 			t.Errorf("the script has %d ends of a policy", n)
+		}
+		if remarks := strings.Join(d.Remarks(), " "); strings.Contains(remarks, "the draft would also allow") {
+			t.Error(remarks)
 		}
 	})
 }

@@ -1,0 +1,128 @@
+package migratecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
+	"github.com/lockstep-kms/lockstep/internal/listing"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// remark says that the draft as a whole may differ from Vault. If no draft was asked for, that is only a note.
+func (r *vaultRun) remark(format string, args ...any) {
+	if r.draftFile == "" {
+		r.report.addNote(format, args...)
+		return
+	}
+	r.report.Review = append(r.report.Review, fmt.Sprintf(format, args...))
+}
+
+// describeMounts tells the draft what decides on access to each mount besides the policies.
+func (r *vaultRun) describeMounts(ctx context.Context) {
+	for i := range r.report.Mounts {
+		m := &r.report.Mounts[i]
+		if m.Engine != vaultdraft.Transit {
+			continue
+		}
+		if err := r.describeKeys(ctx, m); err != nil && r.draftFile != "" {
+			r.remark("Paths in %s/ may allow more here, since its keys and settings could not be compared: %s", m.Path,
+				cli.OneLine(err))
+		}
+	}
+}
+
+func (r *vaultRun) describeKeys(ctx context.Context, m *vaultdraft.Mount) error {
+	s := r.server.at(m.Path)
+	names, err := s.listNames(ctx, "keys")
+	if err != nil {
+		return err
+	}
+	m.Keys = map[string]string{}
+	for _, name := range names {
+		m.Keys[name] = ""
+	}
+	for _, k := range r.report.Keys {
+		if k.Mount == m.Path {
+			m.Keys[k.Name] = k.Type
+		}
+	}
+	var config struct {
+		NoUpsert bool `json:"disable_upsert"`
+	}
+	// An older Vault does not have the setting.
+	if err := s.get(ctx, "config/keys", &config); err != nil && vaultStatus(err) != http.StatusNotFound {
+		return err
+	}
+	m.NoUpsert = config.NoUpsert
+	q := &kms.ListAliasesRequest{}
+	next := func(a *kms.ListAliasesAnswer) string { return a.NextMarker }
+	call := func() (*kms.ListAliasesAnswer, error) { return r.cluster.ListAliases(ctx, q) }
+	for page, err := range listing.Pages(&q.Marker, next, call) {
+		if err != nil {
+			return err
+		}
+		for _, a := range page.Aliases {
+			// Vault's door refuses the reserved names.
+			if mount, name := kms.SplitMountedAlias(a.AliasName); mount == m.Path && kms.ValidateAliasName(a.AliasName) == nil {
+				m.KeysHere = append(m.KeysHere, name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkIdentities remarks on the policies that Vault adds to a token for its entity or groups. That takes a request for
+// each of them, so it is done only for a draft.
+func (r *vaultRun) checkIdentities(ctx context.Context) {
+	if r.draftFile == "" {
+		return
+	}
+	for _, kind := range []string{"group", "entity"} {
+		s := r.server.at("identity/" + kind)
+		ids, err := s.listNames(ctx, "id")
+		for _, id := range ids {
+			var one struct {
+				Name     string
+				Policies []string
+				Disabled bool
+			}
+			if err = s.get(ctx, "id/"+url.PathEscape(id), &one); err != nil {
+				break
+			}
+			if one.Disabled {
+				r.remark("The %s %s is disabled in Vault, but its logins work here.", kind, one.Name)
+			} else if len(one.Policies) > 0 {
+				r.remark("The policies of the %s %s (%s) neither widen nor narrow its roles here.", kind, one.Name,
+					strings.Join(one.Policies, ", "))
+			}
+		}
+		if err != nil && vaultStatus(err) != http.StatusNotFound {
+			r.remark("identity/%s could not be read, and may have policies that narrow a role: %s", kind,
+				cli.OneLine(err))
+		}
+	}
+}
+
+// printRemarks writes where the draft differs from Vault.
+func (r *vaultReport) printRemarks(w io.Writer) {
+	remarks := r.Remarks()
+	if more := len(remarks) - vaultMaxListed; more > 0 {
+		remarks = append(remarks[:vaultMaxListed], fmt.Sprintf("The draft and -o json have %d more.", more))
+	}
+	printList(w, "Remarks on the draft", remarks)
+}
+
+// draftFailure returns an error if the draft that was written to a file has remarks.
+func (r *vaultReport) draftFailure(file string) error {
+	if n := len(r.Remarks()); n > 0 && file != "" {
+		return fmt.Errorf("%s is written, but differs from Vault: read its %s marked REVIEW", file, text.Count(n, "line"))
+	}
+	return nil
+}

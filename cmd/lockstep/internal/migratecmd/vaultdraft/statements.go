@@ -1,0 +1,176 @@
+package vaultdraft
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+)
+
+// The condition keys of Vault's door, and the operators that the draft uses.
+const (
+	capabilityKey   = "vault:Capability"
+	pathKey         = "vault:Path"
+	numberedPathKey = "vault:NumberedPath"
+
+	opEquals  = "StringEquals"
+	opLike    = "StringLike"
+	opNotLike = "StringNotLike"
+	anyLike   = "ForAnyValue:StringLike"
+)
+
+// The cluster's limits on managed policies.
+const (
+	maxDocumentSize = 6144
+	maxDocuments    = 10
+)
+
+// candidate is one way in which a rule matches requests.
+type candidate struct {
+	rule  *rule
+	paths pattern
+	round int // Vault looks at a later round only if nothing has matched.
+}
+
+// candidates returns the combined rules in the order in which Vault tries them for a capability.
+func candidates(rules []rule, capability string) (all []candidate) {
+	for i, r := range rules {
+		round := 0
+		if firstWildcard(r.path) != noWildcard {
+			round = 2
+		}
+		all = append(all, candidate{&rules[i], r.pattern, round})
+		if capability == "list" && !r.pattern.isOpen {
+			folder := pattern{segments: append(slices.Clone(r.pattern.segments), segment{})}
+			all = append(all, candidate{&rules[i], folder, round + 1})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(a.round, b.round) })
+	return slices.DeleteFunc(all, func(c candidate) bool { // The path of a listing ends in a slash.
+		return capability == "list" && !c.paths.isOpen && c.paths.segments[len(c.paths.segments)-1].text != ""
+	})
+}
+
+// exceptions returns the patterns that take a capability away from some of the paths of all[i].
+func exceptions(all []candidate, i int, capability string, paths pattern) (found []pattern) {
+	for j, c := range all {
+		if c.rule.allows(capability) && c.rule.limits == nil || !c.paths.overlaps(paths) {
+			continue
+		}
+		wins := j < i
+		if c.rule.hasTemplate && c.round == all[i].round {
+			wins = c.rule.mayOverride(*all[i].rule)
+		}
+		if wins {
+			found = append(found, c.paths)
+		}
+	}
+	return found
+}
+
+// statements translates combined rules. Vault uses only the most specific rule that matches, where statements add up.
+// So each statement excepts the paths of the more specific rules that lack its capability.
+func (d *drafter) statements(rules []rule) (list []Statement) {
+	for _, capability := range allCapabilities {
+		all := candidates(rules, capability)
+		for i, c := range all {
+			if !c.rule.allows(capability) || c.rule.limits != nil || c.rule.hasTemplate {
+				continue
+			}
+			for _, a := range d.areas {
+				if !a.guarded.overlap(capability, c.paths) {
+					continue
+				}
+				paths := c.paths.and(a.whole)
+				list = append(list, d.allow(a, capability, paths, exceptions(all, i, capability, paths))...)
+			}
+		}
+	}
+	return merge(merge(merge(list, opEquals, capabilityKey), opLike, pathKey), opLike, numberedPathKey)
+}
+
+// allow returns the statements that allow a capability on some paths of a mount.
+func (d *drafter) allow(a area, capability string, paths pattern, except []pattern) []Statement {
+	s, excepted := d.statement("Allow", a, capability, paths), map[string][]string{}
+	for _, p := range except {
+		if p.includes(paths) {
+			return nil
+		}
+		key, value := a.here(capability, p).condition()
+		excepted[key] = append(excepted[key], value)
+		s.Condition[opNotLike] = excepted
+	}
+	if fits(s) {
+		return []Statement{s}
+	}
+	// Denials can be spread over several documents. They also override more specific rules, which the check reports.
+	delete(s.Condition, opNotLike)
+	all := []Statement{s}
+	for _, p := range except {
+		all = append(all, d.statement("Deny", a, capability, p.and(paths)))
+	}
+	return all
+}
+
+func (d *drafter) statement(effect string, a area, capability string, paths pattern) Statement {
+	resource := "*"
+	if a.Engine == KVVersion1 && !a.IsVersion2Here {
+		// Should the mount be version 2 after all, MOUNT/data/NAME must not lead around an exception for MOUNT/NAME.
+		resource = d.arn("kv", "*", "secret/${"+pathKey+"}")
+	}
+	key, value := a.here(capability, paths).condition()
+	return Statement{Effect: effect, Action: engines[a.Engine].actions, Resource: []string{resource},
+		Condition: map[string]map[string][]string{opEquals: {capabilityKey: {capability}}, opLike: {key: {value}}}}
+}
+
+// with returns a copy of s that has other values for one of its conditions.
+func (s Statement) with(operator, key string, values []string) Statement {
+	s.Condition = maps.Clone(s.Condition)
+	s.Condition[operator] = map[string][]string{key: values}
+	return s
+}
+
+// merge unites the statements that differ only in the values of one condition, as far as each fits into a document.
+func merge(all []Statement, operator, key string) (merged []Statement) {
+	latest := map[string]int{}
+	for _, s := range all {
+		if values := s.Condition[operator][key]; values != nil {
+			rest := compact(s.with(operator, key, nil))
+			if i, ok := latest[rest]; ok {
+				if both := s.with(operator, key, union(merged[i].Condition[operator][key], values)); fits(both) {
+					merged[i] = both
+					continue
+				}
+			}
+			latest[rest] = len(merged)
+		}
+		merged = append(merged, s)
+	}
+	return merged
+}
+
+func compact(v any) string {
+	text, _ := json.Marshal(v) // Documents have only strings.
+	return string(text)
+}
+
+func fits(statements ...Statement) bool {
+	return len(compact(newDocument(statements))) <= maxDocumentSize
+}
+
+// pack spreads statements over documents, up to the first that finds no room. Denials come first, so that an identity
+// that gets only the first documents has too few rights and not too many.
+func pack(all []Statement) (documents []*Document) {
+	slices.SortStableFunc(all, func(a, b Statement) int { return cmp.Compare(b.Effect, a.Effect) })
+	for _, s := range all {
+		switch n := len(documents); {
+		case n > 0 && fits(append(documents[n-1].Statement, s)...):
+			documents[n-1].Statement = append(documents[n-1].Statement, s)
+		case n < maxDocuments && fits(s):
+			documents = append(documents, newDocument([]Statement{s}))
+		default:
+			return documents
+		}
+	}
+	return documents
+}
