@@ -79,6 +79,7 @@ func (t target) question(path, capability, action string) iam.Question {
 	path, _ = apiPath("/v1/" + path)
 	service, name, _ := strings.Cut(action, ":")
 	q := iam.Question{Action: action, Service: service, Vault: policyView(path, capability)}
+	q.Vault.KVVersion1 = t.path == version1Target(path).path
 	switch {
 	case service == "vault" && t.mount == "":
 		q.Resource = "mount/" + strings.TrimSuffix(strings.TrimSuffix(t.vars["path"], "/"), "/tune")

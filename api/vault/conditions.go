@@ -32,5 +32,9 @@ func (r *request) viewFor(op *kms.Operation) *gate.VaultRequest {
 	if (op == kms.OpPutSecret || op == kms.OpUpdateSecret) && r.view.Capability == "update" {
 		r.view.Secret = r.secretName()
 	}
+	if r.path != nil && r.path.AsVersion1 {
+		r.view.KVVersion1 = true
+		r.view.Alias = "" // The path may have been tried as one of transit.
+	}
 	return &r.view
 }

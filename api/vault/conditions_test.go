@@ -63,3 +63,19 @@ func TestPathHasOneSpelling(t *testing.T) {
 		t.Errorf("at another door: %v", err)
 	}
 }
+
+func TestCreateInVersion1(t *testing.T) {
+	l := newLogins(t)
+	l.send("PUT", "sys/mounts/old", `{"type":"kv"}`).is(204)
+	c := l.as(l.onlyIf("shop", `{"StringEquals":{"vault:Capability":"create"},"Bool":{"vault:KVVersion1":"true"}}`))
+	c.send("PUT", "kv/data/a", anyWrite).is(403)
+	for _, path := range []string{"old/a", "old/data/a", "old/encrypt/a"} {
+		c.send("PUT", path, anyWrite).is(204)
+		c.send("PUT", path, anyWrite).is(403)
+		l.send("DELETE", path, "").is(204)
+		c.send("PUT", path, anyWrite).is(204)
+		if got := strings.Join(c.capabilities(path), " "); got != "create" {
+			t.Errorf("the capabilities on %s are %s", path, got)
+		}
+	}
+}

@@ -237,7 +237,7 @@ var conditionKeys = map[string][]string{
 	"kv":  {" viasecret ", ""},
 	"sts": {" externalid rolesessionname transitivetagkeys ", " sourceidentity "},
 
-	"vault": {" capability numberedpath path ", ""},
+	"vault": {" capability kvversion1 numberedpath path ", ""},
 	"aws": {
 		" currenttime epochtime federatedprovider multifactorauthpresent principalaccount principalarn principalisawsservice principaltype" +
 			" requestedregion resourceaccount securetransport sourcearn sourceip tagkeys tokenissuetime useragent userid username viaawsservice ",

@@ -80,7 +80,7 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 	switch name {
 	case "aws:sourceip", "aws:securetransport", "aws:useragent":
 		return f.lookupCall(name)
-	case "vault:path", "vault:numberedpath", "vault:capability":
+	case "vault:path", "vault:numberedpath", "vault:capability", "vault:kvversion1":
 		return f.lookupVault(name)
 	case "aws:currenttime":
 		return policy.One(r.started.UTC().Format(time.RFC3339)), true

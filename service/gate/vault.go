@@ -2,6 +2,7 @@ package gate
 
 import (
 	"errors"
+	"strconv"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -11,6 +12,7 @@ import (
 type VaultRequest struct {
 	Path       string // below /v1/; it ends in a slash only for a listing
 	Capability string
+	KVVersion1 bool // The path is read as one of KV version 1.
 
 	// A write that makes its secret or key if that is missing names it here. Its capability is then "create" or
 	// "update". The gate chooses, so that the choice is guarded like everything else that a change has read.
@@ -25,6 +27,8 @@ func (f *Facts) lookupVault(name string) (policy.Values, bool) {
 		return policy.Values{}, false
 	case name == "vault:path":
 		return One(q.Path)
+	case name == "vault:kvversion1":
+		return One(strconv.FormatBool(q.KVVersion1))
 	case name == "vault:numberedpath":
 		return f.Cache(name, policy.One(policy.NumberSegments(q.Path)), true)
 	}
@@ -47,12 +51,8 @@ func (q *VaultRequest) findTarget(r *Request) error {
 		return nil
 	}
 	s, err := r.View.Secret(r.Scope, q.Secret)
-	if err != nil {
-		return err
-	}
-	// Only in KV version 1 is the path the secret's name. There, an entry without a value does not exist.
-	if v := s.Current(); q.Path == q.Secret && (v.Version == 0 || v.Deleted != 0 || v.Destroyed) {
+	if err == nil && q.KVVersion1 && !s.HasValue() {
 		return catalog.ErrNotFound
 	}
-	return nil
+	return err
 }

@@ -73,7 +73,7 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 	keys := m.Write("jwks.json", string(must(json.Marshal(object{"keys": []object{{"kty": "OKP", "crv": "Ed25519",
 		"kid": "1", "x": base64.RawURLEncoding.EncodeToString(public)}}}))))
 	env := []string{"VAULT_ADDR=" + s.url, "VAULT_TOKEN=token", "JWKS_K8S_PROD=" + keys, "JWKS_GITLAB=" + keys}
-	t.Log(m.Run(m.Block("--draft"), env...))
+	s.run(t, false, "cd "+m.Dir+"; "+m.Block("--draft"), "access.sh is written, but differs from Vault")
 	t.Log(m.Run("lockstep migrate vault; cat access.sh", env...))
 	s.run(t, true, "cat "+m.Dir+"/access.sh", "since it has a template", "pki/issue/shop has no equivalent",
 		"bound to addresses", "Its policy missing was not found", "The type ldap has no equivalent")

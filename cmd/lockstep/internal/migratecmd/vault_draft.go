@@ -28,6 +28,10 @@ func (r *vaultRun) remark(format string, args ...any) {
 func (r *vaultRun) describeMounts(ctx context.Context) {
 	for i := range r.report.Mounts {
 		m := &r.report.Mounts[i]
+		if m.Engine == vaultdraft.KVVersion1 {
+			here, err := r.cluster.DescribeMount(ctx, &kms.MountRequest{Path: m.Path})
+			m.IsVersion2Here = err == nil && here.EnabledAt != nil && here.KVVersion != 1
+		}
 		if m.Engine != vaultdraft.Transit {
 			continue
 		}

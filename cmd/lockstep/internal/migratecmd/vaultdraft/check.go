@@ -3,6 +3,7 @@ package vaultdraft
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
@@ -65,13 +66,13 @@ func (f facts) Lookup(name, _ string) (policy.Values, bool) {
 // so one stands for the others.
 func (d *drafter) allowsHere(documents []*policy.Document, a area, q probe) bool {
 	path := a.here(q.capability, exactly(q.path)).fill("")
-	f := facts{"vault:capability": q.capability, "vault:path": path, "vault:numberedpath": policy.NumberSegments(path)}
+	f := facts{"vault:capability": q.capability, "vault:path": path, "vault:numberedpath": policy.NumberSegments(path),
+		"vault:kvversion1": strconv.FormatBool(a.isVersion1Here())}
 	if name := a.keyIn(q.path); name != "" {
 		f["kms:requestalias"] = kms.MountedAlias(a.Path, name)
 	}
 	caller := policy.Caller{Kind: policy.User, Account: d.Account, ARN: d.arn("iam", "", "user/draft")}
-	request := policy.Request{Action: engines[a.Engine].actions[0], Resource: d.arn("kv", "any", "secret/"+q.path),
-		Caller: caller, Context: f}
+	request := policy.Request{Action: engines[a.Engine].actions[0], Resource: "*", Caller: caller, Context: f}
 	return policy.Evaluate(&policy.Query{Request: request, Identity: documents}).Effect == policy.Allowed
 }
 

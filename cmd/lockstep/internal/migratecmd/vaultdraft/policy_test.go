@@ -119,10 +119,11 @@ func TestUnreadablePolicyLeavesNoRights(t *testing.T) {
 func TestRightsStayInTheirMounts(t *testing.T) {
 	d := newDraft()
 	documents := parseAll(t, d.roleDocuments(roleWith(d, "* read; old/a deny")))
-	// The cluster has a mount that Vault lacks, and has old/ as version 2.
-	d.Mounts = []Mount{{Path: "kv", Engine: KV}, {Path: "old", Engine: KVVersion1, IsVersion2Here: true}, d.Mounts[0]}
+	// The cluster has a mount that Vault lacks, and has two mounts in the other version of KV.
+	d.Mounts = []Mount{{Path: "kv", Engine: KV}, {Path: "old", Engine: KVVersion1, IsVersion2Here: true}, d.Mounts[0],
+		{Path: "secret", Engine: KVVersion1}}
 	tr := drafter{d, d.areas()}
-	for i, path := range []string{"kv/data/a", "old/a", "secret/data/a"} {
+	for i, path := range []string{"kv/data/a", "old/a", "secret/data/a", "secret/a"} {
 		if got := tr.allowsHere(documents, tr.areas[i], probe{"read", path}); got != (i == 2) {
 			t.Errorf("%s is allowed: %t", path, got)
 		}

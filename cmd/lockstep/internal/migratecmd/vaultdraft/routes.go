@@ -105,6 +105,8 @@ func (d *Draft) areas() (all []area) {
 	return all
 }
 
+func (a area) isVersion1Here() bool { return a.Engine == KVVersion1 && !a.IsVersion2Here }
+
 // here returns the paths at which the cluster serves the part of p that is in the mount.
 func (a area) here(capability string, p pattern) pattern {
 	if p = p.and(a.whole); a.IsVersion2Here {

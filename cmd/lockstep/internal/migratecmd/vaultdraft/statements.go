@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 )
 
 // The condition keys of Vault's door, and the operators that the draft uses.
@@ -12,6 +13,7 @@ const (
 	capabilityKey   = "vault:Capability"
 	pathKey         = "vault:Path"
 	numberedPathKey = "vault:NumberedPath"
+	version1Key     = "vault:KVVersion1"
 
 	opEquals  = "StringEquals"
 	opLike    = "StringLike"
@@ -82,7 +84,7 @@ func (d *drafter) statements(rules []rule) (list []Statement) {
 					continue
 				}
 				paths := c.paths.and(a.whole)
-				list = append(list, d.allow(a, capability, paths, exceptions(all, i, capability, paths))...)
+				list = append(list, a.allow(capability, paths, exceptions(all, i, capability, paths))...)
 			}
 		}
 	}
@@ -90,8 +92,8 @@ func (d *drafter) statements(rules []rule) (list []Statement) {
 }
 
 // allow returns the statements that allow a capability on some paths of a mount.
-func (d *drafter) allow(a area, capability string, paths pattern, except []pattern) []Statement {
-	s, excepted := d.statement("Allow", a, capability, paths), map[string][]string{}
+func (a area) allow(capability string, paths pattern, except []pattern) []Statement {
+	s, excepted := a.statement("Allow", capability, paths), map[string][]string{}
 	for _, p := range except {
 		if p.includes(paths) {
 			return nil
@@ -107,20 +109,19 @@ func (d *drafter) allow(a area, capability string, paths pattern, except []patte
 	delete(s.Condition, opNotLike)
 	all := []Statement{s}
 	for _, p := range except {
-		all = append(all, d.statement("Deny", a, capability, p.and(paths)))
+		all = append(all, a.statement("Deny", capability, p.and(paths)))
 	}
 	return all
 }
 
-func (d *drafter) statement(effect string, a area, capability string, paths pattern) Statement {
-	resource := "*"
-	if a.Engine == KVVersion1 && !a.IsVersion2Here {
-		// Should the mount be version 2 after all, MOUNT/data/NAME must not lead around an exception for MOUNT/NAME.
-		resource = d.arn("kv", "*", "secret/${"+pathKey+"}")
-	}
+func (a area) statement(effect, capability string, paths pattern) Statement {
 	key, value := a.here(capability, paths).condition()
-	return Statement{Effect: effect, Action: engines[a.Engine].actions, Resource: []string{resource},
-		Condition: map[string]map[string][]string{opEquals: {capabilityKey: {capability}}, opLike: {key: {value}}}}
+	condition := map[string]map[string][]string{opEquals: {capabilityKey: {capability}}, opLike: {key: {value}}}
+	if a.Engine == KV || a.Engine == KVVersion1 {
+		// In the other version of KV, an entry has another path, which would lead around its exception.
+		condition["Bool"] = map[string][]string{version1Key: {strconv.FormatBool(a.isVersion1Here())}}
+	}
+	return Statement{Effect: effect, Action: engines[a.Engine].actions, Resource: []string{"*"}, Condition: condition}
 }
 
 // with returns a copy of s that has other values for one of its conditions.
