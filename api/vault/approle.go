@@ -29,16 +29,23 @@ func loginAppRole(r *request) (*response, error) {
 	return sessionResponse(s, "role_name", ""), nil
 }
 
-// appRole returns NAME of the path auth/MOUNT/role/NAME/..., and keeps MOUNT for atMount.
-func (r *request) appRole() string {
-	path := r.vars["role"]
+// splitAppRole returns the parts of MOUNT/role/NAME, or nothing for another path.
+func splitAppRole(path string) (mount, name string) {
 	at := strings.LastIndex(path, "/role/")
 	if at <= 0 {
-		r.refuse("the paths of an AppRole begin with auth/MOUNT/role/NAME")
-		return ""
+		return "", ""
 	}
-	r.vars["auth"] = path[:at]
-	return path[at+len("/role/"):]
+	return path[:at], path[at+len("/role/"):]
+}
+
+// appRole returns NAME of the path auth/MOUNT/role/NAME/..., and keeps MOUNT for atMount.
+func (r *request) appRole() string {
+	mount, name := splitAppRole(r.vars["role"])
+	if mount == "" {
+		r.refuse("the paths of an AppRole begin with auth/MOUNT/role/NAME")
+	}
+	r.vars["auth"] = mount
+	return name
 }
 
 func readRoleID(r *request) (*response, error) {

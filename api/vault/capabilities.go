@@ -61,6 +61,14 @@ var capabilities = map[string]needs{
 	"auth/token/renew-self":             {"update": ""},
 	"auth/token/revoke-self":            {"update": ""},
 	"auth/token/create":                 {"update": ""},
+
+	"auth/{role...}/role-id":                    {"read": "iam:GetRole"},
+	"auth/{role...}/secret-id":                  {"update": "iam:CreateSecretID", "list": "iam:ListSecretIDs"},
+	"auth/{role...}/custom-secret-id":           {"update": "iam:ImportSecretID"},
+	"auth/{role...}/secret-id/lookup":           {"update": "iam:ListSecretIDs"},
+	"auth/{role...}/secret-id/destroy":          {"update": "iam:DeleteSecretID", "delete": "iam:DeleteSecretID"},
+	"auth/{role...}/secret-id-accessor/lookup":  {"update": "iam:ListSecretIDs"},
+	"auth/{role...}/secret-id-accessor/destroy": {"update": "iam:DeleteSecretID", "delete": "iam:DeleteSecretID"},
 }
 
 // needsOf returns what the capabilities need at a target, including the variants that share a route.
@@ -81,6 +89,8 @@ func (t target) question(path, capability, action string) iam.Question {
 	q := iam.Question{Action: action, Service: service, Vault: policyView(path, capability)}
 	q.Vault.KVVersion1 = t.path == version1Target(path).path
 	switch {
+	case service == "iam":
+		q.AuthMount, q.Resource = splitAppRole(t.vars["role"])
 	case service == "vault" && t.mount == "":
 		q.Resource = "mount/" + strings.TrimSuffix(strings.TrimSuffix(t.vars["path"], "/"), "/tune")
 	case service == "vault":

@@ -16,6 +16,7 @@ type Question struct {
 	Alias  string // the alias by which a key is named
 	// Service and Resource are the parts of an ARN in the caller's account and region, such as kv and secret/NAME.
 	Service, Resource string
+	AuthMount         string            // if set, Resource is the name of a role at this mount
 	Vault             gate.VaultRequest // the request that would perform the action
 }
 
@@ -49,6 +50,16 @@ func allowQuestion(r *gate.Request, q Question) error {
 	defer func() { r.Call.Vault = own }()
 	query := &auth.Query{Action: q.Action, Resource: "*", ResourceAccount: r.Scope.Account}
 	switch {
+	case q.AuthMount != "":
+		m, _, err := r.View.AuthMount(q.AuthMount)
+		if err != nil {
+			return err
+		}
+		i, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeRole, m.RolePrefix+q.Resource))
+		if err == nil && isAppRoleAt(m, i) {
+			query.Resource = i.ARN(r.Partition)
+			return r.Allow(query, gate.Facts{Tags: i.Tags})
+		}
 	case q.Resource != "":
 		region := r.Scope.Region
 		if q.Service == "vault" { // A mount is in all regions.

@@ -61,6 +61,8 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 			"bound_claims":      object{"project_id": "7", "ref": []string{"main", "release/*"}}},
 		"auth/gitlab/role/fenced":    {"token_policies": shop, "token_bound_cidrs": []string{"192.0.2.0/24"}},
 		"auth/approle-ci/role/build": {"token_policies": []string{"shop", "missing"}},
+
+		"auth/approle-ci/role/build/role-id": {"role_id": "build-id"},
 		"auth/cert/certs/till": {"token_policies": shop, "certificate": string(caPEM),
 			"allowed_common_names": []string{"till-*", "Doe, Ann"}},
 	} {
@@ -85,7 +87,7 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 		t.Fatalf("without the issuer: %v", err)
 	}
 	const kubernetes = "https://kubernetes.default.svc"
-	out := m.Run(runScript, append(env, "ISSUER_K8S_PROD="+kubernetes)...)
+	m.Run(runScript, append(env, "ISSUER_K8S_PROD="+kubernetes)...)
 
 	login := func(mount string, in object) (*api.Client, error) {
 		if claims, ok := in["jwt"].(object); ok {
@@ -107,18 +109,17 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 		return object{"jwt": object{"iss": "https://gitlab.example", "aud": "vault", "sub": "job",
 			"project_id": project, "ref": ref}}
 	}
-	accessKey := regexp.MustCompile(`(?s)(AKIA\w{16})\s.*?SECRET[A-Z ]* (\S{40,})`).FindStringSubmatch(out)
-	if accessKey == nil {
-		t.Fatalf("no access key in %s", out)
-	}
+	m.Run("echo old-secret | lockstep role secret-id import build")
 	for mount, in := range map[string]object{"k8s-prod": pod("prod-eu"), "gitlab": job("7", "release/1"),
-		"approle-ci": {"role_id": accessKey[1], "secret_id": accessKey[2]}} {
+		"approle-ci": {"role_id": "build-id", "secret_id": "old-secret"}} {
 		checkShopRights(t, mount, must(login(mount, in)))
 	}
 	// The right to rewrap must not move a text to a key under which the caller may decrypt.
 	other := callTransit(t, "encrypt/drafted.other", object{"plaintext": encoded})["ciphertext"].(string)
 	must(must(login("k8s-prod", pod("prod-eu"))).Logical().Write("transit/rewrap/drafted.other",
 		object{"ciphertext": other}))
+	accessKey := regexp.MustCompile(`(?s)(AKIA\w{16})\s.*?SECRET[A-Z ]* (\S{40,})`).FindStringSubmatch(
+		m.Run("lockstep user create drafted --policy vault-shop >&2; lockstep access-key create drafted"))
 	_, err := c.Shell(t, "lockstep re-encrypt alias/drafted/shop "+strings.TrimPrefix(other, "vault:v1:"),
 		"LOCKSTEP_ACCESS_KEY_ID="+accessKey[1], "LOCKSTEP_SECRET_ACCESS_KEY="+accessKey[2])
 	if err == nil || !strings.Contains(err.Error(), "access_denied") {

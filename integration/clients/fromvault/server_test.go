@@ -80,7 +80,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("list") == "true" {
 		var names []string
 		for known := range s.answers {
-			if name, ok := strings.CutPrefix(known, path+"/"); ok {
+			if name, ok := strings.CutPrefix(known, path+"/"); ok && !strings.Contains(name, "/") {
 				names = append(names, name)
 				data = object{"keys": names}
 			}

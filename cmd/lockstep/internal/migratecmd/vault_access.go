@@ -49,7 +49,9 @@ func (r *vaultRun) readAuthMethods(ctx context.Context) {
 		if err := readRoles(ctx, r.server.at("auth/"+m.Path), m); err != nil {
 			r.remark("Not all roles of auth/%s could be read: %s", m.Path, cli.OneLine(err))
 		}
+		r.readLogins(ctx, m)
 	}
+	r.compareSecretIDs(ctx)
 }
 
 func readRoles(ctx context.Context, s *vaultServer, m *vaultdraft.Method) error {

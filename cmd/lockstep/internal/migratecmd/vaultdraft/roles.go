@@ -30,6 +30,7 @@ type Method struct {
 	Path   string       `json:"path"` // below auth/
 	Type   string       `json:"type"`
 	Config MethodConfig `json:"-"`
+	Tuning Tuning       `json:"-"`
 	Roles  []*Role      `json:"roles,omitempty"`
 	Review []string     `json:"review,omitempty"`
 }
@@ -55,12 +56,12 @@ type Role struct {
 
 // RoleConfig is Vault's answer for a role of any type.
 type RoleConfig struct {
+	LoginConfig
 	Policies      []string `json:"token_policies"`
 	OldPolicies   []string `json:"policies"`
 	NoDefault     bool     `json:"token_no_default_policy"`
-	TTL           int      `json:"token_ttl"`
 	TokenCIDRs    []any    `json:"token_bound_cidrs"`
-	SecretIDCIDRs []any    `json:"secret_id_bound_cidrs"`
+	SecretIDCIDRs []string `json:"secret_id_bound_cidrs"`
 
 	ServiceAccounts   []string `json:"bound_service_account_names"`
 	Namespaces        []string `json:"bound_service_account_namespaces"`
@@ -85,7 +86,11 @@ type RoleConfig struct {
 // obstacle returns the restriction of a role that the draft cannot express, or "".
 func (r *Role) obstacle(m *Method) string {
 	switch c := r.Config; {
-	case len(c.TokenCIDRs)+len(c.SecretIDCIDRs) > 0:
+	case m.Type == appRole && c.RoleID == "":
+		return "its role id could not be read"
+	case c.NeedsSecretID != nil && !*c.NeedsSecretID:
+		return "it needs no secret id, which every AppRole login needs here"
+	case len(c.TokenCIDRs) > 0 || c.BindsAddress:
 		return "it is bound to addresses. Write it with a Deny on aws:SourceIp"
 	case m.Type == kubernetes && len(c.Namespaces) == 0:
 		return "it selects namespaces by their labels, which tokens do not have"
@@ -137,7 +142,7 @@ var (
 	pointer = strings.NewReplacer("~1", "/", "~0", "~")
 )
 
-// webTrust returns the trust policy for tokens of an issuer, which is given without https://.
+// webTrust returns the trust policy for tokens of an issuer, which is given without its scheme.
 func (d *Draft) webTrust(m *Method, r *Role, issuer string) *Document {
 	c, like := r.Config, map[string][]string{}
 	add := func(claim string, escape *strings.Replacer, values ...string) {

@@ -21,6 +21,7 @@ type engine struct {
 const tools Engine = "tools"
 
 var engines = map[Engine]engine{
+	appRoles: appRoleEngine,
 	KV: {
 		actions: []string{"kv:*", "vault:UpdateMount"},
 		guarded: routeTable{{"create read update patch delete", "data/* metadata/*"}, {"list", "metadata/*"},
@@ -92,7 +93,7 @@ type area struct {
 }
 
 func (d *Draft) areas() (all []area) {
-	mounts := append(slices.Clone(d.Mounts), Mount{Path: "sys/tools", Engine: tools})
+	mounts := append(slices.Concat(d.Mounts, d.appRoleMounts()), Mount{Path: "sys/tools", Engine: tools})
 	for _, m := range mounts {
 		e, at := engines[m.Engine], exactly(m.Path).segments
 		a := area{m, pattern{append(at, segment{"", true}), true},

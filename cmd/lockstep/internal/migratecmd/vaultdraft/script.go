@@ -29,13 +29,26 @@ set -u
 `
 
 const scriptStart = `
-failed=0
+failed=0 keys=
 # trust ISSUER AUDIENCE [FLAG...] trusts an issuer for one more audience.
 trust() {
   issuer=$1 audience=$2
   shift 2
-  if lockstep oidc-provider get "${issuer#https://}" >/dev/null 2>&1; then
-    lockstep oidc-provider add-client-id "${issuer#https://}" "$audience"
+  if [ "${1-}" = --jwks-file ]; then
+    # An issuer has one set of keys, which would open the roles of both mounts.
+    sum=$(cksum <"$2") || return
+    case $keys in
+    *"<$issuer $sum>"*) ;;
+    *"<$issuer "*)
+      echo "Two mounts have the issuer $issuer with different keys." >&2
+      echo "Move one of them into another account." >&2
+      return 1
+      ;;
+    *) keys="$keys<$issuer $sum>" ;;
+    esac
+  fi
+  if lockstep oidc-provider get "${issuer#*://}" >/dev/null 2>&1; then
+    lockstep oidc-provider add-client-id "${issuer#*://}" "$audience"
   else
     lockstep oidc-provider create "$issuer" --client-id "$audience" "$@"
   fi
@@ -112,7 +125,7 @@ func WithFlags(script, flags string) string {
 // method needs a prefix if another has a role of the same name.
 func (d *Draft) rolePrefix(m *Method) string {
 	for _, other := range d.Methods {
-		if other == m || (other.Type == appRole) != (m.Type == appRole) {
+		if other == m {
 			continue
 		}
 		for _, r := range other.Roles {
@@ -147,12 +160,15 @@ func (s *script) findIssuer(m *Method) issuer {
 	}
 	c := m.Config
 	url := cmp.Or(c.BoundIssuer, c.DiscoveryURL)
-	i := issuer{word: text.ShellWord(url), name: strings.TrimPrefix(url, "https://")}
-	if !strings.HasPrefix(url, "https://") {
-		i = issuer{word: ask("ISSUER", askIssuer), name: issuerMark,
-			filter: fmt.Sprintf(`sed "s|%s|${ISSUER_%s#https://}|g"`, issuerMark, suffix)}
+	i := issuer{word: text.ShellWord(url), name: url}
+	if _, name, hasScheme := strings.Cut(url, "://"); hasScheme {
+		i.name = name
 	}
-	if c.DiscoveryURL == "" && c.JWKSURL == "" {
+	if url == "" {
+		i = issuer{word: ask("ISSUER", askIssuer), name: issuerMark,
+			filter: fmt.Sprintf(`sed "s|%s|${ISSUER_%s#*://}|g"`, issuerMark, suffix)}
+	}
+	if c.DiscoveryURL == "" && c.JWKSURL == "" || m.hasIssuerWithoutHTTPS() {
 		i.flags = " --jwks-file " + ask("JWKS", askKeys)
 	} else if ca := authorities(c.DiscoveryCA); ca != "" {
 		i.flags, i.input = " --ca-file - <<'END'", ca+"END\n"
@@ -163,14 +179,13 @@ func (s *script) findIssuer(m *Method) issuer {
 func (d *Draft) writeMethod(s *script, m *Method) {
 	switch m.Type {
 	case appRole:
-		review(&m.Review, "Vault keeps no secret id that could be moved. Give each program the access key that is "+
-			"printed for it: the id as role_id, and the secret as secret_id.")
 	case cert:
 		review(&m.Review, "The nodes need client_certificates: true. Revocation lists are not read.")
 	case kubernetes:
 		review(&m.Review, "Tokens are checked by their signature, so one stays valid until it expires, even if its "+
 			"pod is gone. Tokens that never expire, from Secrets, are refused.")
 	case jwt, oidc:
+		m.reviewKeys()
 	default:
 		review(&m.Review, "The type %s has no equivalent.", m.Type)
 	}
@@ -185,7 +200,7 @@ func (d *Draft) writeMethod(s *script, m *Method) {
 		i = s.findIssuer(m)
 		s.printf(" --issuer %s", i.word)
 	}
-	if prefix != "" && m.Type != appRole {
+	if prefix != "" {
 		s.printf(" --role-prefix %s", prefix)
 	}
 	if m.Config.DefaultRole != "" {
@@ -214,12 +229,11 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	if ttl := time.Duration(r.Config.TTL) * time.Second; ttl > time.Hour {
 		session = fmt.Sprintf(" --max-session %dm", int(min(ttl, 12*time.Hour).Minutes()))
 	}
-	kind, last := "role", ""
+	last := ""
 	create := fmt.Sprintf("lockstep role create %s%s --trust -", text.ShellWord(name), session)
 	switch {
 	case m.Type == appRole:
-		kind, last = "user", " &&\n  lockstep access-key create "+name
-		s.printf("lockstep user create %s &&\n", name)
+		s.printf("%s <<'END' &&\n%s", create, hereDocument(appRoleTrust(m, r)))
 	case m.Type == cert:
 		last = " &&\n  lockstep trust-anchor create " + name + " --ca-file -"
 		for _, rule := range certificateRules(name, r.Config) {
@@ -244,7 +258,8 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 			s.printf("%s <<'END' | %s &&\n%s", i.filter, create, trust)
 		}
 	}
-	attach := d.grantCommands(r, kind, name)
+	s.printf("%s &&\n", r.loginCommand(m, name))
+	attach := d.grantCommands(r, "role", name)
 	s.printf("%s%s || failed=1\n", strings.Join(attach, " &&\n"), last)
 	if m.Type == cert {
 		s.printf("%sEND\n", authorities(r.Config.Certificate))
