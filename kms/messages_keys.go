@@ -96,6 +96,10 @@ type (
 
 		// MinDecryptionVersion is the oldest enabled version of the key material. It is set through the Vault API.
 		MinDecryptionVersion int `json:"min_decryption_version,omitzero"`
+		// RotatedAfterMove says that a key from Vault has a newer version that Vault does not have.
+		RotatedAfterMove bool `json:"rotated_after_move,omitzero"`
+		// OwnMinimums says that the minimum versions of a key from Vault were set here, so that no move changes them.
+		OwnMinimums bool `json:"own_minimums,omitzero"`
 		// MinEncryptionVersion is the oldest version of the key material that Vault clients can choose for encryption.
 		MinEncryptionVersion int `json:"min_encryption_version,omitzero"`
 		// MovedVersions lists the numbers of the versions that were moved from Vault.

@@ -50,6 +50,9 @@ type (
 		CreatedAt time.Time  `json:"created_at"`
 		DeletedAt *time.Time `json:"deleted_at,omitempty"` // the time at which the version was soft-deleted
 		Destroyed bool       `json:"destroyed"`            // whether the value was permanently destroyed
+		Imported  bool       `json:"imported,omitempty"`   // whether the version was copied from another system
+		// DeletedAtSource says that only an import has hidden the version, so that a later one may bring it back.
+		DeletedAtSource bool `json:"deleted_at_source,omitempty"`
 	}
 
 	// SecretAnswer describes a secret, without its values.
@@ -68,6 +71,10 @@ type (
 		KeptVersions int `json:"kept_versions,omitempty"`
 		// NextWriteDestroys lists the versions that the next write destroys.
 		NextWriteDestroys []int `json:"next_write_destroys,omitempty"`
+		// Source identifies the system from which the secret was imported, if the import named it.
+		Source string `json:"source,omitempty"`
+		// SettingsImported says that the settings and the metadata were imported, and not changed since.
+		SettingsImported bool `json:"settings_imported,omitempty"`
 	}
 
 	// UpdateSecretRequest changes the given settings of a secret. If the secret does not exist, it is created without
@@ -98,6 +105,23 @@ type (
 		CASRequired *bool `json:"cas_required,omitempty"`
 		// Metadata is the custom metadata of a new secret.
 		Metadata map[string]string `json:"metadata,omitzero"`
+		// Follow makes a secret whose versions were all imported follow its source. Versions with a value come back if
+		// an import had hidden them, and the settings apply unless they were changed here.
+		Follow bool `json:"follow,omitempty"`
+		// Source identifies the other system. With follow, the import fails if the secret came from a different one.
+		Source string `json:"source,omitempty" is:"noted,SecretSource"`
+		// Hide lists the versions that the source no longer serves. They are soft-deleted. It needs follow.
+		Hide   []int `json:"hide,omitempty" is:"SecretVersions"`
+		DryRun bool  `json:"dry_run,omitempty" is:"DryRun"`
+		// Planned is what a series of dry runs would add to the account, this one included.
+		Planned *PlannedSecrets `json:"planned,omitempty"`
+	}
+
+	// PlannedSecrets is what a dry run counts against the account's limits.
+	PlannedSecrets struct {
+		Secrets  int   `json:"secrets"`  // the number of new secrets
+		Versions int   `json:"versions"` // the number of new versions that have a value
+		Bytes    int64 `json:"bytes"`    // the size of their names, metadata and values
 	}
 
 	// ImportedSecretVersion is one version of a secret in another system.

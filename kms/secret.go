@@ -28,6 +28,11 @@ type Secret struct {
 	NameFreed int64 `cbor:"10,keyasint,omitempty"`
 	// Ended is the time at which a merged history destroyed the whole secret. No merge adds an older value unasked.
 	Ended int64 `cbor:"11,keyasint,omitempty"`
+
+	// Source identifies the system that the secret follows, if an import has named one.
+	Source string `cbor:"12,keyasint,omitempty"`
+	// SettingsImported says that the settings and the metadata are the source's, and nobody has changed them here.
+	SettingsImported bool `cbor:"13,keyasint,omitempty"`
 }
 
 // Gap is a range of version numbers that a secret has never had.
@@ -78,6 +83,8 @@ type SecretVersion struct {
 	DestroyedBy Destroyer `cbor:"9,keyasint,omitempty"`
 	// Undeleted is the value that Deleted had when it was last undone, so that no merge repeats that deletion.
 	Undeleted int64 `cbor:"10,keyasint,omitempty"`
+	// DeletedAtSource says that only an import has hidden the version, so that a later one may bring it back.
+	DeletedAtSource bool `cbor:"11,keyasint,omitempty"`
 }
 
 // SecretValue is the record that holds the encrypted value of one version of a secret. The encryption context ties the

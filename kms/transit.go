@@ -32,6 +32,8 @@ type Transit struct {
 	Type       string `cbor:"1,keyasint,omitempty"` // the type with which the key was created, here or in Vault
 	KeySize    int    `cbor:"2,keyasint,omitempty"` // key_size of an HMAC key, in bytes
 	Convergent bool   `cbor:"3,keyasint,omitempty"` // Vault encrypted equal plaintexts to equal ciphertexts
+	// OwnMinimums says that the minimum versions of a moved key were set here, so that they no longer follow Vault.
+	OwnMinimums bool `cbor:"4,keyasint,omitempty"`
 }
 
 // PinnedVersion returns the version of an asymmetric or HMAC key that every API but Vault's uses. It is the first
@@ -52,7 +54,8 @@ func (k *Key) ServesAtVaultDoor(usage KeyUsage) bool {
 	if usage == k.Usage || usage == GenerateVerifyMac {
 		return true
 	}
-	return k.Spec.IsRSA() && k.Transit != nil && (usage == SignVerify || usage == EncryptDecrypt)
+	return k.Spec.IsRSA() && k.Transit != nil && k.Transit.Type != "" &&
+		(usage == SignVerify || usage == EncryptDecrypt)
 }
 
 // IsRSA reports whether s is a spec of RSA keys.

@@ -41,6 +41,7 @@ var Table = []*Feature{
 	MountContents,
 	KVVersion1,
 	RequiredMounts,
+	FollowingImports,
 	Rejoins,
 	BoundedStorage,
 	Lineage,
@@ -181,6 +182,10 @@ var KVVersion1 = &Feature{Name: "Mounts of KV version 1", Level: 4, Fields: []st
 
 // RequiredMounts is the setting that refuses writes to a mistyped mount. Release 3 would accept them.
 var RequiredMounts = &Feature{Name: "Required mounts", Level: 4, Values: []string{"setting require_mounts"}}
+
+// FollowingImports covers what tells the changes of a move's source from those that were made here.
+var FollowingImports = &Feature{Name: "Moves that follow Vault", Level: 4, Fields: []string{"kms.Secret.Source",
+	"kms.Secret.SettingsImported", "kms.SecretVersion.DeletedAtSource", "kms.Transit.OwnMinimums"}}
 
 // VersionGaps covers the numbers that versions skip in a new epoch, and what a merge must know of a secret's past.
 // Release 3 would take the skipped numbers for versions, and destroy real ones under max_versions.

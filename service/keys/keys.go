@@ -145,6 +145,8 @@ func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 
 		MinDecryptionVersion: k.MinDecryption,
 		MinEncryptionVersion: k.MinEncryption,
+		RotatedAfterMove:     k.Moved() && k.Newest().Vault == nil,
+		OwnMinimums:          k.Transit != nil && k.Transit.OwnMinimums,
 	}
 	if spec, known := k.Spec.Spec(); known {
 		switch k.Usage {

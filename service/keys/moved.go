@@ -25,6 +25,7 @@ func checkVaultImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	r.Note("vaultKdf", q.Vault.KDF)
 	r.NoteTrue("vaultHmacKey", len(q.Vault.EncryptedHMACKey) > 0)
 	r.NoteTrue("vaultConvergent", q.Vault.Convergent)
+	r.NoteTrue("vaultFollow", q.Vault.Follow)
 	if q.Vault.MinDecryptionVersion != 0 {
 		r.NoteInt("minDecryptionVersion", q.Vault.MinDecryptionVersion)
 	}
@@ -89,7 +90,11 @@ func importVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *km
 	if !symmetric && k.Moved() && changed.PinnedVersion() != k.PinnedVersion() {
 		changed.Pinned = k.PinnedVersion()
 	}
-	adoptMinVersions(k, changed, v)
+	if !v.Follow {
+		adoptMinVersions(k, changed, v)
+	} else if err := followMinVersions(r, k, changed, v); err != nil {
+		return err
+	}
 	return keepHMACKey(r, m, record)
 }
 
@@ -107,6 +112,20 @@ func adoptMinVersions(k *catalog.Key, changed *kms.Key, v *kms.VaultImport) {
 		(changed.MinEncryption == 0 || n <= changed.MinEncryption) {
 		changed.MinDecryption = max(changed.MinDecryption, n)
 	}
+}
+
+// followMinVersions gives a copy of k the minimum versions of Vault, if nothing but imports has shaped the key.
+func followMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key, v *kms.VaultImport) error {
+	if err := r.View.RequireLevel(level.FollowingImports); err != nil {
+		return err
+	}
+	if !k.Moved() || k.Newest().Vault == nil || k.Transit != nil && k.Transit.OwnMinimums {
+		return kms.Errorf(kms.CodeInvalidState, "Only a moved key follows Vault, and only until it is rotated or its "+
+			"minimum versions are set here.")
+	}
+	changed.MinDecryption = v.MinDecryptionVersion
+	changed.MinEncryption = v.MinEncryptionVersion
+	return checkMinVersions(r, k, changed)
 }
 
 // keepHMACKey makes sure that importing a version again neither drops nor replaces its stored HMAC key.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/keys"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -94,4 +95,30 @@ func TestMovedCiphertextProvesItsContext(t *testing.T) {
 	long := base64.StdEncoding.AppendEncode([]byte("vault:v3:"), make([]byte, 6100))
 	w.WantRefused(t, "too long once it is rewrapped", do, kms.OpReEncrypt,
 		&kms.ReEncryptRequest{KeyID: key, SourceKeyID: key, CiphertextBlob: long}, kms.CodeValidation)
+}
+
+func TestMinimumVersionsFollowVaultUntilTheKeyIsChangedHere(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.Options{})
+	importer := w.As(w.NewUser(t, "importer",
+		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:ImportKeyMaterial"}}`))
+	for _, change := range []func(key string){
+		func(key string) { do.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}) },
+		func(key string) {
+			do.Must(t, kms.OpEnableKey, &keys.MinVersionsRequest{KeyID: key, MinDecryptionVersion: new(2)})
+		},
+	} {
+		key := do.NewKey(t, servicetest.ExternalKey).KeyID
+		c := do.BeginImport(t, key)
+		c.Complete(t, vaultMaterial, fromVault(2, ""))
+		c.Complete(t, vaultMaterial, fromVault(3, ""))
+		raise := c.Request(t, vaultMaterial, fromVault(3, ""))
+		raise.Vault.Follow, raise.Vault.MinDecryptionVersion = true, 3
+		w.WantRefused(t, "without the right to disable", importer, kms.OpImportKeyMaterial, raise, kms.CodeAccessDenied)
+		do.Must(t, kms.OpImportKeyMaterial, raise)
+		if got := do.Describe(t, key).MinDecryptionVersion; got != 3 {
+			t.Errorf("the minimum is %d", got)
+		}
+		change(key)
+		w.WantRefused(t, "after a change here", do, kms.OpImportKeyMaterial, raise, kms.CodeInvalidState)
+	}
 }

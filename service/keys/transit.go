@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
@@ -154,14 +155,28 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	changed := k.Key
 	changed.MinDecryption = gate.OrElse(q.MinDecryptionVersion, k.MinDecryption)
 	changed.MinEncryption = gate.OrElse(q.MinEncryptionVersion, k.MinEncryption)
-	if err := CheckNotWaiting(k, max(changed.MinDecryption, changed.MinEncryption)); err != nil {
+	if err := checkMinVersions(r, k, &changed); err != nil {
 		return nil, err
+	}
+	if k.Moved() && r.View.Taken(level.FollowingImports) {
+		transit := *cmp.Or(k.Transit, &kms.Transit{})
+		transit.OwnMinimums = true
+		changed.Transit = &transit
+	}
+	return finishKeyChange(r, c, &changed)
+}
+
+// checkMinVersions checks that the minimum versions in a copy of k are valid, and that the caller may set them.
+func checkMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key) (err error) {
+	if err := CheckNotWaiting(k, max(changed.MinDecryption, changed.MinEncryption)); err != nil {
+		return err
 	}
 	switch latest := int(k.Current().Version); {
 	case max(changed.MinDecryption, changed.MinEncryption) > latest:
-		return nil, kms.Errorf(kms.CodeValidation, "A minimum version cannot be above the latest version, which is %d.", latest)
+		return kms.Errorf(kms.CodeValidation, "A minimum version cannot be above the latest version, which is %d.",
+			latest)
 	case changed.MinEncryption != 0 && changed.MinEncryption < changed.MinDecryption:
-		return nil, kms.Errorf(kms.CodeValidation, "min_encryption_version must be 0, or at least min_decryption_version.")
+		return kms.Errorf(kms.CodeValidation, "min_encryption_version must be 0, or at least min_decryption_version.")
 	}
 	// Raising a minimum needs the permission to disable the key, and lowering it needs the permission to enable the
 	// key. The door chose one of these two operations, but that is not enough: one request can do both, and the key may
@@ -172,10 +187,7 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	if err == nil && (changed.MinDecryption < k.MinDecryption || changed.MinEncryption < k.MinEncryption) {
 		err = r.AllowKey(k, kms.OpEnableKey.Action, r.Key.Alias, nil)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return finishKeyChange(r, c, &changed)
+	return err
 }
 
 func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {

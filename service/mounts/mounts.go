@@ -257,6 +257,9 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 	if err != nil && destroysMore { // A damaged secret must not prevent a tuning that protects the others.
 		return nil, err
 	}
+	if r.DryRun {
+		return nil, gate.ErrDryRun()
+	}
 	c.Answer = a
 	return c, c.Put(r, ref, &m, all)
 }

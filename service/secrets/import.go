@@ -39,6 +39,9 @@ func checkImport(r *gate.Request, q *kms.ImportSecretRequest) error {
 	if q.CreatedAt != nil {
 		r.Note("createdAt", audit.Stamp(*q.CreatedAt))
 	}
+	if err := checkFollow(r, q); err != nil {
+		return err
+	}
 	return checkUpdate(r, importedSettings(q))
 }
 
@@ -59,6 +62,9 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 	if err := r.View.RequireLevel(level.ImportedSecrets); err != nil {
 		return nil, err
 	}
+	if err := checkMayFollow(r, s, q); err != nil {
+		return nil, err
+	}
 	a := &kms.ImportSecretAnswer{Current: s.Current().Version}
 	c.Answer = a
 	for _, v := range q.Versions {
@@ -77,18 +83,25 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 		}
 	}
 	newer, exists := q.Versions[len(a.Skipped):], r.View.Has(r.View.IDs().Secret(s.Scope, s.Name))
-	if exists && len(newer) == 0 {
+	if exists && len(newer) == 0 && !q.Follow && !r.DryRun {
 		return c, nil
 	}
 	if !exists && q.CreatedAt != nil {
 		s.Created = q.CreatedAt.UnixMilli()
 	}
 	m, err := mountOf(r, s)
-	if err == nil && !exists { // The settings of a secret that exists may have been changed here on purpose.
+	if err == nil && (!exists || q.Follow && s.SettingsImported) { // Other settings may have been changed on purpose.
 		err = applySettings(r, s, m, importedSettings(q))
+		s.SettingsImported = q.Follow
 	}
-	if err == nil && len(newer) > 0 {
-		err = importVersions(r, c, s, newer)
+	if err == nil && r.DryRun {
+		err = gate.OrDryRun(previewImport(r, s, q))
+	}
+	if err == nil && q.Follow {
+		err = follow(r, c, s, q)
+	}
+	if err == nil {
+		err = importVersions(r, c, s, q, newer)
 	}
 	if err != nil {
 		return nil, err
@@ -98,8 +111,14 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 	return finishChange(r, c, s)
 }
 
-// importVersions appends versions to a secret. It destroys none, whatever the secret's settings are.
-func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []kms.ImportedSecretVersion) error {
+// importVersions appends versions to a secret, and fills in the values that the source has undeleted. It destroys
+// none, whatever the secret's settings are.
+func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, q *kms.ImportSecretRequest,
+	newer []kms.ImportedSecretVersion) error {
+	versions := append(returning(s, q), newer...) // follow has dealt with those that still had their values.
+	if len(versions) == 0 {
+		return nil
+	}
 	k, err := keyFor(r, s)
 	if err != nil {
 		return err
@@ -115,6 +134,7 @@ func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []k
 			Destroyed: len(from.Value) == 0, Imported: true, Epoch: epoch}
 		if from.DeletedAt != nil {
 			v.Deleted = from.DeletedAt.UnixMilli()
+			v.DeletedAtSource = q.Follow && !from.Destroyed
 		}
 		if !v.Destroyed {
 			n, err := writeValue(r, c, s, v.Version, k, from.Value)
@@ -123,12 +143,22 @@ func importVersions(r *gate.Request, c *gate.Change, s *kms.Secret, versions []k
 			}
 			size, values = size+n+recordOverhead, values+1
 		}
+		if empty := s.Version(v.Version); empty != nil {
+			v.Undeleted = empty.Deleted
+			*empty = v
+			continue
+		}
 		if err := makeRoomInList(s); err != nil {
 			return err
 		}
 		s.Versions = append(s.Versions, v)
 	}
-	if !fits(r, int64(size+len(s.Name)+recordOverhead)) {
+	return checkRoom(r, s, int64(size+len(s.Name)+recordOverhead), values)
+}
+
+// checkRoom checks that the account of s can take so many more bytes and values.
+func checkRoom(r *gate.Request, s *kms.Secret, size int64, values uint64) error {
+	if !fits(r, size) {
 		return errAccountFull(r, destroyOthers)
 	}
 	stored := r.View.IDs().SecretValuesOf(s.Scope.Account)

@@ -21,6 +21,7 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	case m.Type != kms.MountKV:
 		return nil, kms.Errorf(kms.CodeValidation, "%s/ is a transit mount: use another for secrets, such as kv/.",
 			m.Path)
+	case r.DryRun: // The dry run of a move has not enabled its mounts.
 	case m.Enabled == 0 && catalog.RequireMounts.In(r.View) && !r.View.HoldsSecrets(s.Scope, m.Path):
 		return nil, kms.Errorf(kms.CodeNotFound, "There is no mount %s/, and the setting %s is on. If the name is "+
 			"right: 'lockstep mount enable %[1]s --type kv'", m.Path, kms.SettingRequireMounts).

@@ -150,7 +150,8 @@ func replayEmpty(r *gate.Request, _ *gate.Records) (any, error) {
 
 func versionEntry(r *gate.Request, v kms.SecretVersion) kms.SecretVersionEntry {
 	return kms.SecretVersionEntry{Version: v.Version, KeyID: kms.ARN(r.Partition, r.Scope, "key/"+v.KeyID),
-		CreatedAt: kms.Time(v.Created), DeletedAt: kms.When(v.Deleted), Destroyed: v.Destroyed}
+		CreatedAt: kms.Time(v.Created), DeletedAt: kms.When(v.Deleted), Destroyed: v.Destroyed,
+		Imported: v.Imported, DeletedAtSource: v.DeletedAtSource}
 }
 
 func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
@@ -167,6 +168,7 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 			return versionEntry(r, v)
 		}),
 		KeptVersions: int(limit), NextWriteDestroys: limit.Doomed(s),
+		Source: s.Source, SettingsImported: s.SettingsImported,
 		MaxVersions: s.MaxVersions, CASRequired: s.CASRequired, Metadata: s.Metadata}, nil
 }
 
@@ -276,6 +278,7 @@ func applySettings(r *gate.Request, s *kms.Secret, m *kms.Mount, q *kms.UpdateSe
 		return err
 	}
 	s.MaxVersions = keep
+	s.SettingsImported = false
 	if q.CASRequired != nil {
 		s.CASRequired = *q.CASRequired
 	}

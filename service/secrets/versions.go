@@ -55,6 +55,7 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 				if err := do(r, c, s, v); err != nil {
 					return nil, err
 				}
+				v.DeletedAtSource = false // No import undoes what somebody has asked for here.
 				some = true
 			}
 		}
@@ -91,6 +92,7 @@ func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretV
 		return nil
 	}
 	v.Destroyed = true
+	v.DeletedAtSource = false
 	if r.View.Taken(level.VersionGaps) {
 		v.DestroyedBy = kms.ByRequest
 	}

@@ -101,6 +101,7 @@ var shapes = map[string]*Shape{
 	// Secrets.
 	"SecretName":     {Min: 1, Max: 512, CountBytes: true},
 	"SecretPrefix":   {Max: 512, CountBytes: true},
+	"SecretSource":   {Max: 128, CountBytes: true},
 	"SecretValue":    {Min: 2, Max: kms.MaxSecretValue, Secret: true},
 	"SecretVersion":  {Max: 1<<31 - 1},
 	"SecretVersions": {Max: 250},
