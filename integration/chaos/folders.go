@@ -25,6 +25,8 @@ type folder struct {
 	newest          int
 	// abandoned ends the changes. It is set after an unknown outcome, since each doubles the orders to be checked.
 	abandoned bool
+	// moved is the time of the version that a move from Vault brings. It is zero if the folder is part of no move.
+	moved time.Time
 }
 
 func newFolder(name, key string) *folder {
@@ -44,6 +46,9 @@ func (u *users) keepEditing(ctx context.Context, rng *rand.Rand) {
 		f := fromLast(u.folders, 0)
 		if f == nil || f.abandoned || rng.IntN(10) == 0 {
 			f = newFolder("team-"+u.uniqueString(), pick(rng, u.key, u.probeKey))
+			if u.levelTaken(int(level.FollowingImports.Level)) && len(u.folders)%3 == 1 {
+				f.moved = time.Now()
+			}
 			u.folders = append(u.folders, f)
 		}
 		u.editTwice(ctx, rng, f)
@@ -87,6 +92,9 @@ func (f *folder) nextActions(rng *rand.Rand) [2]check.FolderAction {
 		move = check.UnmountInner
 	}
 	switch {
+	case !f.moved.IsZero() && f.newest <= 1:
+		return [...]check.FolderAction{pick(rng, check.ImportFirst, check.ImportFirst, check.HideFirst),
+			pick(rng, check.HideFirst, check.HideFirst, move, move, write, check.DestroyVersion)}
 	case !f.exists:
 		return [...]check.FolderAction{write, pick(rng, move, move, move, tune)}
 	case rng.IntN(8) == 0:
@@ -109,6 +117,8 @@ func (f *folder) newCall(rng *rand.Rand, action check.FolderAction) check.Folder
 	}
 	if action == check.MountInner && rng.IntN(3) == 0 {
 		c.Settings = check.Settings{Transit: true}
+	} else if action == check.MountInner {
+		c.Version1 = !f.moved.IsZero()
 	}
 	return c
 }
@@ -122,8 +132,11 @@ func (u *users) edit(ctx context.Context, rng *rand.Rand, f *folder, call check.
 	if call.Action == check.PutSecret {
 		op.Value = fmt.Sprintf(`{"n":%s}`, u.uniqueString())
 	}
+	if call.Action == check.ImportFirst {
+		op.Value = `{"from":"Vault"}`
+	}
 	code := codeOf(u.retryChange(ctx, rng, someAttempts, &op, u.folderChange(f, &op)))
-	if call.Action == check.PutSecret && code == kms.CodeNotFound {
+	if op.Value != "" && code == kms.CodeNotFound {
 		op.Outcome = check.Unknown // The node repeated the write, and its version was destroyed in between.
 	} else if op.Outcome != check.Unknown && slices.Contains(folderRefusals, code) {
 		op.Outcome = check.Refused
@@ -144,6 +157,13 @@ func (u *users) folderChange(f *folder, op *check.Op) change {
 		switch call.Action {
 		case check.PutSecret:
 			err = u.putSecret(ctx, c, f, op, o)
+		case check.ImportFirst:
+			first := kms.ImportedSecretVersion{Version: 1, Value: kms.Sensitive(op.Value), CreatedAt: f.moved}
+			_, err = c.ImportSecret(ctx, &kms.ImportSecretRequest{Name: f.secret, Follow: true, Source: "vault",
+				Versions: []kms.ImportedSecretVersion{first}}, o...)
+		case check.HideFirst:
+			q := &kms.ImportSecretRequest{Name: f.secret, Follow: true, Source: "vault", Hide: []int{1}}
+			_, err = c.ImportSecret(ctx, q, o...)
 		case check.TuneSecret:
 			err = c.UpdateSecret(ctx, &kms.UpdateSecretRequest{Name: f.secret, MaxVersions: &call.MaxVersions,
 				CASRequired: &call.CASRequired}, o...)
@@ -157,6 +177,9 @@ func (u *users) folderChange(f *folder, op *check.Op) change {
 				CASRequired: &call.CASRequired}
 			if call.Transit {
 				q.Type = kms.MountTransit
+			}
+			if call.Version1 {
+				q.KVVersion = new(1)
 			}
 			_, err = c.CreateMount(ctx, q, o...)
 		case check.UnmountInner:

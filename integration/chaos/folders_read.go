@@ -53,7 +53,7 @@ func (u *users) describeSecret(ctx context.Context, n *node, f *folder, op *chec
 		f.newest = 0
 		for _, v := range a.Versions {
 			f.newest = v.Version
-			if !v.Destroyed && v.DeletedAt == nil { // Only a rejoin deletes versions.
+			if !v.Destroyed && v.DeletedAt == nil { // Only a rejoin or an import deletes versions.
 				live = append(live, v.Version)
 			}
 		}
@@ -75,7 +75,7 @@ func (u *users) describeMount(ctx context.Context, n *node, f *folder, which che
 		a, err := u.root.clientFor(n).DescribeMount(ctx, &kms.MountRequest{Path: f.mountOf(which)}, o...)
 		if err == nil {
 			op.Folder.Settings = check.Settings{MaxVersions: a.MaxVersions, CASRequired: a.CASRequired,
-				Transit: a.Type == kms.MountTransit}
+				Transit: a.Type == kms.MountTransit, Version1: a.KVVersion == 1}
 		}
 		return err
 	})

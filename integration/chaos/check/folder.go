@@ -23,6 +23,7 @@ type Settings struct {
 	MaxVersions int
 	CASRequired bool
 	Transit     bool // whether a mount is for keys, and so takes no secret
+	Version1    bool // whether a mount is KV version 1, and so cannot require check-and-set
 }
 
 // FolderAction is what a FolderCall does.
@@ -38,6 +39,9 @@ const (
 	MountInner     FolderAction = "mount"
 	TuneInner      FolderAction = "tune-inner"
 	UnmountInner   FolderAction = "unmount"
+	// ImportFirst and HideFirst follow a source that has only version 1, and that deletes and undeletes it.
+	ImportFirst FolderAction = "import" // brings Op.Value, which is the same in every call
+	HideFirst   FolderAction = "import-deletion"
 )
 
 // The actions of the verb Read. A read of something that does not exist is Refused.
@@ -56,6 +60,8 @@ type folder struct {
 	Values        []string  // oldest first; "" once destroyed
 	Numbers       []int     // the version of each value
 	Guessed       bool      // whether the last number is that of a write without a response, which may have left a gap
+	Written       bool      // whether the secret has a version that was not imported
+	Hidden        bool      // whether an import has hidden version 1
 }
 
 // minGap is the least by which a version number jumps after a restore, a recovery or a failover.
@@ -127,9 +133,14 @@ func (f *folder) accepts(c FolderCall) bool {
 	case DestroySecret:
 		return f.Secret != nil
 	case MountInner:
-		return f.Inner == nil && f.Secret == nil
+		return f.Inner == nil && f.Secret == nil && !(c.Version1 && c.CASRequired)
+	case ImportFirst:
+		return !f.mount().Transit && !f.Written
+	case HideFirst:
+		return !f.Written && len(f.Numbers) > 0
 	case TuneInner:
-		return f.Inner != nil && (!f.Inner.Transit || c.Settings == Settings{})
+		return f.Inner != nil && (!f.Inner.Transit || c.Settings == Settings{}) &&
+			!(f.Inner.Version1 && c.CASRequired)
 	case UnmountInner:
 		return f.Inner == nil || f.Secret == nil
 	}
@@ -145,6 +156,7 @@ func (f *folder) apply(o Op) {
 		}
 		f.Numbers = append(f.Numbers, number)
 		f.Guessed = o.Outcome != Done
+		f.Written = true
 		if f.Secret == nil {
 			f.Secret = &Settings{}
 		}
@@ -161,12 +173,26 @@ func (f *folder) apply(o Op) {
 		f.Values = nil
 		f.Numbers = nil
 		f.Guessed = false
+		f.Written = false
+		f.Hidden = false
+	case ImportFirst:
+		if f.Secret == nil {
+			f.Secret = &Settings{}
+		}
+		if len(f.Numbers) == 0 {
+			f.Numbers = []int{1}
+			f.Values = []string{o.Value}
+		}
+		f.Hidden = false
+	case HideFirst:
+		f.Hidden = true
 	case TuneOuter:
 		f.Outer = c.Settings
 	case MountInner:
 		f.Inner = &c.Settings
 	case TuneInner:
 		c.Transit = f.Inner.Transit
+		c.Version1 = f.Inner.Version1
 		f.Inner = &c.Settings
 	case UnmountInner:
 		f.Inner = nil
@@ -177,7 +203,7 @@ func (f *folder) apply(o Op) {
 func (f *folder) shows(o Op) bool {
 	var live []int
 	for i, value := range f.Values {
-		if value != "" {
+		if value != "" && (i > 0 || !f.Hidden) {
 			live = append(live, f.Numbers[i])
 		}
 	}
