@@ -239,7 +239,7 @@ func TestRunningAgain(t *testing.T) {
 	v.run(t, true, "lockstep migrate vault --by backup --retired -o json", `"versions_moved": 2, "versions_present": 2`,
 		"once you lower min_decryption_version")
 	callTransit(t, "keys/again/config", object{"min_decryption_version": 2})
-	v.run(t, true, "lockstep migrate vault", "is 3 in Vault, and stays 2 here")
+	v.run(t, false, "lockstep migrate vault", "is 3 in Vault, and 2 here")
 	p.MinDecryptionVersion, p.MinEncryptionVersion = 2, 2
 	check(p.Persist(ctx, &v.storage))
 

@@ -55,9 +55,11 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 	}
 	check(s.client.KVv1("plain").Put(ctx, "old/one", object{"x": "y"}))
 
+	s.run(t, false, "lockstep migrate vault --dry-run", "stay readable: team/kv/lease")
+	check(theirs.DeleteMetadata(ctx, "lease"))
+	must(theirs.Put(ctx, "lease", object{"expires": false}))
 	s.run(t, true, "lockstep migrate vault --dry-run; ! lockstep secret describe team/kv/shop",
-		"team/kv/ 5 8 to be moved", "before its entry is moved: team/kv/shop/db", "stay readable: team/kv/lease",
-		"pki/ stays in Vault", "plain/ is KV version 1")
+		"team/kv/ 5 8 to be moved", "move again: team/kv/shop/db", "pki/ stays in Vault")
 	s.run(t, true, "lockstep migrate vault --only team/kv/shop/db", "team/kv/ 1 5 moved")
 	s.run(t, true, "lockstep migrate vault", "team/kv/ 4 3 moved", "team/kv/ 1 5 already here", "plain/ 1 1 moved")
 	for _, path := range paths {
@@ -70,9 +72,10 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 
 	must(theirs.Put(ctx, "shop", object{"newer": true}))
 	check(theirs.DeleteVersions(ctx, "shop/db", []int{11}))
-	s.run(t, true, "lockstep migrate vault", "team/kv/ 1 2 moved", "lockstep secret delete team/kv/shop/db 11",
+	s.run(t, true, "lockstep migrate vault", "team/kv/ 2 7 moved", "brings them back: team/kv/shop/db",
 		"plain/ 1 1 already here")
 	checkSameSecret(t, theirs, here, "shop")
+	checkSameSecret(t, theirs, here, "shop/db")
 
 	written := must(here.Put(ctx, "shop", object{"side": "cluster"})).VersionMetadata.CreatedTime
 	for time.Since(written) < time.Millisecond { // The command tells versions apart by their millisecond.
@@ -81,6 +84,7 @@ func TestSecretsMoveWithVersionsAndMetadata(t *testing.T) {
 	must(theirs.Put(ctx, "shop", object{"side": "Vault"}))
 	must(theirs.Put(ctx, "shop", object{"side": "Vault again"}))
 	check(s.client.KVv1("plain").Put(ctx, "old/one", object{"x": "z"}))
+	check(ours(t).KVv1("plain").Put(ctx, "old/one", object{"x": "here"}))
 	s.run(t, false, "lockstep migrate vault", "both sides have written it", "another value here",
 		"2 of 6 secrets could not be moved")
 	if got := must(here.Get(ctx, "shop")); got.Data["side"] != "cluster" {
@@ -95,7 +99,7 @@ func TestMoveLeavesTheVersionsOfAMountInUse(t *testing.T) {
 	must(s.client.KVv2("used").Put(ctx, "theirs", object{"a": "b"}))
 	here := ours(t).KVv2("used")
 	must(here.Put(ctx, "ours", object{"key": "first"}))
-	s.run(t, true, "lockstep migrate vault", "used/ keeps its settings here")
+	s.run(t, false, "lockstep migrate vault", "used/ keeps its settings here")
 	must(here.Put(ctx, "ours", object{"key": "second"}))
 	if got := must(here.GetVersion(ctx, "ours", 1)); got.Data["key"] != "first" {
 		t.Errorf("version 1 is now %+v", got.VersionMetadata)
@@ -112,7 +116,7 @@ func TestMoveKeepsAsManyVersionsAsVault(t *testing.T) {
 		must(theirs.Put(ctx, "theirs", object{"n": n}))
 	}
 	must(here.Put(ctx, "ours", object{"a": "b"})) // The mount therefore does not get Vault's number.
-	s.run(t, true, "lockstep migrate vault")
+	s.run(t, false, "lockstep migrate vault", "deep/ 1 2 moved", "names 1 difference")
 	must(here.Put(ctx, "theirs", object{"n": 2}))
 	if got := must(here.GetVersion(ctx, "theirs", 1)); got.Data == nil {
 		t.Errorf("version 1 is now %+v", got.VersionMetadata)

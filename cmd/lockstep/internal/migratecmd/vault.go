@@ -31,7 +31,7 @@ type vaultOptions struct {
 	addr, mount, exportMethod, prefix, draftFile string
 	files, only, rsaSignKeys, rsaDecryptKeys     []string
 	copyHMACKeys, copyRetiredVersions, dryRun    bool
-	noVersionKeys                                bool
+	noVersionKeys, verify                        bool
 }
 
 // vaultOutcome is the result of migrating one transit key.
@@ -47,7 +47,9 @@ type vaultOutcome struct {
 	Error   string   `json:"error,omitempty"`
 	Notes   []string `json:"notes,omitempty"` // features that were not copied or that behave differently
 	// Warnings are the differences that break applications.
-	Warnings []string `json:"warnings,omitempty"`
+	Warnings        []string `json:"warnings,omitempty"`
+	Differences     []string `json:"differences,omitempty"`      // what is still not as in Vault
+	NeedsExportable bool     `json:"needs_exportable,omitempty"` // nothing else keeps it from being moved
 }
 
 func (o *vaultOutcome) addWarning(format string, args ...any) {
@@ -76,10 +78,12 @@ exportable in Vault, and leave it in one of 3 ways:
   export   in clear through this machine
   backup   likewise; needs allow_plaintext_backup, and has retired versions
 
-Run it again after an interruption or a change in Vault: it adds what is missing
-and replaces nothing. The exit status is 1 if something could not be moved.`,
+Run it again after an interruption or a change in Vault. What nobody has changed
+here follows Vault: a value that is removed there is hidden here, and never
+destroyed. The exit status is 1 if something could not be moved, or differs.`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault
+  lockstep migrate vault --verify
   lockstep migrate vault --only secret/shop --only transit/orders
   lockstep migrate vault --file orders.backup`,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -94,6 +98,7 @@ and replaces nothing. The exit status is 1 if something could not be moved.`,
 				return cli.UsageErrorf("--only and --draft do not go with NAME, --mount, --prefix or --file. " +
 					"To name a key, use --only MOUNT/NAME")
 			}
+			o.dryRun = o.dryRun || o.verify
 			o.mount = strings.Trim(o.mount, "/")
 			return a.migrateVault(cmd.Context(), o, keysOnly, names)
 		}}
@@ -112,7 +117,11 @@ and replaces nothing. The exit status is 1 if something could not be moved.`,
 	f.BoolVar(&o.noVersionKeys, "no-version-keys", false,
 		"at level 3, make no keys NAME-vN of older signing, RSA and HMAC versions")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
-	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export and change nothing")
+	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
+	f.BoolVar(&o.verify, "verify", false, "compare keys and secrets; change nothing")
+	for _, other := range []string{"dry-run", "draft", "file"} {
+		cmd.MarkFlagsMutuallyExclusive("verify", other)
+	}
 	cli.Complete(cmd, "by", ways)
 	for _, live := range []string{"from", "mount", "by"} {
 		cmd.MarkFlagsMutuallyExclusive("file", live)
@@ -120,7 +129,8 @@ and replaces nothing. The exit status is 1 if something could not be moved.`,
 	return cli.Calls(cmd, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpListKeyRotations.Name,
 		kms.OpGetParametersForImport.Name, kms.OpImportKeyMaterial.Name, kms.OpDecrypt.Name,
 		kms.OpDescribeMount.Name, kms.OpCreateMount.Name, kms.OpListSecrets.Name, kms.OpDescribeSecret.Name,
-		kms.OpImportSecret.Name, kms.OpListAliases.Name)
+		kms.OpImportSecret.Name, kms.OpListAliases.Name,
+		kms.OpGetSecret.Name, kms.OpListMounts.Name)
 }
 
 func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly bool, names []string) (err error) {

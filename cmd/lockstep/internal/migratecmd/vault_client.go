@@ -61,6 +61,8 @@ type vaultError struct {
 	request, text string
 	status        int
 	retryAfter    time.Duration
+	// isAbsence says that Vault itself has found nothing there. A proxy's 404, or that of a missing mount, does not.
+	isAbsence bool
 }
 
 func (e *vaultError) Error() string {
@@ -260,7 +262,8 @@ func (s *vaultServer) callOnce(ctx context.Context, method, path string, in map[
 		text := strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " ")
 		seconds, _ := strconv.ParseUint(r.Header.Get("Retry-After"), 10, 16)
 		return &vaultError{request, cmp.Or(text, http.StatusText(r.StatusCode)), r.StatusCode,
-			min(time.Duration(seconds)*time.Second, vaultMaxPause)}
+			min(time.Duration(seconds)*time.Second, vaultMaxPause),
+			r.StatusCode == http.StatusNotFound && answer.Errors != nil && text == ""}
 	case data != nil && err != nil: // err is not reported, because it may quote the answer.
 		return fmt.Errorf("%s: the answer is not the one that Vault gives there", request)
 	}

@@ -94,3 +94,32 @@ func TestOnlyOldTemporaryKeysAreSwept(t *testing.T) {
 		t.Errorf("deleted: %v", deleted)
 	}
 }
+
+func TestTemporaryKeyIsRemovedThroughAStandby(t *testing.T) {
+	refusals := []string{"no existing key named k", "", "could not delete key; not found",
+		"deletion is not allowed for this key", ""}
+	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if refusals[0] != "" {
+			http.Error(w, `{"errors":["`+refusals[0]+`"]}`, http.StatusBadRequest)
+		}
+		refusals = refusals[1:]
+	}))
+	err := newVaultClient(t, vault.URL, map[string]string{}).removeTemporaryKey(t.Context(), "k", true)
+	if vault.Close(); err != nil || len(refusals) > 0 {
+		t.Errorf("it ends with %v before %q", err, refusals)
+	}
+}
+
+func TestOnlyVaultSaysThatAnEntryIsGone(t *testing.T) {
+	for body, isGone := range map[string]bool{`{"errors":[]}`: true, "<html>": false, "{}": false,
+		`{"errors":["no handler for route"]}`: false} {
+		vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, body, http.StatusNotFound)
+		}))
+		m := &kvMigration{server: newVaultClient(t, vault.URL, map[string]string{})}
+		if _, _, err := m.describe(t.Context(), "a"); (err == nil) != isGone {
+			t.Errorf("%s: %v", body, err)
+		}
+		vault.Close()
+	}
+}

@@ -105,14 +105,3 @@ func (k *vaultKey) noteDifferences(o *vaultOutcome, first int) {
 		o.addNote("It has 128 bits. A rotation here, once Vault is out of use, gives it 256.")
 	}
 }
-
-// noteMinVersions adds a note if the key in the cluster has other minimum versions than k. A move never disables a
-// version that the cluster could use before.
-func (k *vaultKey) noteMinVersions(o *vaultOutcome, here *kms.KeyMetadata) {
-	if theirs, ours := max(1, k.MinDecryption), max(1, here.MinDecryptionVersion); theirs != ours {
-		o.addNote("min_decryption_version is %d in Vault, and stays %d here until you set it.", theirs, ours)
-	}
-	if theirs, ours := k.MinEncryption, here.MinEncryptionVersion; theirs != ours {
-		o.addNote("min_encryption_version is %d in Vault, and stays %d here until you set it.", theirs, ours)
-	}
-}

@@ -1,20 +1,17 @@
 package migratecmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/listing"
 	"github.com/lockstep-kms/lockstep/internal/parallel"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -30,10 +27,14 @@ const (
 
 // kvMigration copies the entries of one KV mount. Like a vaultMigration, it keeps no record of its progress.
 type kvMigration struct {
-	cluster    *client.Client
-	server     *vaultServer
-	isVersion1 bool
-	dryRun     bool
+	cluster        *client.Client
+	server         *vaultServer
+	isVersion1     bool
+	dryRun, verify bool
+	follows        bool   // whether the cluster's level lets secrets follow Vault
+	source         string // identifies the Vault; "" if it does not tell
+	isGone         bool   // whether Vault no longer has the mount
+	planned        *plannedSecrets
 	// keptThere and keptHere are the mount's max_versions in Vault and in the cluster.
 	keptThere, keptHere int
 }
@@ -49,7 +50,10 @@ type kvOutcome struct {
 	Hidden  []int    `json:"versions_hidden,omitempty"`
 	Expires bool     `json:"expires,omitempty"` // Vault will hide a version later, and the cluster will not.
 	Error   string   `json:"error,omitempty"`
-	Notes   []string `json:"notes,omitempty"`
+	Notes   []string `json:"notes,omitempty"` // the differences, where scripts for release 3 look for them
+	// Removed lists the versions that this run hides here, because Vault no longer serves them.
+	Removed     []int    `json:"versions_removed,omitempty"`
+	Differences []string `json:"differences,omitempty"` // what is still not as in Vault
 }
 
 // kvMetadata is Vault's description of an entry.
@@ -75,6 +79,8 @@ func (v kvVersion) deletedAt() *time.Time {
 	return nil
 }
 
+func (v kvVersion) isServed() bool { return !v.Destroyed && v.deletedAt() == nil }
+
 func (m *kvMigration) name(path string) string { return m.server.mount + "/" + path }
 
 func (m *kvMigration) listFolder(ctx context.Context, folder string) ([]string, error) {
@@ -87,16 +93,41 @@ func (m *kvMigration) listFolder(ctx context.Context, folder string) ([]string, 
 	return m.server.listNames(ctx, "metadata/"+escapePath(folder))
 }
 
-// find returns the entries below a path, or the path itself if it is no folder. The path "" is the whole mount.
-func (m *kvMigration) find(ctx context.Context, path string) (paths []string, failed []kvOutcome, err error) {
-	if path == "" {
-		return m.walk(ctx, "")
+// pathsHere returns the paths of the cluster's secrets that begin with prefix. Vault may have removed some of them.
+func (m *kvMigration) pathsHere(ctx context.Context, prefix string) (paths []string, _ error) {
+	q := &kms.ListSecretsRequest{Prefix: m.name(prefix), Limit: 1000}
+	for page, err := range listing.Pages(&q.Marker, func(a *kms.ListSecretsAnswer) string { return a.NextMarker },
+		func() (*kms.ListSecretsAnswer, error) { return m.cluster.ListSecrets(ctx, q) }) {
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range page.Names {
+			paths = append(paths, strings.TrimPrefix(name, m.name("")))
+		}
 	}
-	paths, failed, err = m.walk(ctx, path+"/")
-	if paths == nil && failed == nil && (err == nil || vaultStatus(err) == http.StatusForbidden) {
-		return []string{path}, nil, nil
+	return paths, nil
+}
+
+// describe reads an entry in Vault, and returns nil if there is none. Version 1 has a value and no metadata.
+func (m *kvMigration) describe(ctx context.Context, path string) (_ *kvMetadata, value kms.Sensitive, err error) {
+	there := &kvMetadata{}
+	switch {
+	case m.isGone:
+		return nil, nil, nil
+	case m.isVersion1:
+		err = m.server.get(ctx, escapePath(path), (*json.RawMessage)(&value))
+	default:
+		err = m.server.get(ctx, "metadata/"+escapePath(path), there)
+		if err == nil && there.Created.IsZero() { // An entry without versions would hide all that are here.
+			err = errors.New("the answer of Vault has no metadata")
+		}
 	}
-	return paths, failed, err
+	if e, ok := errors.AsType[*vaultError](err); ok && e.isAbsence {
+		return nil, nil, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	return there, value, nil
 }
 
 // walk returns the paths of the entries below a folder, and an outcome for each folder below it that cannot be listed.
@@ -129,74 +160,29 @@ func (m *kvMigration) moveAll(ctx context.Context, paths []string, done func(kvO
 	}
 }
 
+// run brings one entry up to date. The result is "" for a secret that does not concern the move.
 func (m *kvMigration) run(ctx context.Context, path string) kvOutcome {
-	o := kvOutcome{Name: m.name(path), Mount: m.server.mount}
-	move := m.move
-	if m.isVersion1 {
-		move = m.moveVersion1
-	}
-	switch changes, err := move(ctx, path, &o); {
+	e := &kvEntry{kvMigration: m, path: path, kvOutcome: kvOutcome{Name: m.name(path), Mount: m.server.mount}}
+	switch err := e.move(ctx); {
+	case errors.Is(err, errNotOfThisMove):
 	case err != nil:
-		o.Result, o.Error = "failed", cli.OneLine(err)
-	case !changes:
-		o.Result = "already here"
-	case m.dryRun:
-		o.Result = "to be moved"
+		e.Result, e.Error = "failed", cli.OneLine(err)
+	case e.Differences != nil:
+		e.Result = "differs"
+	case e.there == nil && !e.changes:
+		e.Result = "only here"
+	case !e.changes:
+		e.Result = "already here"
 	default:
-		o.Result = "moved"
-	}
-	return o
-}
-
-// move copies the versions that the cluster lacks, and reports whether there was anything to copy.
-func (m *kvMigration) move(ctx context.Context, path string, o *kvOutcome) (bool, error) {
-	var there kvMetadata
-	if err := m.server.get(ctx, "metadata/"+escapePath(path), &there); err != nil {
-		return false, err
-	}
-	here, err := m.cluster.DescribeSecret(ctx, &kms.SecretRequest{Name: o.Name})
-	isNew := kms.CodeOf(err) == kms.CodeNotFound
-	if isNew {
-		here = &kms.SecretAnswer{}
-	} else if err != nil {
-		return false, err
-	}
-	if there.MaxVersions > maxSecretVersions {
-		o.Notes = append(o.Notes, fmt.Sprintf("It keeps %d versions in Vault, and only %d here.", there.MaxVersions,
-			maxSecretVersions))
-	}
-	there.MaxVersions = m.maxVersions(there.MaxVersions)
-	missing, err := compareVersions(&there, here, o)
-	if err != nil {
-		return false, err
-	}
-	if !isNew && (!maps.Equal(there.Custom, here.Metadata) || there.MaxVersions != here.MaxVersions ||
-		there.CASRequired != here.CASRequired) {
-		o.Notes = append(o.Notes, "Its settings or metadata differ from Vault's, and are kept. "+
-			"'lockstep secret update' changes them.")
-	}
-	if !isNew && missing == nil {
-		return false, nil
-	}
-	if n := countValues(&there, here, missing); n > maxSecretVersions {
-		return false, fmt.Errorf("it would have %d versions, and a secret has at most %d. Nothing was changed: "+
-			"destroy versions in Vault that are no longer needed", n, maxSecretVersions)
-	}
-	q := &kms.ImportSecretRequest{Name: o.Name, CreatedAt: &there.Created, MaxVersions: &there.MaxVersions,
-		CASRequired: &there.CASRequired, Metadata: there.Custom}
-	if missing == nil && !m.dryRun { // Vault has only its metadata.
-		_, err = m.cluster.ImportSecret(ctx, q)
-	}
-	for _, n := range missing {
-		if err := m.moveVersion(ctx, path, q, n, there.Versions[n], o); err != nil {
-			if o.Moved+o.Present > 0 {
-				return false, fmt.Errorf("AN OLD VALUE IS CURRENT HERE until a run gets past version %d: %w", n, err)
-			}
-			return false, fmt.Errorf("version %d: %w", n, err)
+		if e.Result = "moved"; e.there == nil {
+			e.Result = "hidden"
 		}
-		o.Moved++
+		if m.dryRun {
+			e.Result = "to be " + e.Result
+		}
 	}
-	return true, err
+	e.Notes = e.Differences
+	return e.kvOutcome
 }
 
 // maxVersions returns the max_versions for an entry that has the given one in Vault. On both sides the higher of the
@@ -209,121 +195,4 @@ func (m *kvMigration) maxVersions(own int) int {
 		return there
 	}
 	return own
-}
-
-// countValues returns the number of values that the secret in the cluster has once the missing versions are added.
-func countValues(there *kvMetadata, here *kms.SecretAnswer, missing []int) (n int) {
-	for _, v := range here.Versions {
-		if !v.Destroyed {
-			n++
-		}
-	}
-	for _, version := range missing {
-		if v := there.Versions[version]; !v.Destroyed && v.deletedAt() == nil {
-			n++
-		}
-	}
-	return n
-}
-
-// compareVersions returns Vault's versions that are newer than all in the cluster. It fails if the two sides have
-// different histories, since their version numbers would then mean different values.
-func compareVersions(there *kvMetadata, here *kms.SecretAnswer, o *kvOutcome) (missing []int, err error) {
-	var newest, common int
-	for _, v := range here.Versions {
-		newest = v.Version
-		original, ok := there.Versions[v.Version]
-		if !ok {
-			continue
-		}
-		if original.Created.UnixMilli() != v.CreatedAt.UnixMilli() {
-			return nil, fmt.Errorf("version %d here is not Vault's version %[1]d, so both sides have written it. "+
-				"Nothing was changed: compare the values, and write the right one here", v.Version)
-		}
-		o.Present++
-		common = v.Version
-		switch isVisible := !original.Destroyed && original.deletedAt() == nil; {
-		case !isVisible && !v.Destroyed && v.DeletedAt == nil:
-			o.Notes = append(o.Notes, fmt.Sprintf("Vault has deleted version %d, which is still served here. "+
-				"To hide it: 'lockstep secret delete %s %[1]d'", v.Version, o.Name))
-		case isVisible && v.Destroyed:
-			o.Notes = append(o.Notes, fmt.Sprintf("Only Vault has the value of version %d.", v.Version))
-		case !original.Destroyed && v.Destroyed:
-			o.Hidden = append(o.Hidden, v.Version)
-		}
-	}
-	for _, n := range slices.Sorted(maps.Keys(there.Versions)) {
-		if n > newest {
-			missing = append(missing, n)
-		} else if n > common && common > 0 { // A write here has skipped this number.
-			return nil, fmt.Errorf("version %d is only in Vault and version %d only here, so both sides have written "+
-				"it. Nothing was changed: compare the values, and write the right one here", n, newest)
-		}
-	}
-	// Without a version in common, only the creation time tells that this is the same entry.
-	if newest > 0 && o.Present == 0 && there.Created.UnixMilli() != here.CreatedAt.UnixMilli() {
-		return nil, errors.New("another secret has this name here. Nothing was changed: compare the values, and " +
-			"write the right one here")
-	}
-	return missing, nil
-}
-
-// moveVersion imports one version with the settings in q. One request for each keeps every request small.
-func (m *kvMigration) moveVersion(ctx context.Context, path string, q *kms.ImportSecretRequest, n int, v kvVersion,
-	o *kvOutcome) error {
-	imported := kms.ImportedSecretVersion{Version: n, CreatedAt: v.Created, DeletedAt: v.deletedAt(),
-		Destroyed: v.Destroyed}
-	hasValue := !v.Destroyed && imported.DeletedAt == nil
-	if !v.Destroyed && !hasValue {
-		o.Hidden = append(o.Hidden, n)
-	}
-	if o.Expires = o.Expires || hasValue && v.Deletion != ""; m.dryRun {
-		return nil
-	}
-	if hasValue {
-		var data struct{ Data json.RawMessage }
-		defer func() { clear(data.Data) }()
-		if err := m.server.get(ctx, fmt.Sprintf("data/%s?version=%d", escapePath(path), n), &data); err != nil {
-			return err
-		}
-		if imported.Value = kms.Sensitive(data.Data); !bytes.HasPrefix(data.Data, []byte("{")) {
-			return fmt.Errorf("%s has no value in Vault's answer", o.Name)
-		}
-	}
-	q.Versions = []kms.ImportedSecretVersion{imported}
-	_, err := m.cluster.ImportSecret(ctx, q)
-	return err
-}
-
-// moveVersion1 copies an entry of KV version 1, which has a value and nothing else.
-func (m *kvMigration) moveVersion1(ctx context.Context, path string, o *kvOutcome) (bool, error) {
-	if m.dryRun {
-		_, err := m.cluster.DescribeSecret(ctx, &kms.SecretRequest{Name: o.Name})
-		if kms.CodeOf(err) == kms.CodeNotFound {
-			o.Moved = 1
-			return true, nil
-		}
-		o.Present = 1
-		return false, err
-	}
-	var value json.RawMessage
-	defer func() { clear(value) }()
-	if err := m.server.call(ctx, http.MethodGet, escapePath(path), nil, &value); err != nil {
-		return false, err
-	}
-	here, err := m.cluster.GetSecret(ctx, &kms.GetSecretRequest{Name: o.Name})
-	switch {
-	case kms.CodeOf(err) == kms.CodeNotFound:
-		_, err = m.cluster.PutSecret(ctx, &kms.PutSecretRequest{Name: o.Name, Value: kms.Sensitive(value), CAS: new(0)})
-		o.Moved = 1
-		return true, err
-	case err != nil:
-		return false, err
-	}
-	defer clear(here.Value)
-	if o.Present = 1; !bytes.Equal(here.Value, value) {
-		return false, errors.New("it has another value here. Nothing was changed: compare the values, and write " +
-			"the right one here")
-	}
-	return false, nil
 }

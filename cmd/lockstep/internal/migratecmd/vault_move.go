@@ -2,6 +2,7 @@ package migratecmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -25,6 +26,7 @@ type vaultMigration struct {
 	targetMount   string               // the mount that gets the keys in the cluster
 	selectedNames []string             // names of the keys in this run
 	level         clusterLevel         // read before the first key is moved
+	source        string               // as in vaultRun
 }
 
 const vaultPrefixHint = "To copy the key under another name, use --prefix"
@@ -39,7 +41,10 @@ func (m *vaultMigration) run(ctx context.Context, name string) vaultOutcome {
 	switch err := m.move(ctx, &o); {
 	case err != nil:
 		o.Result, o.Error = "failed", cli.OneLine(err)
-	case o.Moved == 0 && m.dryRun:
+		o.NeedsExportable = errors.Is(err, errNotExportable)
+	case o.Differences != nil:
+		o.Result = "differs"
+	case o.Moved == 0 && m.dryRun && !m.verify:
 		o.Result = "here, not compared"
 	case o.Moved == 0:
 		o.Result = "already here"
@@ -70,6 +75,34 @@ func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 	if err := m.checkLevel(ctx, k, o); err != nil {
 		return err
 	}
+	// Vault cannot undo making a key exportable, so such a key first gets all checks and warnings of a dry run.
+	if refusal := m.checkExportable(k); refusal != nil {
+		preview := *m
+		preview.dryRun = true
+		err := preview.moveKey(ctx, k, o)
+		o.Moved = 0
+		return cmp.Or(err, refusal)
+	}
+	return m.moveKey(ctx, k, o)
+}
+
+var errNotExportable = errors.New("it may not leave Vault")
+
+// checkExportable checks that Vault allows k to be exported. The command never allows that itself.
+func (m *vaultMigration) checkExportable(k *vaultKey) error {
+	const advice = "%w. Read the warnings first, since this allows it for good: " +
+		"vault write %s/keys/%s/config exportable=true%s"
+	switch {
+	case m.server == nil, m.verify:
+	case m.exportMethod == vaultByBackup && !(k.Exportable && k.AllowsBackup):
+		return fmt.Errorf(advice, errNotExportable, m.mount, k.Name, " allow_plaintext_backup=true")
+	case !k.Exportable:
+		return fmt.Errorf(advice, errNotExportable, m.mount, k.Name, "")
+	}
+	return nil
+}
+
+func (m *vaultMigration) moveKey(ctx context.Context, k *vaultKey, o *vaultOutcome) error {
 	if m.server != nil {
 		defer k.wipe()
 		if err := m.fetchMaterial(ctx, k, o); err != nil {
@@ -96,6 +129,9 @@ func (m *vaultMigration) move(ctx context.Context, o *vaultOutcome) error {
 	if err := m.compareWithCluster(ctx, k, targets[0], o); err != nil {
 		return err
 	}
+	if m.verify {
+		return m.verifyKey(ctx, k, targets[0], o)
+	}
 	if !k.isSymmetric() || m.dryRun {
 		return nil
 	}
@@ -117,16 +153,10 @@ func (m *vaultMigration) describe(ctx context.Context, name string) (*vaultKey, 
 	return nil, errors.New("none of the files has this key")
 }
 
-// fetchMaterial checks that Vault allows k to be exported. It also downloads into k whatever is to travel in plaintext:
-// everything with --by export or --by backup, and the HMAC keys with --hmac. It never makes a key exportable, because
-// that cannot be undone.
+// fetchMaterial downloads into k whatever is to travel in plaintext: everything with --by export or --by backup, and
+// the HMAC keys with --hmac.
 func (m *vaultMigration) fetchMaterial(ctx context.Context, k *vaultKey, o *vaultOutcome) (err error) {
-	const forbidden = "it may not leave Vault. This allows it, for good: vault write %s/keys/%s/config exportable=true%s"
 	switch {
-	case m.exportMethod == vaultByBackup && !(k.Exportable && k.AllowsBackup):
-		return fmt.Errorf(forbidden, m.mount, k.Name, " allow_plaintext_backup=true")
-	case !k.Exportable:
-		return fmt.Errorf(forbidden, m.mount, k.Name, "")
 	case m.dryRun:
 		return nil
 	case m.exportMethod == vaultByBackup:
@@ -156,7 +186,7 @@ const vaultNoHMACs = "NO HMACS. The HMAC keys that Vault keeps beside a key's ve
 // warnOfMissingHMACKeys adds a warning if the way of this run cannot carry the HMAC keys of k.
 func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {
 	switch {
-	case k.Type == vaultHMAC:
+	case k.Type == vaultHMAC, m.verify:
 	case !m.level.hasWholeKeys():
 		o.addWarning(vaultNoHMACs + "If applications use HMACs, run this again at level 3.")
 	case m.server == nil && k.HMAC == nil:
@@ -172,28 +202,24 @@ func (m *vaultMigration) compareWithCluster(ctx context.Context, k *vaultKey, t 
 	if !m.makesVersionKeys() && !k.isSymmetric() && t.firstVersion < t.lastVersion {
 		old := m.alias(fmt.Sprintf("%s-v%d", k.Name, t.firstVersion))
 		a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: old})
-		if err == nil && a.Key.Description == vaultKeyDescription(k) {
+		if err == nil && isMovedFrom(&a.Key, k.Name) {
 			o.addNote("An earlier move made keys of its older versions, such as %s. They keep working, "+
 				"and disabling or deleting %s does not affect them.", old, t.alias)
 		}
 	}
-	if m.dryRun {
+	if m.dryRun && t.id == "" {
 		return nil
 	}
 	a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
 	if err != nil {
 		return err
 	}
-	if m.level.hasWholeKeys() {
-		k.noteMinVersions(o, &a.Key)
-	}
+	m.compareState(ctx, k, t, &a.Key, o)
 	if n := a.Key.PinnedVersion; n != 0 {
 		o.addNote("Vault's API has all its versions. The REST and AWS APIs use only version %d.", n)
 	}
 	return nil
 }
-
-func vaultKeyDescription(k *vaultKey) string { return "Vault's transit key " + k.Name }
 
 func vaultVersionDescription(n int) string { return fmt.Sprintf("Vault version %d", n) }
 
@@ -202,7 +228,7 @@ func (m *vaultMigration) importTarget(ctx context.Context, k *vaultKey, t vaultT
 	isNew := t.id == ""
 	if isNew && !m.dryRun {
 		q := &kms.CreateKeyRequest{AliasName: t.alias, Origin: kms.OriginExternal, KeySpec: t.spec, KeyUsage: t.usage,
-			Description: vaultKeyDescription(k)}
+			Description: vaultKeyDescription(k.Name, m.source)}
 		if k.Derived && t.spec == kms.SymmetricDefault {
 			q.Tags = map[string]string{kms.TagDerived: "true"}
 		}
@@ -253,8 +279,9 @@ func (m *vaultMigration) importVersions(ctx context.Context, k *vaultKey, t vaul
 			return err
 		}
 	}
+	var q *kms.ImportKeyMaterialRequest
 	for _, n := range t.importOrder() {
-		q := &kms.ImportKeyMaterialRequest{KeyID: t.id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped[n],
+		q = &kms.ImportKeyMaterialRequest{KeyID: t.id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped[n],
 			ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: vaultVersionDescription(n),
 			Vault: m.vaultImport(k, t, n)}
 		if key := t.hmacKeys[n]; len(key) > 0 {
@@ -273,7 +300,7 @@ func (m *vaultMigration) importVersions(ctx context.Context, k *vaultKey, t vaul
 			return fmt.Errorf("version %d into %s: %w", n, t.alias, err)
 		}
 	}
-	return nil
+	return m.followMinVersions(ctx, k, t, q, o)
 }
 
 // vaultImport returns what the cluster is told about version n of k when it is imported into t.

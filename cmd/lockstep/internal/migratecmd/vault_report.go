@@ -23,6 +23,9 @@ type vaultReport struct {
 	vaultdraft.Draft
 	Notes    []string `json:"notes,omitempty"`
 	Warnings []string `json:"warnings,omitempty"` // what makes programs fail or loses data unless somebody acts
+	// Differences holds what is not as in Vault, apart from that of single keys and secrets.
+	Differences []string `json:"differences,omitempty"`
+	gaps        []string
 }
 
 type vaultMountFailure struct {
@@ -38,6 +41,31 @@ func (r *vaultReport) addWarning(format string, args ...any) {
 	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
 }
 
+func (r *vaultReport) addDifference(format string, args ...any) {
+	r.Differences = append(r.Differences, fmt.Sprintf(format, args...))
+}
+
+// addGap names something that the run was not allowed to look at. Moving with narrow rights is no failure, so it is
+// a warning, except that --verify cannot vouch for it.
+func (r *vaultReport) addGap(format string, args ...any) {
+	r.gaps = append(r.gaps, fmt.Sprintf(format, args...))
+}
+
+// difference returns an error that counts the differences from Vault, or nil.
+func (r *vaultReport) difference() error {
+	n := len(r.Differences)
+	for _, k := range r.Keys {
+		n += len(k.Differences)
+	}
+	for _, s := range r.Secrets {
+		n += len(s.Differences)
+	}
+	if n == 0 {
+		return nil
+	}
+	return fmt.Errorf("the report names %s from Vault", text.Count(n, "difference"))
+}
+
 // keyPath names a key in a report, without its mount if that is the usual one.
 func keyPath(mount, name string) string {
 	if mount == kms.TransitMount {
@@ -48,8 +76,16 @@ func keyPath(mount, name string) string {
 
 // conclude adds what follows from the outcomes as a whole.
 func (r *vaultReport) conclude(o vaultOptions) {
-	var hidden, expiring []string
+	if o.verify {
+		r.Differences = append(r.Differences, r.gaps...)
+	} else {
+		r.Warnings = append(r.Warnings, r.gaps...)
+	}
+	var hidden, expiring, removed []string
 	for _, s := range r.Secrets {
+		if s.Removed != nil {
+			removed = append(removed, s.Name)
+		}
 		if s.Hidden != nil {
 			hidden = append(hidden, s.Name)
 		}
@@ -57,13 +93,17 @@ func (r *vaultReport) conclude(o vaultOptions) {
 			expiring = append(expiring, s.Name)
 		}
 	}
+	if removed != nil {
+		r.addNote("The move hides the versions that Vault has removed, and 'lockstep secret undelete' brings them "+
+			"back: %s.", someOf(removed))
+	}
 	if hidden != nil {
 		r.addWarning("Vault does not hand out soft-deleted versions, so they count as destroyed here, and only Vault "+
-			"has their values. To bring one along, run 'vault kv undelete' before its entry is moved: %s.",
+			"has their values. To bring one along, run 'vault kv undelete' and move again: %s.",
 			someOf(hidden))
 	}
 	if expiring != nil {
-		r.addWarning("Versions do not expire here (delete_version_after), so these stay readable: %s.",
+		r.addDifference("Versions do not expire here (delete_version_after), so these stay readable: %s.",
 			someOf(expiring))
 	}
 	if slices.ContainsFunc(r.Keys, func(k vaultOutcome) bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }) {
@@ -109,7 +149,7 @@ func (r *vaultReport) failure() error {
 		parts = append(parts, text.Count(len(r.FailedMounts), "mount"))
 	}
 	if parts == nil {
-		return nil
+		return r.difference()
 	}
 	return fmt.Errorf("%s could not be moved: keep Vault for those", strings.Join(parts, " and "))
 }
@@ -130,16 +170,16 @@ func (r *vaultReport) print(w io.Writer) {
 		}
 	}
 	for _, k := range r.Keys {
-		printList(w, keyPath(k.Mount, k.Name), append([]string{k.Error}, k.Notes...))
+		printList(w, keyPath(k.Mount, k.Name), slices.Concat([]string{k.Error}, k.Differences, k.Notes))
 	}
 	remarked := slices.DeleteFunc(slices.Clone(r.Secrets),
-		func(s kvOutcome) bool { return s.Error == "" && s.Notes == nil })
+		func(s kvOutcome) bool { return s.Error == "" && s.Differences == nil })
 	slices.SortStableFunc(remarked, func(a, b kvOutcome) int { return min(len(b.Error), 1) - min(len(a.Error), 1) })
 	for _, s := range remarked[:min(len(remarked), vaultMaxListed)] {
-		printList(w, s.Name, append([]string{s.Error}, s.Notes...))
+		printList(w, s.Name, append([]string{s.Error}, s.Differences...))
 	}
 	if more := len(remarked) - vaultMaxListed; more > 0 {
-		fmt.Fprintf(w, "\n-o json has the errors and notes of %s.\n", text.Count(more, "more secret"))
+		fmt.Fprintf(w, "\n-o json has the errors and differences of %s.\n", text.Count(more, "more secret"))
 	}
 	for _, m := range r.FailedMounts {
 		printList(w, m.Mount+"/", []string{m.Error})
@@ -147,6 +187,7 @@ func (r *vaultReport) print(w io.Writer) {
 	r.printRemarks(w)
 	printList(w, "Notes", r.Notes)
 	printList(w, "WARNING", append(r.keyWarnings(), r.Warnings...))
+	printList(w, "DIFFERENT FROM VAULT", r.Differences)
 }
 
 // keyWarnings returns each warning about keys once, with the keys that it concerns.
@@ -169,6 +210,9 @@ func (r *vaultReport) keyWarnings() (warnings []string) {
 func (r *vaultReport) keyRows() [][]any {
 	rows := [][]any{{"NAME", "TYPE", "VERSIONS", "RESULT"}}
 	for _, k := range r.Keys {
+		if k.NeedsExportable {
+			k.Result = "not exportable yet"
+		}
 		if k.Tested {
 			k.Result += ", tested"
 		}

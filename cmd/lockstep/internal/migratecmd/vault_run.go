@@ -22,6 +22,12 @@ type vaultRun struct {
 	server   *vaultServer // nil if the keys come from files
 	progress io.Writer
 	report   vaultReport
+	level    clusterLevel
+	// source identifies the Vault and its namespace, so that a run against another one changes nothing that came from
+	// this one. It is the accessor of sys/, or "" if that is not listed.
+	source        string
+	seesAllMounts bool
+	planned       plannedSecrets
 }
 
 // vaultMountEntry is an entry in Vault's lists of secrets engines and auth methods.
@@ -29,6 +35,10 @@ type vaultMountEntry struct {
 	Type        string
 	Description string
 	Options     struct{ Version string }
+	Accessor    string
+	Config      struct {
+		Refresh int `json:"default_lease_ttl"`
+	}
 }
 
 // engine returns "" for an engine that has no equivalent.
@@ -55,6 +65,7 @@ func (r *vaultRun) listMounts(ctx context.Context) (map[string]vaultMountEntry, 
 	var all map[string]vaultMountEntry
 	err := r.server.at("sys").get(ctx, "mounts", &all)
 	if vaultStatus(err) != http.StatusForbidden {
+		r.seesAllMounts = true
 		return all, err
 	}
 	// Every token may list the mounts in which it has some right.
@@ -62,7 +73,7 @@ func (r *vaultRun) listMounts(ctx context.Context) (map[string]vaultMountEntry, 
 	if r.server.at("sys").get(ctx, "internal/ui/mounts", &own) != nil {
 		return nil, err
 	}
-	r.report.addWarning("The token may not read sys/mounts, so mounts in which it has no right were not seen.")
+	r.report.addGap("The token may not read sys/mounts, so mounts in which it has no right were not seen.")
 	return own.Secret, nil
 }
 
@@ -73,12 +84,14 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 		if err := r.moveKeys(ctx, r.newMigration(kms.TransitMount, kms.TransitMount), nil); err != nil {
 			return err
 		}
-		r.report.addWarning("Only transit/ was looked at, since Vault's mounts could not be listed: %s",
+		r.report.addGap("Only transit/ was looked at, since Vault's mounts could not be listed: %s",
 			cli.OneLine(err))
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("cannot list Vault's mounts: %w", err)
 	}
+	r.source = mounts["sys/"].Accessor
+	r.level.read(ctx, r.cluster)
 	parts, err := selectParts(mounts, r.only)
 	if err != nil {
 		return err
@@ -96,7 +109,15 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 			r.moveMount(ctx, mount, entry, parts[path])
 		}
 	}
-	if ctx.Err() == nil && (r.only == nil || r.draftFile != "") {
+	if r.only == nil && r.seesAllMounts && r.source != "" && r.level.follows() {
+		if err := r.followRemovedMounts(ctx, mounts); err != nil {
+			r.report.addGap("Mounts that Vault has removed were not looked for: %s", cli.OneLine(err))
+		}
+	}
+	if r.report.Secrets != nil {
+		r.adviseOnSecrets(ctx)
+	}
+	if ctx.Err() == nil && !r.verify && (r.only == nil || r.draftFile != "") {
 		r.readPolicies(ctx)
 		r.readAuthMethods(ctx)
 	}
@@ -108,12 +129,17 @@ func selectParts(mounts map[string]vaultMountEntry, only []string) (map[string][
 	parts := map[string][]string{}
 	paths := slices.Sorted(maps.Keys(mounts))
 	for _, want := range only {
+		isFolder := strings.HasSuffix(want, "/")
 		want = strings.Trim(want, "/") + "/"
 		i := slices.IndexFunc(paths, func(path string) bool { return strings.HasPrefix(want, path) })
 		if i < 0 || mounts[paths[i]].engine() == "" {
 			return nil, fmt.Errorf("--only %s is not in a transit or KV mount that the token can see", want)
 		}
-		parts[paths[i]] = append(parts[paths[i]], strings.TrimSuffix(want[len(paths[i]):], "/"))
+		part := want[len(paths[i]):]
+		if !isFolder || mounts[paths[i]].engine() == vaultdraft.Transit {
+			part = strings.TrimSuffix(part, "/")
+		}
+		parts[paths[i]] = append(parts[paths[i]], part)
 	}
 	for _, path := range paths {
 		if only == nil || slices.Contains(parts[path], "") {
@@ -136,16 +162,17 @@ func (r *vaultRun) moveMount(ctx context.Context, mount string, entry vaultMount
 	case err == nil, ctx.Err() != nil:
 	case vaultStatus(err) == http.StatusForbidden && r.only == nil && mount != kms.TransitMount:
 		// A token that was made for some mounts is no reason to fail.
-		r.report.addWarning("%s/ is NOT copied, since the token may not list it.", mount)
+		r.report.addGap("%s/ is NOT copied, since the token may not list it.", mount)
 	case slices.Contains(keysOnlyCodes, kms.CodeOf(err)) && r.only == nil && mount != kms.TransitMount:
-		r.report.addWarning("%s/ is NOT copied: %s", mount, cli.OneLine(err))
+		r.report.addGap("%s/ is NOT copied: %s", mount, cli.OneLine(err))
 	default:
 		r.report.FailedMounts = append(r.report.FailedMounts, vaultMountFailure{mount, cli.OneLine(err)})
 	}
 }
 
 func (r *vaultRun) newMigration(from, to string) *vaultMigration {
-	m := &vaultMigration{vaultOptions: r.vaultOptions, cluster: r.cluster, targetMount: to}
+	m := &vaultMigration{vaultOptions: r.vaultOptions, cluster: r.cluster, targetMount: to, level: r.level,
+		source: r.source}
 	if m.mount = from; r.server != nil {
 		m.server = r.server.at(from)
 	}
@@ -159,6 +186,7 @@ func (r *vaultRun) moveTransitMount(ctx context.Context, mount string, entry vau
 		if names, err = m.names(ctx); err != nil {
 			return err
 		}
+		r.nameRemovedKeys(ctx, mount, names)
 	}
 	if mount != kms.TransitMount {
 		q := &kms.CreateMountRequest{Path: mount, Type: kms.MountTransit}
@@ -192,93 +220,5 @@ func (r *vaultRun) moveKeys(ctx context.Context, m *vaultMigration, names []stri
 		o.Mount = m.targetMount
 		r.report.Keys = append(r.report.Keys, o)
 	}
-	return nil
-}
-
-// enableMount enables a mount unless the cluster has it already. A dry run only checks its type.
-func (r *vaultRun) enableMount(ctx context.Context, q *kms.CreateMountRequest) error {
-	here, err := r.cluster.DescribeMount(ctx, &kms.MountRequest{Path: q.Path})
-	switch {
-	case err != nil && kms.CodeOf(err) != kms.CodeNotFound:
-		return err
-	case err == nil && here.Type != q.Type && (here.EnabledAt != nil || here.Type != kms.MountKV):
-		return fmt.Errorf("it is a mount of the type %s here", here.Type)
-	case err == nil && here.EnabledAt != nil, r.dryRun:
-		return nil
-	}
-	_, err = r.cluster.CreateMount(ctx, q)
-	return err
-}
-
-// enableKVMount enables a mount with Vault's settings. A mount that has secrets here keeps its own, since a limit of
-// versions would destroy some of theirs at the next write.
-func (r *vaultRun) enableKVMount(ctx context.Context, m *kvMigration, entry vaultMountEntry) error {
-	mount := m.server.mount
-	q := &kms.CreateMountRequest{Path: mount, Type: kms.MountKV}
-	var config struct {
-		MaxVersions int  `json:"max_versions"`
-		CASRequired bool `json:"cas_required"`
-	}
-	if !m.isVersion1 {
-		if err := m.server.get(ctx, "config", &config); err != nil {
-			r.report.addNote("The settings of %s/ are not copied: %s", mount, cli.OneLine(err))
-			config.MaxVersions = maxSecretVersions
-		}
-	}
-	if config.MaxVersions > maxSecretVersions {
-		r.report.addWarning("%s/ keeps %d versions in Vault, and only %d here.", mount, config.MaxVersions,
-			maxSecretVersions)
-		config.MaxVersions = maxSecretVersions
-	}
-	own, err := r.cluster.ListSecrets(ctx, &kms.ListSecretsRequest{Prefix: mount + "/", Limit: 1})
-	if err != nil {
-		return err
-	}
-	m.keptThere = config.MaxVersions
-	switch here, _ := r.cluster.DescribeMount(ctx, &kms.MountRequest{Path: mount}); {
-	case len(own.Names) == 0 && (here == nil || here.EnabledAt == nil):
-		q.Description, q.DropOldest = &entry.Description, new(true)
-		q.MaxVersions, q.CASRequired = &config.MaxVersions, &config.CASRequired
-		if m.isVersion1 {
-			q.KVVersion, q.MaxVersions = new(1), nil
-		}
-		m.keptHere = config.MaxVersions
-	case here != nil && (here.MaxVersions != config.MaxVersions || here.CASRequired != config.CASRequired):
-		r.report.addNote("%s/ keeps its settings here. In Vault, max_versions is %d and cas_required is %t.",
-			mount, config.MaxVersions, config.CASRequired)
-		fallthrough
-	case here != nil:
-		m.keptHere = here.MaxVersions
-	}
-	return r.enableMount(ctx, q)
-}
-
-func (r *vaultRun) moveKVMount(ctx context.Context, mount string, entry vaultMountEntry, parts []string) error {
-	m := &kvMigration{cluster: r.cluster, server: r.server.at(mount), dryRun: r.dryRun,
-		isVersion1: entry.engine() == vaultdraft.KVVersion1}
-	fmt.Fprintf(r.progress, "Listing %s/\n", cli.Cell(mount))
-	var paths []string
-	for _, part := range parts {
-		found, failed, err := m.find(ctx, part)
-		if err != nil {
-			return err
-		}
-		paths, r.report.Secrets = append(paths, found...), append(r.report.Secrets, failed...)
-	}
-	if err := r.enableKVMount(ctx, m, entry); err != nil {
-		return err
-	}
-	if m.isVersion1 {
-		r.report.addWarning("%s/ is KV version 1 in Vault, and version 2 here. Clients that do not ask for the "+
-			"version need data/ in their paths.", mount)
-	}
-	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
-	done := 0
-	m.moveAll(ctx, paths, func(o kvOutcome) {
-		r.report.Secrets = append(r.report.Secrets, o)
-		if done++; done%100 == 0 || done == len(paths) {
-			fmt.Fprintf(r.progress, "[%d/%d] %s/\n", done, len(paths), cli.Cell(mount))
-		}
-	})
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -45,17 +46,25 @@ type clusterLevel struct {
 // hasWholeKeys reports whether one key can hold all that a transit key has.
 func (l clusterLevel) hasWholeKeys() bool { return l.taken >= 3 }
 
+// follows reports whether the cluster can repeat Vault's removals, serve KV version 1, and check a dry run.
+func (l clusterLevel) follows() bool { return l.taken >= 4 }
+
+func (l *clusterLevel) read(ctx context.Context, c *client.Client) {
+	if l.isRead {
+		return
+	}
+	l.isRead = true
+	if h, err := c.ClusterHealth(ctx); err == nil && h.CanServeCrypto {
+		if l.taken = 1; h.Level != nil {
+			l.taken = h.Level.Taken
+		}
+	}
+}
+
 // checkLevel refuses a key that the cluster's level cannot hold. The level comes from the node's health, which needs no
 // permission. If it is unknown, keys are moved as for level 2, which a later run can complete.
 func (m *vaultMigration) checkLevel(ctx context.Context, k *vaultKey, o *vaultOutcome) error {
-	if !m.level.isRead {
-		m.level.isRead = true
-		if h, err := m.cluster.ClusterHealth(ctx); err == nil && h.CanServeCrypto {
-			if m.level.taken = 1; h.Level != nil {
-				m.level.taken = h.Level.Taken
-			}
-		}
-	}
+	m.level.read(ctx, m.cluster)
 	if m.level.taken == 0 {
 		o.addWarning("The nodes did not tell the cluster's level, so keys are moved as at " +
 			"level 2. Run this again with the address of a node that serves.")
@@ -202,10 +211,13 @@ func (m *vaultMigration) findExisting(ctx context.Context, k *vaultKey, t *vault
 			return err
 		}
 	}
+	// Vault may have retired all versions that are here. The description then tells that it is the same key.
+	isRetired := m.source != "" && here.Description == vaultKeyDescription(k.Name, m.source) && m.level.follows() &&
+		len(moved) > 0 && slices.Max(moved) < t.firstVersion
 	t.id = here.KeyID
 	t.present = slices.DeleteFunc(moved, func(n int) bool { return n < t.firstVersion || n > t.lastVersion })
 	switch {
-	case len(t.present) > 0 || isEmpty:
+	case len(t.present) > 0 || isEmpty || isRetired:
 		return nil
 	case t.spec != kms.SymmetricDefault && !m.level.hasWholeKeys():
 		return errors.New(t.alias + " has another version, and takes no second one below level 3. " + vaultPrefixHint)

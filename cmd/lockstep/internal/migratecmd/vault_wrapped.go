@@ -37,9 +37,11 @@ func (s *vaultServer) exportWrapped(ctx context.Context, name string, spki []byt
 	case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
 		return nil, withWrappingAdvice(err)
 	}
+	exists := err == nil
 	defer func() {
-		if err := s.removeTemporaryKey(lasting, temporary); err != nil {
-			o.addNote("The public key %s may be left in Vault, and nothing needs it: %s", temporary, cli.OneLine(err))
+		if err := s.removeTemporaryKey(lasting, temporary, exists); err != nil {
+			o.addWarning("The public key %s may be left in Vault, and nothing needs it: %s", temporary,
+				cli.OneLine(err))
 		}
 	}()
 	// The key exists already if the answer to an earlier try was lost.
@@ -75,13 +77,23 @@ func withWrappingAdvice(err error) error {
 	return fmt.Errorf("%w. Run this again, if possible with the URL of Vault's active node", err)
 }
 
-func (s *vaultServer) removeTemporaryKey(ctx context.Context, name string) error {
-	err := s.call(ctx, http.MethodPut, "keys/"+name+"/config", map[string]any{"deletion_allowed": true}, nil)
-	if err == nil {
-		err = s.call(ctx, http.MethodDelete, "keys/"+name, nil, nil)
+// removeTemporaryKey deletes a key. A standby judges both steps by its own copy, which may not have the key yet
+// although it exists, or not yet allow its deletion.
+func (s *vaultServer) removeTemporaryKey(ctx context.Context, name string, exists bool) error {
+	isMissing := func(err error) bool {
+		return vaultStatus(err) == http.StatusBadRequest &&
+			(strings.Contains(err.Error(), "no existing key") || strings.Contains(err.Error(), "not found"))
 	}
-	if vaultStatus(err) == http.StatusBadRequest &&
-		(strings.Contains(err.Error(), "no existing key") || strings.Contains(err.Error(), "not found")) {
+	isBehind := func(err error) bool {
+		return s.mayPass(err) || exists && isMissing(err) || strings.Contains(err.Error(), "deletion is not allowed")
+	}
+	err := s.retry(ctx, isBehind, func() error {
+		return s.callOnce(ctx, http.MethodPut, "keys/"+name+"/config", map[string]any{"deletion_allowed": true}, nil)
+	})
+	if err == nil {
+		err = s.retry(ctx, isBehind, func() error { return s.callOnce(ctx, http.MethodDelete, "keys/"+name, nil, nil) })
+	}
+	if !exists && isMissing(err) {
 		return nil
 	}
 	return err
@@ -104,7 +116,7 @@ func (s *vaultServer) sweepTemporaryKeys(ctx context.Context, names []string) {
 		created := key.Keys[1].Created
 		if key.Type == vaultTempKeyType && key.Imported && len(key.Keys) == 1 && !created.IsZero() &&
 			time.Since(created) > vaultTempKeyLife {
-			_ = s.removeTemporaryKey(ctx, name)
+			_ = s.removeTemporaryKey(ctx, name, false)
 		}
 	}
 }

@@ -1,0 +1,313 @@
+package migratecmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// kvEntry is the move of one entry.
+type kvEntry struct {
+	*kvMigration
+	kvOutcome
+	path    string
+	there   *kvMetadata       // nil if Vault has no such entry
+	here    *kms.SecretAnswer // empty if isNew
+	isNew   bool
+	follow  bool // whether the secret takes Vault's removals and changes too
+	changes bool // whether the run has changed the secret, or would
+}
+
+var errNotOfThisMove = errors.New("the secret is not from this Vault")
+
+func (e *kvEntry) differs(format string, args ...any) {
+	e.Differences = append(e.Differences, fmt.Sprintf(format, args...))
+}
+
+func spaced(versions []int) string { return strings.Trim(fmt.Sprint(versions), "[]") }
+
+func (e *kvEntry) move(ctx context.Context) (err error) {
+	e.here, err = e.cluster.DescribeSecret(ctx, &kms.SecretRequest{Name: e.Name})
+	if e.isNew = kms.CodeOf(err) == kms.CodeNotFound; e.isNew {
+		e.here = &kms.SecretAnswer{}
+	} else if err != nil {
+		return err
+	}
+	var value kms.Sensitive
+	if e.there, value, err = e.describe(ctx, e.path); err != nil {
+		return err
+	}
+	defer clear(value)
+	isForeign := e.here.Source != "" && e.here.Source != e.source
+	e.follow = e.follows && !isForeign &&
+		!slices.ContainsFunc(e.here.Versions, func(v kms.SecretVersionEntry) bool { return !v.Imported })
+	switch {
+	case e.there == nil && (e.isNew || isForeign && e.source != "" || e.isGone && e.here.Source == ""):
+		return errNotOfThisMove
+	case e.there == nil:
+		return e.moveRemoval(ctx)
+	case e.isVersion1:
+		return e.moveValue(ctx, value)
+	}
+	return e.moveVersions(ctx)
+}
+
+// moveRemoval hides a secret that Vault does not have.
+func (e *kvEntry) moveRemoval(ctx context.Context) error {
+	var served []int
+	for _, v := range e.here.Versions {
+		if isServed(v) {
+			served = append(served, v.Version)
+		}
+	}
+	// Release 3 marks no value of version 1 as imported, and its nodes show that mark for none.
+	mayBeMoved := slices.ContainsFunc(e.here.Versions, isImported) || e.isVersion1 || !e.follows
+	if !mayBeMoved && !e.verify || e.isVersion1 && !e.follow && !isServed(newestOf(e.here)) {
+		return nil
+	}
+	return e.hide(ctx, served)
+}
+
+func (e *kvEntry) hide(ctx context.Context, versions []int) error {
+	switch {
+	case versions == nil:
+		return nil
+	case e.verify || !e.follow:
+		e.differs("Vault does not serve these versions, and the cluster does. Unless that is meant, hide them: "+
+			"'lockstep secret delete %s %s'", e.Name, spaced(versions))
+		return nil
+	}
+	if err := e.send(ctx, &kms.ImportSecretRequest{Hide: versions}); err != nil {
+		return fmt.Errorf("what Vault has removed is still served here: %w", err)
+	}
+	e.Removed = versions
+	return nil
+}
+
+// moveValue copies an entry of KV version 1. A changed value becomes the next version.
+func (e *kvEntry) moveValue(ctx context.Context, value kms.Sensitive) error {
+	newest := newestOf(e.here)
+	if newest.Version > 0 && isServed(newest) {
+		if same, err := e.holds(ctx, 0, value); same || err != nil {
+			e.Present = 1
+			return err
+		}
+	}
+	switch {
+	case e.verify:
+		e.differs("Vault's value is not served here.")
+		return nil
+	case newest.Version == 0:
+	case !isServed(newest) && !newest.DeletedAtSource:
+		e.differs("It was deleted here, and Vault still serves it.")
+		return nil
+	case !e.follow:
+		return errors.New("it has another value here. " + kvConflict)
+	}
+	e.Moved = 1
+	return e.send(ctx, &kms.ImportSecretRequest{
+		Versions: []kms.ImportedSecretVersion{{Version: newest.Version + 1, Value: value, CreatedAt: time.Now()}}})
+}
+
+// holds reports whether a version here has the value, however its JSON is spelled.
+func (e *kvEntry) holds(ctx context.Context, version int, value []byte) (bool, error) {
+	a, err := e.cluster.GetSecret(ctx, &kms.GetSecretRequest{Name: e.Name, Version: version})
+	if err != nil {
+		return false, err
+	}
+	defer clear(a.Value)
+	decode := func(text []byte) (v any) {
+		d := json.NewDecoder(bytes.NewReader(text))
+		d.UseNumber()
+		_ = d.Decode(&v) // The cluster's value is an object, so it never equals a failure.
+		return v
+	}
+	return bytes.Equal(a.Value, value) || reflect.DeepEqual(decode(a.Value), decode(value)), nil
+}
+
+// moveVersions brings a secret up to date with an entry of KV version 2.
+func (e *kvEntry) moveVersions(ctx context.Context) error {
+	p, err := planVersions(e.there, e.here, e.follow)
+	if err != nil {
+		return err
+	}
+	e.Present = p.known - len(p.show)
+	e.Hidden = p.unread
+	for _, v := range e.there.Versions {
+		e.Expires = e.Expires || v.isServed() && v.Deletion != ""
+	}
+	if !e.follow || e.verify {
+		p.stuck = append(p.stuck, p.show...)
+		p.show = nil
+	}
+	if p.stuck != nil {
+		e.differs("Vault serves versions that are deleted or destroyed here: %s.", spaced(p.stuck))
+	}
+	if p.isAhead {
+		e.differs("Its newest version, %d, is only here.", newestOf(e.here).Version)
+	}
+	if p.offset > 0 {
+		e.differs("It was removed and written again in Vault, whose version 1 is version %d here. Programs that read "+
+			"the newest version are not affected, but those that remember a number are.", p.offset+1)
+	}
+	if e.verify {
+		err = e.compareValues(ctx, &p)
+	} else {
+		err = e.copyVersions(ctx, &p)
+	}
+	// Hiding comes last so that readers always find a value, but a failed copy must not keep a removed one readable.
+	hideErr := e.hide(ctx, p.hide)
+	return cmp.Or(err, hideErr)
+}
+
+// settings returns a request with Vault's settings, and whether it needs to be sent even without a version.
+func (e *kvEntry) settings() (q *kms.ImportSecretRequest, isDue bool) {
+	if e.there.MaxVersions > maxSecretVersions {
+		e.differs("It keeps %d versions in Vault, and only %d here.", e.there.MaxVersions, maxSecretVersions)
+	}
+	q = &kms.ImportSecretRequest{CreatedAt: &e.there.Created, MaxVersions: new(e.maxVersions(e.there.MaxVersions)),
+		CASRequired: &e.there.CASRequired, Metadata: map[string]string{}}
+	maps.Copy(q.Metadata, e.there.Custom)
+	switch {
+	case e.isNew:
+	case maps.Equal(q.Metadata, e.here.Metadata) && *q.MaxVersions == e.here.MaxVersions &&
+		*q.CASRequired == e.here.CASRequired:
+		return q, false
+	case e.verify || !e.follow || !e.here.SettingsImported:
+		e.differs("Its settings or metadata differ from Vault's. 'lockstep secret update' changes them.")
+		return q, false
+	}
+	return q, true
+}
+
+func (e *kvEntry) compareValues(ctx context.Context, p *kvPlan) error {
+	if e.settings(); e.isNew {
+		e.differs("It is only in Vault.")
+	} else if p.add != nil {
+		e.differs("These versions are only in Vault: %s.", spaced(p.add))
+	}
+	for _, n := range p.shared {
+		value, err := e.read(ctx, n-p.offset)
+		if err != nil {
+			return err
+		}
+		same, err := e.holds(ctx, n, value)
+		if clear(value); err != nil {
+			return err
+		} else if !same {
+			e.differs("Version %d has another value here.", n)
+		}
+	}
+	return nil
+}
+
+// copyVersions imports one version at a time, which keeps every request small.
+func (e *kvEntry) copyVersions(ctx context.Context, p *kvPlan) error {
+	if n := p.countValues(e.there, e.here); n > maxSecretVersions {
+		return fmt.Errorf("it would have %d versions, and a secret has at most %d. Nothing was added: "+
+			"destroy versions in Vault that are no longer needed", n, maxSecretVersions)
+	}
+	q, isDue := e.settings()
+	numbers := slices.Concat(p.show, p.add)
+	if len(numbers) == 0 && isDue {
+		return e.send(ctx, q)
+	}
+	for _, n := range numbers {
+		v := e.there.Versions[n-p.offset]
+		one := kms.ImportedSecretVersion{Version: n, CreatedAt: v.Created, DeletedAt: v.deletedAt(),
+			Destroyed: v.Destroyed}
+		var err error
+		if !one.Destroyed && one.DeletedAt == nil {
+			one.Value, err = e.read(ctx, n-p.offset)
+		}
+		if err == nil {
+			q.Versions = []kms.ImportedSecretVersion{one}
+			err = e.send(ctx, q)
+		}
+		clear(one.Value)
+		if err != nil && e.Moved+e.Present > 0 && !e.dryRun {
+			return fmt.Errorf("AN OLD VALUE IS CURRENT HERE until a run gets past version %d: %w", n, err)
+		} else if err != nil {
+			return fmt.Errorf("version %d: %w", n, err)
+		}
+		e.Moved++
+	}
+	return nil
+}
+
+// read returns the value of Vault's version n.
+func (e *kvEntry) read(ctx context.Context, n int) (kms.Sensitive, error) {
+	var data struct {
+		Data     json.RawMessage
+		Metadata kvVersion
+	}
+	err := e.server.get(ctx, fmt.Sprintf("data/%s?version=%d", escapePath(e.path), n), &data)
+	switch {
+	case err != nil:
+	case !bytes.HasPrefix(data.Data, []byte("{")):
+		err = fmt.Errorf("%s has no value in Vault's answer", e.Name)
+	case !data.Metadata.Created.Equal(e.there.Versions[n].Created):
+		err = errors.New("it was replaced in Vault during this run: run this again")
+	default:
+		return kms.Sensitive(data.Data), nil
+	}
+	clear(data.Data)
+	return nil, err
+}
+
+// send makes an import. In a dry run, it asks the cluster whether it would take it.
+func (e *kvEntry) send(ctx context.Context, q *kms.ImportSecretRequest) (err error) {
+	q.Name = e.Name
+	if q.Follow = e.follow; q.Follow {
+		q.Source = e.source
+	}
+	switch {
+	case !e.dryRun:
+		_, err = e.cluster.ImportSecret(ctx, q)
+	case e.follows:
+		err = e.preview(ctx, q)
+	}
+	e.changes = true
+	return err
+}
+
+// plannedSecrets sums up what a dry run would have added so far, in all mounts.
+type plannedSecrets struct {
+	sync.Mutex
+	sum kms.PlannedSecrets
+}
+
+func (e *kvEntry) preview(ctx context.Context, q *kms.ImportSecretRequest) error {
+	e.planned.Lock() // What the cluster refuses takes no room, so each request waits for the last one's answer.
+	defer e.planned.Unlock()
+	sum := e.planned.sum
+	if e.isNew && !e.changes {
+		sum.Secrets++
+		sum.Bytes += int64(len(q.Name) + len(q.Source))
+		for name, note := range q.Metadata {
+			sum.Bytes += int64(len(name) + len(note))
+		}
+	}
+	for _, v := range q.Versions {
+		sum.Versions += min(len(v.Value), 1)
+		sum.Bytes += int64(len(v.Value))
+	}
+	q.DryRun = true
+	q.Planned = &sum
+	if _, err := e.cluster.ImportSecret(ctx, q); kms.CodeOf(err) != kms.CodeDryRun {
+		return err
+	}
+	e.planned.sum = sum
+	return nil
+}
