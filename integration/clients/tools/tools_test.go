@@ -5,10 +5,8 @@ package tools
 import (
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
@@ -17,34 +15,9 @@ import (
 func TestMain(m *testing.M) { cluster.Main(m) }
 
 const (
-	sopsProgram   = "github.com/getsops/sops/v3/cmd/sops@v3.13.3"
+	sopsProgram   = cluster.Sops
 	cosignProgram = "github.com/sigstore/cosign/v2/cmd/cosign@v2.6.5"
 )
-
-var builds sync.Mutex
-
-// program returns the path of a program, and builds it first if this version has not been built yet.
-func program(t *testing.T, source string) string {
-	t.Helper()
-	builds.Lock()
-	defer builds.Unlock()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	pkg, version, _ := strings.Cut(source, "@")
-	dir := filepath.Join(cache, "lockstep-clients", path.Base(pkg)+"@"+version)
-	name := filepath.Join(dir, path.Base(pkg))
-	if _, err := os.Stat(name); err == nil {
-		return name
-	}
-	cmd := exec.Command("go", "install", source)
-	cmd.Env = append(os.Environ(), "GOBIN="+dir, "GOWORK=off")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("building %s: %v\n%s", source, err, out)
-	}
-	return name
-}
 
 // user runs a program in a private directory.
 type user struct {
@@ -56,7 +29,7 @@ type user struct {
 
 func newUser(t *testing.T, source string, env []string) *user {
 	t.Helper()
-	return userOf(t, program(t, source), env)
+	return userOf(t, cluster.Program(t, source), env)
 }
 
 func userOf(t *testing.T, path string, env []string) *user {

@@ -117,7 +117,7 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 	if r.report.Secrets != nil {
 		r.adviseOnSecrets(ctx)
 	}
-	if ctx.Err() == nil && !r.verify && (r.only == nil || r.draftFile != "") {
+	if ctx.Err() == nil && (r.only == nil || r.draftFile != "") {
 		r.readPolicies(ctx)
 		r.readAuthMethods(ctx)
 	}
