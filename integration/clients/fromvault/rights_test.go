@@ -231,6 +231,13 @@ func (w *rightsWorld) compare(role string) {
 
 func TestOrdinaryRolesNeedNoRemark(t *testing.T) {
 	w := newRightsWorld(t)
+	w.bao.do(t, "PUT", "sys/auth/approle", object{"type": "approle"})
+	for _, role := range []string{"auth/approle/role/a", "auth/approle/role/b"} {
+		w.bao.do(t, "PUT", role, object{"token_ttl": "1h"})
+		w.add("read", role+"/role-id", nil, nil)
+		w.add("update", role+"/secret-id", nil, nil)
+		w.add("list", role+"/secret-id/", nil, nil)
+	}
 	const all = "create read update patch delete list"
 	var many []string
 	for i := range 90 {
@@ -244,8 +251,10 @@ func TestOrdinaryRolesNeedNoRemark(t *testing.T) {
 		"narrowed": {pathBlock("secret/*", all, ""), pathBlock("secret/+/a/*", "read list", "")},
 		"folder":   {pathBlock("old/*", all, ""), pathBlock("old/a/*", "read list", "")},
 		"transit":  {pathBlock("transit/*", all, "") + pathBlock("team/pay/+/a", "update", "")},
-		"twelve":   many[79:],
-		"long":     {strings.Join(many, "")},
+		"issuer": {pathBlock("auth/approle/role/+/secret-id", "update list", "") + pathBlock("auth/approle/role/a/role-id", "read", ""),
+			pathBlock("auth/approle/role/b/*", "deny", "")},
+		"twelve": many[79:],
+		"long":   {strings.Join(many, "")},
 	}
 	for name, policies := range roles {
 		w.addRole(name, policies...)

@@ -32,6 +32,9 @@ func (r *vaultRun) describeMounts(ctx context.Context) {
 			here, err := r.cluster.DescribeMount(ctx, &kms.MountRequest{Path: m.Path})
 			m.IsVersion2Here = err == nil && here.EnabledAt != nil && here.KVVersion != 1
 		}
+		if m.IsVersion2Here && r.draftFile != "" {
+			r.remark("The rights in %s/ are for KV version 2, which it is here. Draft again if you change that.", m.Path)
+		}
 		if m.Engine != vaultdraft.Transit {
 			continue
 		}

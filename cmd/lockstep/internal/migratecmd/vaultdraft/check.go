@@ -123,8 +123,9 @@ func (d *drafter) checkRule(r rule, found *differences) {
 		case slices.Contains(r.limits, "expiration"):
 			found.add(r.path, "is refused here, before and after its expiration", c)
 		case !r.allows(c):
-			if slices.Contains(r.capabilities, "deny") && i >= 0 && d.areas[i].singlesOut(d.areas[i].open, c, r) {
-				found.add(r.path, "is ALLOWED here, since it needs no right", c)
+			isOpen := unguarded.overlap(c, r.pattern) || i >= 0 && d.areas[i].singlesOut(d.areas[i].open, c, r)
+			if isOpen && slices.Contains(r.capabilities, "deny") {
+				found.add(r.path, "is ALLOWED here on the paths that every token may use", c)
 			}
 		case r.limits != nil:
 			found.add(r.path, "is refused here, since it has "+strings.Join(r.limits, " and "), c)
@@ -133,6 +134,8 @@ func (d *drafter) checkRule(r rule, found *differences) {
 			found.add(r.path, "is refused here, since it has a template. Use a policy variable, such as ${aws:username}", c)
 		case i < 0 && slices.ContainsFunc(d.areas, func(a area) bool { return a.guarded.overlap(c, r.pattern) }):
 			found.add(r.path, "is drafted only for the engines that are served here", c)
+		case i >= 0 && d.areas[i].Engine == appRoles && r.pattern.overlaps(parsePattern(d.areas[i].Path+"/role/+")):
+			found.add(r.path, "does not manage the roles themselves here", c)
 		case i < 0, c == "scan", d.areas[i].singlesOut(d.areas[i].missing, c, r):
 			found.add(r.path, "has no equivalent", c)
 		}

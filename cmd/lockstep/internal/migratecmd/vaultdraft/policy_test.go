@@ -83,10 +83,14 @@ func TestRights(t *testing.T) {
 		{"team/pay/decrypt/* update", "", "", "update on team/pay/decrypt/* ALSO reaches keys"},
 		{"transit/export/* read", "", "", "read on transit/export/* has no equivalent"},
 		{"pki/issue/a update", "", "", "update on pki/issue/a has no equivalent"},
+		{"auth/ci/role/+/secret-id update", "update:auth/ci/role/a/secret-id", "update:auth/ci/role/a/custom-secret-id", ""},
+		{"auth/ci/* update", "update:auth/ci/role/a/secret-id", "", "does not manage the roles"},
+		{"auth/token/create deny", "", "", "update on auth/token/create is ALLOWED"},
 		{"secret/config deny", "", "", "read on secret/config is ALLOWED"},
 		{"+/data/a read", "read:secret/data/a read:old/data/a", "", "drafted only for"},
 	} {
 		d := newDraft()
+		d.Methods = []*Method{{Path: "ci", Type: appRole}}
 		r, tr := roleWith(d, c.rules), drafter{d, d.areas()}
 		documents := parseAll(t, d.roleDocuments(r))
 		for want, requests := range map[bool]string{true: c.allowed, false: c.refused} {

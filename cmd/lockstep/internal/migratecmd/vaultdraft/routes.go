@@ -60,6 +60,10 @@ var unremarkable = routeTable{
 	{"create read update delete list", "cubbyhole/*"},
 }.below(nil)
 
+// unguarded lists what every token may do here outside of the mounts, even if a policy of Vault's denies it.
+var unguarded = routeTable{{"read", "auth/token/lookup-self sys/mounts sys/mounts/*"},
+	{"update", "auth/token/renew-self auth/token/revoke-self auth/token/create sys/capabilities-self"}}.below(nil)
+
 // route is a capability on some paths.
 type route struct {
 	capability string

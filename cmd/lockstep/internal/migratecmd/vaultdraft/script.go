@@ -23,7 +23,7 @@ const scriptHead = `#!/bin/sh
 # policy vault-NAME stands for a token with no other: two together can allow
 # more than in Vault. All these rights work only through Vault's API.
 #
-# Every token here may hash, and read the list and the settings of mounts.
+# Every token here may hash, make a child token, and read the mounts' settings.
 # There is no cubbyhole, response wrapping, or export, import or trim of keys.
 set -u
 `
