@@ -105,6 +105,9 @@ func (r *request) dispatch(path, verb string, all []target) (*response, error) {
 		}
 		r.firstErr = malformed // What the other route has found wrong with the body does not count.
 	}
+	if (verb == write || verb == patch) && strings.HasSuffix(path, "/") {
+		r.refuse("a path that ends in a slash is a folder, and holds no value")
+	}
 	r.path.AsVersion1 = true
 	a, err := r.serveTarget(path, verb, []target{version1Target(path)})
 	if r.noMount {

@@ -121,5 +121,11 @@ func previewImport(r *gate.Request, s *kms.Secret, q *kms.ImportSecretRequest) e
 	}
 	// The last import asks for room for its ciphertext and its name with some to spare.
 	records := int64(p.Secrets) + int64(p.Versions) + 1
-	return checkRoom(r, s, p.Bytes+records*recordOverhead, uint64(p.Versions))
+	size := p.Bytes + records*recordOverhead
+	if !fits(r, size) {
+		return kms.Errorf(kms.CodeLimitExceeded, "The account's secrets would take about %d bytes, and the limit is "+
+			"%d. An operator can raise limits.max_secret_bytes_per_account.",
+			r.View.SecretBytes(s.Scope.Account)+size, r.Limits().MaxSecretBytes)
+	}
+	return checkRoom(r, s, size, uint64(p.Versions))
 }

@@ -115,9 +115,12 @@ func (e *kvEntry) moveValue(ctx context.Context, value kms.Sensitive) error {
 	case !e.follow:
 		return errors.New("it has another value here. " + kvConflict)
 	}
-	e.Moved = 1
-	return e.send(ctx, &kms.ImportSecretRequest{
+	err := e.send(ctx, &kms.ImportSecretRequest{
 		Versions: []kms.ImportedSecretVersion{{Version: newest.Version + 1, Value: value, CreatedAt: time.Now()}}})
+	if err == nil {
+		e.Moved = 1
+	}
+	return err
 }
 
 // holds reports whether a version here has the value, however its JSON is spelled.
