@@ -70,3 +70,20 @@ func TestMergeLowersNoLimitOfVersions(t *testing.T) {
 		})
 	}
 }
+
+func TestMergeChangesNoPathsOfSecrets(t *testing.T) {
+	w := newWorld(t)
+	want := map[string]int{"lost": 1, "reused": 2}
+	for path := range want {
+		w.do(kms.OpCreateMount, &kms.CreateMountRequest{Path: path, Type: kms.MountKV, KVVersion: new(1)})
+		w.putSecret(path+"/a", "one")
+	}
+	previous := w.rollBack()
+	w.putSecret("reused/b", "one")
+	w.merge(previous)
+	for path, version := range want {
+		if m := w.do(kms.OpDescribeMount, &kms.MountRequest{Path: path}).(*kms.MountAnswer); m.KVVersion != version {
+			t.Errorf("%+v", m)
+		}
+	}
+}
