@@ -78,7 +78,7 @@ func describeSecretID(w io.Writer, answer *kms.SecretIDAnswer) {
 
 func (a commands) secretIDCreate() *cobra.Command {
 	r := &kms.CreateSecretIDRequest{}
-	cmd := &cobra.Command{Use: "create ROLE", Short: "Issue a secret id; prints it, once",
+	cmd := &cobra.Command{Use: "create NAME", Short: "Issue a secret id; prints it, once",
 		Example: "  lockstep role secret-id create jenkins --ttl 10m --uses 1"}
 	limits := secretIDLimits(cmd, &r.Lifetime, &r.Uses)
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateSecretID, (*client.Client).CreateSecretID), r,
@@ -90,8 +90,8 @@ func (a commands) secretIDCreate() *cobra.Command {
 
 func (a commands) secretIDImport() *cobra.Command {
 	r := &kms.ImportSecretIDRequest{}
-	cmd := &cobra.Command{Use: "import ROLE [FILE]", Short: "Register a secret id that programs have already",
-		Args: cli.Between(1, 2, "ROLE", "FILE"),
+	cmd := &cobra.Command{Use: "import NAME [FILE]", Short: "Register a secret id that programs have already",
+		Args: cli.Between(1, 2, "NAME", "FILE"),
 		Long: `Registers the secret id in FILE or on standard input. Its lifetime and its uses
 count from now, so give --ttl and --uses if it has less left in Vault.`,
 		Example: "  lockstep role secret-id import jenkins /etc/jenkins/secret-id"}
@@ -111,7 +111,7 @@ count from now, so give --ttl and --uses if it has less left in Vault.`,
 
 func (a commands) secretIDList() *cobra.Command {
 	r := &kms.ListSecretIDsRequest{}
-	cmd := &cobra.Command{Use: "list ROLE", Short: "List the secret ids of a role that still work",
+	cmd := &cobra.Command{Use: "list NAME", Short: "List the secret ids of a role that still work",
 		Example: "  lockstep role secret-id list jenkins"}
 	return cli.ListCommand(a.App, cmd, cli.NewOperation(kms.OpListSecretIDs, (*client.Client).ListSecretIDs), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.ArgsInto(&r.Name),
@@ -133,7 +133,7 @@ func (a commands) secretIDList() *cobra.Command {
 
 func (a commands) secretIDDelete() *cobra.Command {
 	r := &kms.DeleteSecretIDRequest{}
-	cmd := cli.Grave(&cobra.Command{Use: "delete ROLE ACCESSOR", Short: "Delete a secret id",
+	cmd := cli.Grave(&cobra.Command{Use: "delete NAME ACCESSOR", Short: "Delete a secret id",
 		Long:    "Ends a secret id. Its tokens go on; 'lockstep role revoke-sessions' ends them.",
 		Example: "  lockstep role secret-id delete jenkins 5f0c2d1e-7a41-93be-0c55-d2a7e4b19f60"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretID, (*client.Client).DeleteSecretID), r,
