@@ -61,7 +61,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 		s.node.apiTLS.Store(apiTLS(files, cfg.ClientCertificates))
 		s.api = renewableListener{s.api, &s.node.apiTLS}
 	}
-	return s.openVault(cfg, d, svc)
+	return s.openVault(cfg, hooks.VaultListener, d, svc)
 }
 
 // apiListener returns the listener for the API's HTTP server. With lean_http, the listener serves simple requests

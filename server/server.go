@@ -35,18 +35,19 @@ import (
 
 // TestHooks lets tests replace a node's environment. The zero value gives a real node.
 type TestHooks struct {
-	Version      string // product version, shown in health and member listings
-	Level        uint32 // highest format level that the node claims to support
-	Logger       *slog.Logger
-	APIListener  net.Listener
-	PeerListener net.Listener
-	Dial         func(ctx context.Context, addr string) (net.Conn, error) // dials other nodes
-	Clock        cluster.Clock
-	Log          storage.LogOptions    // fault injection for the log store
-	Timing       func(*cluster.Timing) // shortens timeouts and intervals
-	UnsealExpiry time.Duration         // lifetime of an unseal attempt
-	Probe        consensus.Probe       // watches Raft
-	Intercept    transport.Intercept   // makes the calls to other nodes
+	Version       string // product version, shown in health and member listings
+	Level         uint32 // highest format level that the node claims to support
+	Logger        *slog.Logger
+	APIListener   net.Listener
+	PeerListener  net.Listener
+	VaultListener net.Listener
+	Dial          func(ctx context.Context, addr string) (net.Conn, error) // dials other nodes
+	Clock         cluster.Clock
+	Log           storage.LogOptions    // fault injection for the log store
+	Timing        func(*cluster.Timing) // shortens timeouts and intervals
+	UnsealExpiry  time.Duration         // lifetime of an unseal attempt
+	Probe         consensus.Probe       // watches Raft
+	Intercept     transport.Intercept   // makes the calls to other nodes
 }
 
 // Server is one node. Create it with New, then call Run once.

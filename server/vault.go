@@ -10,14 +10,15 @@ import (
 )
 
 // openVault starts the listener for Vault clients, if it is configured. The listener shares the API's certificate and
-// request limits.
-func (s *Server) openVault(cfg config.Node, d *door.Door, svc vault.Service) error {
-	if cfg.VaultListen == "" {
-		return nil
-	}
-	l, err := net.Listen("tcp", cfg.VaultListen)
-	if err != nil {
-		return fmt.Errorf("vault_listen: %w", err)
+// request limits. l is nil outside tests.
+func (s *Server) openVault(cfg config.Node, l net.Listener, d *door.Door, svc vault.Service) (err error) {
+	if l == nil {
+		if cfg.VaultListen == "" {
+			return nil
+		}
+		if l, err = net.Listen("tcp", cfg.VaultListen); err != nil {
+			return fmt.Errorf("vault_listen: %w", err)
+		}
 	}
 	s.closeOnShutdown("Vault listener", func() error { return ignoreClosed(l.Close()) })
 	s.vault = l

@@ -205,6 +205,9 @@ func (r *run) flags(n *node) map[string]string {
 	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
 	}
+	if address, real := strings.CutPrefix(n.vaultURL(), "https://"); real && r.release(n) > 1 {
+		f["vault-listen"] = address // A simulated machine brings its own listener.
+	}
 	if n.electionTimeout != "" {
 		f["raft-election-timeout"] = n.electionTimeout
 	}

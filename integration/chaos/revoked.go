@@ -21,12 +21,20 @@ func addSpareRights(r *run, _ *node, count int) error {
 		return errSkip
 	}
 	for range count {
-		kind := pick(r.rng, "key-state", "key-policy", "grant", "user-policy", "access-key", "key-tag", "secret")
+		kind := pick(r.rng, "key-state", "key-policy", "grant", "user-policy", "access-key", "key-tag", "secret",
+			"secret-id")
 		spare := &right{kind: kind, name: "spare-" + r.users.uniqueString() + "-" + kind}
 		grant := spare.set(true)
 		if kind == "secret" {
 			spare.key = r.users.probeKey
 			grant = spare.touch
+		} else if kind == "secret-id" {
+			spare.key = r.users.probeKey
+			spare.user = &identity{}
+			grant = newSecretID(spare.name, spare.user)
+			if err := r.users.addAppRole(spare.name, 0); err != nil {
+				return err
+			}
 		} else if err := r.users.prepareRight(spare); err != nil {
 			return err
 		}
@@ -80,6 +88,9 @@ func revokeSpare(r *run, n *node, _ int) (err error) {
 	case "secret":
 		q := &kms.SecretVersionsRequest{Name: spare.secret(), Versions: []int{1}}
 		err = c.DestroySecretVersions(ctx, q, client.WaitNone())
+	case "secret-id":
+		q := &kms.DeleteSecretIDRequest{Name: spare.name, Accessor: spare.user.id}
+		err = c.DeleteSecretID(ctx, q, client.WaitNone())
 	case "access-key":
 		q := &kms.DeleteAccessKeyRequest{Name: spare.name, AccessKeyID: spare.user.id}
 		err = c.DeleteAccessKey(ctx, q, client.WaitNone())
@@ -105,12 +116,15 @@ func (w *wayBack) tryRevoked(ctx context.Context, all []*right) (failed error) {
 			object = r.name
 		case "grant":
 			object = r.grantID
-		case "access-key":
+		case "access-key", "secret-id":
 			object = r.user.id
 		}
-		if r.kind == "secret" {
+		switch r.kind {
+		case "secret-id":
+			_, err = w.users.logIn(ctx, n, r.name, r.user.secret)
+		case "secret":
 			_, err = w.users.root.clientFor(n).GetSecret(ctx, &kms.GetSecretRequest{Name: r.secret(), Version: 1})
-		} else {
+		default:
 			_, err = r.user.clientFor(n).Encrypt(ctx, &kms.EncryptRequest{KeyID: r.key, Plaintext: []byte("x")})
 		}
 		if !isFinal(err) {

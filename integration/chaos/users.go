@@ -29,6 +29,7 @@ type users struct {
 	serial      atomic.Int64
 	folders     []*folder // owned by keepEditing while the users run
 	ownedFolder *folder   // written by the steps of the schedule; see writeOwnedSecret
+	counted     []counted // owned by keepLoggingIn
 
 	keys        []string     // ids of the keys created so far; guarded by mu
 	signingKeys []string     // those of them that sign; guarded by mu
@@ -71,6 +72,9 @@ func (u *users) prepare() (err error) {
 		u.setUp(newKey(kms.CreateKeyRequest{}, &u.key)), u.setUp(newKey(kms.CreateKeyRequest{}, &u.probeKey)))
 	u.keys = []string{u.key, u.probeKey}
 	u.ownedFolder = newFolder("owned", u.key)
+	if err == nil && u.schedule.Release == ThisRelease {
+		err = u.addAppRole(countedRole, countedUses)
+	}
 	for _, kind := range u.pickRights(rng) {
 		if err == nil {
 			err = u.addRight(kind)
@@ -113,6 +117,10 @@ func (u *users) start() {
 	// After a pause the users must not repeat their first choices.
 	editing := newRand(u.schedule.Seed, 1000+uint64(u.serial.Load()))
 	u.do(func(ctx context.Context) { u.keepEditing(ctx, editing) })
+	if u.schedule.Release == ThisRelease {
+		logins := newRand(u.schedule.Seed, 1<<32+uint64(u.serial.Load()))
+		u.do(func(ctx context.Context) { u.keepLoggingIn(ctx, logins) })
+	}
 }
 
 // generateLoad starts user operations at random times, often two at once, without waiting for earlier operations to

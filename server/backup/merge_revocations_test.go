@@ -158,7 +158,7 @@ func TestRepeatedRevocationsHold(t *testing.T) {
 // outcomes says what a merge makes of each operation's valid request, if the other history has served it.
 var outcomes = map[string]string{
 	"repeated": `DisableKey ScheduleKeyDeletion DeleteImportedKeyMaterial RevokeGrant RetireGrant DeleteAlias
-		DisconnectCustomKeyStore DeleteUser UntagUser RemoveUserFromGroup DeleteRole RevokeSessions
+		DisconnectCustomKeyStore DeleteUser UntagUser RemoveUserFromGroup DeleteRole RevokeSessions DeleteSecretID
 		UpdateAccessKey DeleteAccessKey DeletePolicy DetachUserPolicy DetachGroupPolicy DetachRolePolicy
 		DeleteUserPolicy DeleteGroupPolicy DeleteRolePolicy PutUserPermissionsBoundary PutRolePermissionsBoundary
 		DeleteOpenIDConnectProvider RemoveClientIDFromOpenIDConnectProvider DeleteTrustAnchor`,

@@ -45,7 +45,7 @@ func (h *History) Check() []Violation {
 		{Decrypts, h.findFailedDecryption()},
 		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue())},
 		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue())},
-		{Revocation, h.findUseAfterRevocation()},
+		{Revocation, cmp.Or(h.findUseAfterRevocation(), h.findUseBeyondLimit())},
 		{Rejoined, h.findSilentRevival()},
 		{Numbered, h.findReusedNumber()},
 		{Takeover, h.WrongTakeover},

@@ -24,6 +24,7 @@ type History struct {
 	// FinalValues holds the values that the secret of each folder has at the end.
 	FinalValues map[string][]string
 	KeyVersions []KeyVersion
+	CountedUses []CountedUse
 
 	Sites         map[string]string        // the site of each node
 	KeysCreated   map[string]time.Duration // when each key was acknowledged, except the keys that the run began with

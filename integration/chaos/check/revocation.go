@@ -97,3 +97,22 @@ func (h *History) changesOfBound(object string) (changes []Op) {
 	}
 	return changes
 }
+
+// CountedUse is a successful use of a secret id or token that has a limited number of them.
+type CountedUse struct {
+	Name, Node string
+	Limit      int
+	At         time.Duration
+}
+
+// findUseBeyondLimit counts the uses of all histories together, so no restore or failover excuses one.
+func (h *History) findUseBeyondLimit() string {
+	uses := map[string]int{}
+	for _, u := range h.CountedUses {
+		if uses[u.Name]++; uses[u.Name] > u.Limit {
+			return fmt.Sprintf("at %.4f %s honours %s, whose %d uses are spent", u.At.Seconds(), u.Node, u.Name,
+				u.Limit)
+		}
+	}
+	return ""
+}

@@ -127,6 +127,11 @@ var productBugs = []Bug{
 	{Name: "material-stays", Rules: []check.Rule{check.Revocation}, edits: []edit{
 		{"service/keys/import.go", `id == "" { // nothing was ever imported`, `BUG && q.KeyMaterialID == "" || OLD`},
 	}},
+	// A new epoch trusts the counts of uses in the state that it starts from.
+	{Name: "uses-come-back", Rules: []check.Rule{check.Revocation}, edits: []edit{
+		{"service/iam/secret_ids.go", "s.Epoch != v.Epoch()", "OLD && !BUG"},
+		{"service/catalog/tokens.go", "t.Epoch != v.TokenEpoch(s.Counted)", "OLD && !BUG"},
+	}},
 	// Signatures are always converted to the raw format, which Verify does not expect.
 	{Name: "wrong-signature-format", Rules: []check.Rule{check.Decrypts}, edits: []edit{
 		{"service/crypto/sign.go", "err == nil && q.SignatureFormat == kms.SignatureRaw", "BUG || OLD"},
