@@ -43,7 +43,8 @@ func tokenFields(s *Session) *Session {
 		Generation: s.Generation, Name: s.Name, Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy,
 		PolicyARNs: s.PolicyARNs, Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject,
 		Certificate: s.Certificate, OfKey: s.OfKey, Transitive: s.Transitive, Parents: s.Parents, Born: s.Born,
-		NotAfter: s.NotAfter}
+		NotAfter: s.NotAfter,
+		Stored:   true, Counted: true}
 }
 
 func TestSessionRoundTrip(t *testing.T) {

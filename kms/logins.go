@@ -44,28 +44,6 @@ type Revocations struct {
 	Entries []byte `cbor:"1,keyasint,omitempty"`
 }
 
-// RoleLogins holds the settings of a role for the logins of Vault's clients.
-type RoleLogins struct {
-	// the role_id of AppRole logins; without one, no secret id works
-	RoleID string `json:"role_id,omitzero" cbor:"1,keyasint,omitempty"`
-	// the longest lifetime of a new secret id in seconds, or 0 for no end
-	SecretIDTTL int `json:"secret_id_ttl,omitzero" cbor:"2,keyasint,omitempty"`
-	// the most logins with a new secret id, or 0 for any number
-	SecretIDUses int `json:"secret_id_uses,omitzero" cbor:"3,keyasint,omitempty"`
-	// the seconds that a token lasts until it is renewed, or 0 for sessions that cannot be renewed
-	TokenTTL int `json:"token_ttl,omitzero" cbor:"4,keyasint,omitempty"`
-	// the seconds after the login at which renewals end; 0 means token_ttl, or no end for periodic tokens
-	TokenMaxTTL int `json:"token_max_ttl,omitzero" cbor:"5,keyasint,omitempty"`
-	// whether each renewal gives token_ttl, whatever the client asks for
-	TokenPeriodic bool `json:"token_periodic,omitzero" cbor:"6,keyasint,omitempty"`
-	// the number of requests that a token may make, or 0 for any
-	TokenUses int `json:"token_uses,omitzero" cbor:"7,keyasint,omitempty"`
-	// whether a web identity token's azp may be other than the provider's client ids
-	AnyAZP bool `json:"any_azp,omitzero" cbor:"8,keyasint,omitempty"`
-	// the seconds by which a web identity token's times may be off; 0 means 300
-	ClockLeeway int `json:"clock_leeway,omitzero" cbor:"9,keyasint,omitempty"`
-}
-
 // StoredToken is the record of a session that can be renewed or has counted uses. See service/iam/DESIGN.md.
 type StoredToken struct {
 	Schema uint8 `cbor:"0,keyasint"` // always 1
@@ -76,4 +54,28 @@ type StoredToken struct {
 	NotAfter int64  `cbor:"4,keyasint,omitempty"` // the expiry of the client certificate that logged in
 	UsesLeft int    `cbor:"5,keyasint,omitempty"` // only for a session that is counted
 	Epoch    uint64 `cbor:"6,keyasint,omitempty"` // see catalog.View.TokenEpoch
+}
+
+// The operations on secret ids, with which Vault's clients log in to a role.
+var (
+	OpCreateSecretID = iamCreateOp[CreateSecretIDRequest, SecretIDAnswer]("CreateSecretID")
+	OpImportSecretID = iamCreateOp[ImportSecretIDRequest, SecretIDAnswer]("ImportSecretID")
+	OpListSecretIDs  = iamReadOp[ListSecretIDsRequest, ListSecretIDsAnswer]("ListSecretIDs")
+	OpDeleteSecretID = iamRevokeOp[DeleteSecretIDRequest, Empty]("DeleteSecretID")
+)
+
+// SecretID is the record of a secret id. The record's id is a keyed hash of the secret.
+type SecretID struct {
+	Schema   uint8  `cbor:"0,keyasint"` // always 1
+	Account  string `cbor:"1,keyasint"`
+	Role     string `cbor:"2,keyasint"` // the role's name
+	Identity string `cbor:"3,keyasint"` // the role's Identity.ID, which a later role of that name lacks
+	Accessor string `cbor:"4,keyasint"`
+	Created  int64  `cbor:"5,keyasint"`           // Unix milliseconds
+	Expires  int64  `cbor:"6,keyasint,omitempty"` // 0 means never
+	UsesLeft int    `cbor:"7,keyasint,omitempty"` // 0 means any number; the last use deletes the record
+	Epoch    uint64 `cbor:"8,keyasint,omitempty"` // the only epoch in which UsesLeft is known to be right
+	// Seed lets a node derive a secret that it generated again, for a request that is repeated.
+	Seed     string            `cbor:"9,keyasint,omitempty"`
+	Metadata map[string]string `cbor:"10,keyasint,omitempty"`
 }

@@ -69,3 +69,20 @@ func (v *View) keepsRecord(p *auth.Principal, s *auth.Session) bool {
 	p.Refs = append(p.Refs, auth.Ref{Kind: uint8(ref.Kind), ID: string(ref.ID), Revision: revision})
 	return live
 }
+
+// SecretID returns ErrNotFound unless a secret id can still log in. A new epoch ends those with counted
+// uses, because the history that was lost may have used them up.
+func (v *View) SecretID(ref fsm.Ref, now int64) (*kms.SecretID, error) {
+	if !v.Has(ref) {
+		return nil, ErrNotFound
+	}
+	body, err := v.Open(ref)
+	if err != nil {
+		return nil, err
+	}
+	s := body.(*kms.SecretID)
+	if s.Expires != 0 && s.Expires <= now || s.UsesLeft > 0 && s.Epoch != v.Epoch() {
+		return nil, ErrNotFound
+	}
+	return s, nil
+}

@@ -44,7 +44,7 @@ type Call struct {
 	// AuthMount is the path at which one of Vault's clients logs in. It selects the account of a role's name and of a
 	// client certificate.
 	AuthMount string
-	// UseCounted means that kms.OpUseOwnSession has succeeded for the request that this call is part of.
+	// UseCounted means that a use of the token was taken for the request that this call is part of.
 	UseCounted bool
 
 	// Vault is the request that the call serves at Vault's door, and nil at the other doors.

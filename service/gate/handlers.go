@@ -67,6 +67,7 @@ type Handler struct {
 	fresh       bool // see Fresh
 	grows       bool // see Grows
 	itemized    bool // see Itemized
+	countsUse   bool // see CountsUse
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
@@ -104,6 +105,9 @@ func Lasting(u *Handler) { u.lasting = true }
 
 // WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.
 func WhileCutOff(u *Handler) { u.whileCutOff = true }
+
+// CountsUse marks the change that takes one use of a counted token, and so comes before Call.UseCounted.
+func CountsUse(u *Handler) { u.countsUse = true }
 
 // Fresh marks a change whose handler has side effects that no guard takes back, such as fetching key shares. The gate
 // catches up with the leader before it runs such a handler.

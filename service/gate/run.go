@@ -244,7 +244,7 @@ func (r *Request) authenticate() error {
 		return err
 	}
 	if s := p.Session; s != nil {
-		if s.Counted && !r.Call.UseCounted && r.Op != kms.OpUseOwnSession {
+		if s.Counted && !r.Call.UseCounted && !r.handler.countsUse {
 			return auth.Rejected(s.AccessKeyID, "A token with counted uses works only at the Vault door.")
 		}
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {

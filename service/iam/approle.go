@@ -46,7 +46,7 @@ func verifySecretID(r *gate.Request, m *kms.AuthMount, q *AppRoleLogin) (*catalo
 			continue
 		}
 		reason = "The role " + i.Name + " is disabled, or has no such secret id that still works."
-		s, err := workingSecretID(r.View, secretIDRef(r, i, accessorOf(r, i, q.SecretID)), r.LogNow())
+		s, err := r.View.SecretID(secretIDRef(r, i, accessorOf(r, i, q.SecretID)), r.LogNow())
 		if errors.Is(err, catalog.ErrNotFound) {
 			continue
 		}

@@ -113,7 +113,7 @@ func hasEnded(v *catalog.View, ref fsm.Ref, record fsm.Record, now int64) (tombs
 	}
 	switch ref.Kind {
 	case fsm.KindSecretID:
-		s, err := workingSecretID(v, ref, now)
+		s, err := v.SecretID(ref, now)
 		return &kms.SecretID{Schema: 1}, errors.Is(err, catalog.ErrNotFound) ||
 			err == nil && roleIsGone(s.Account, s.Role, func(i *catalog.Identity) bool { return i.ID != s.Identity })
 	case fsm.KindStoredToken:

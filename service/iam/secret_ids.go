@@ -49,23 +49,6 @@ func secretIDRef(r *gate.Request, i *catalog.Identity, accessor string) fsm.Ref 
 	return r.View.IDs().SecretID(i.Account, i.ID, accessor)
 }
 
-// workingSecretID returns catalog.ErrNotFound unless a secret id can still log in. A new epoch ends those with counted
-// uses, because the history that was lost may have used them up.
-func workingSecretID(v *catalog.View, ref fsm.Ref, now int64) (*kms.SecretID, error) {
-	if !v.Has(ref) {
-		return nil, catalog.ErrNotFound
-	}
-	body, err := v.Open(ref)
-	if err != nil {
-		return nil, err
-	}
-	s := body.(*kms.SecretID)
-	if s.Expires != 0 && s.Expires <= now || s.UsesLeft > 0 && s.Epoch != v.Epoch() {
-		return nil, catalog.ErrNotFound
-	}
-	return s, nil
-}
-
 func createSecretID(r *gate.Request, q *kms.CreateSecretIDRequest) (*gate.Change, error) {
 	seed := rand.Text()
 	return addSecretID(r, &kms.ImportSecretIDRequest{Name: q.Name, SecretID: secretFromSeed(r, seed),
@@ -116,7 +99,7 @@ func addSecretID(r *gate.Request, q *kms.ImportSecretIDRequest, seed string) (*g
 		s.Expires = s.Created + int64(seconds)*1000
 	}
 	ref := secretIDRef(r, i, s.Accessor)
-	_, err = workingSecretID(r.View, ref, s.Created)
+	_, err = r.View.SecretID(ref, s.Created)
 	if err := gate.RequireAbsent(err, "The role has this secret id already, as %s.", s.Accessor); err != nil {
 		return nil, err
 	}
@@ -174,7 +157,7 @@ func listSecretIDs(r *gate.Request, q *kms.ListSecretIDsRequest) (any, error) {
 		if !strings.HasPrefix(string(id), string(prefix)) {
 			return false
 		}
-		s, failed := workingSecretID(r.View, fsm.Ref{Kind: fsm.KindSecretID, ID: id}, now)
+		s, failed := r.View.SecretID(fsm.Ref{Kind: fsm.KindSecretID, ID: id}, now)
 		if failed == nil {
 			all = append(all, s)
 		} else if !errors.Is(failed, catalog.ErrNotFound) {
@@ -226,7 +209,7 @@ func lookUpSecretID(r *gate.Request, q *OneSecretID) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := workingSecretID(r.View, ref, r.LogNow())
+	s, err := r.View.SecretID(ref, r.LogNow())
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil, errNoSecretID()
 	}

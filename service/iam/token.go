@@ -17,7 +17,7 @@ func tokenHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetSessionToken].AddAlternate(gate.Read(checkChild, createChild, gate.Lasting,
 		gate.AuditResponse(sessionTokenAudit)))
 	all[kms.OpRenewOwnSession] = gate.Write(nil, renewOwnSession, nil)
-	all[kms.OpUseOwnSession] = gate.Write(nil, useOwnSession, nil)
+	all[kms.OpUseOwnSession] = gate.Write(nil, useOwnSession, nil, gate.CountsUse)
 	all[kms.OpRevokeOwnSession] = gate.Write(nil, revokeOwnSession,
 		func(*gate.Request, *gate.Records) (any, error) { return &kms.Empty{}, nil })
 }

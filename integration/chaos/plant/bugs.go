@@ -129,7 +129,7 @@ var productBugs = []Bug{
 	}},
 	// A new epoch trusts the counts of uses in the state that it starts from.
 	{Name: "uses-come-back", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"service/iam/secret_ids.go", "s.Epoch != v.Epoch()", "OLD && !BUG"},
+		{"service/catalog/tokens.go", "s.Epoch != v.Epoch()", "OLD && !BUG"},
 		{"service/catalog/tokens.go", "t.Epoch != v.TokenEpoch(s.Counted)", "OLD && !BUG"},
 	}},
 	// Signatures are always converted to the raw format, which Verify does not expect.

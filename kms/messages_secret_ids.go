@@ -2,30 +2,6 @@ package kms
 
 import "time"
 
-// The operations on secret ids, with which Vault's clients log in to a role.
-var (
-	OpCreateSecretID = iamCreateOp[CreateSecretIDRequest, SecretIDAnswer]("CreateSecretID")
-	OpImportSecretID = iamCreateOp[ImportSecretIDRequest, SecretIDAnswer]("ImportSecretID")
-	OpListSecretIDs  = iamReadOp[ListSecretIDsRequest, ListSecretIDsAnswer]("ListSecretIDs")
-	OpDeleteSecretID = iamRevokeOp[DeleteSecretIDRequest, Empty]("DeleteSecretID")
-)
-
-// SecretID is the record of a secret id. The record's id is a keyed hash of the secret.
-type SecretID struct {
-	Schema   uint8  `cbor:"0,keyasint"` // always 1
-	Account  string `cbor:"1,keyasint"`
-	Role     string `cbor:"2,keyasint"` // the role's name
-	Identity string `cbor:"3,keyasint"` // the role's Identity.ID, which a later role of that name lacks
-	Accessor string `cbor:"4,keyasint"`
-	Created  int64  `cbor:"5,keyasint"`           // Unix milliseconds
-	Expires  int64  `cbor:"6,keyasint,omitempty"` // 0 means never
-	UsesLeft int    `cbor:"7,keyasint,omitempty"` // 0 means any number; the last use deletes the record
-	Epoch    uint64 `cbor:"8,keyasint,omitempty"` // the only epoch in which UsesLeft is known to be right
-	// Seed lets a node derive a secret that it generated again, for a request that is repeated.
-	Seed     string            `cbor:"9,keyasint,omitempty"`
-	Metadata map[string]string `cbor:"10,keyasint,omitempty"`
-}
-
 // The messages of secret ids.
 type (
 	// CreateSecretIDRequest issues a secret id for a role that has a role id.
