@@ -26,6 +26,7 @@ func fullSession() *Session {
 	s.Federated, s.Subject = "arn:aws:iam::111122223333:oidc-provider/ci.example", "repo:orders"
 	s.Parents, s.Born = []string{"ASIAPARENT"}, s.Issued+1
 	s.NotAfter = 1_800_000_000_000
+	s.Stored, s.Counted = true, true
 	return s
 }
 
@@ -43,8 +44,7 @@ func tokenFields(s *Session) *Session {
 		Generation: s.Generation, Name: s.Name, Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy,
 		PolicyARNs: s.PolicyARNs, Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject,
 		Certificate: s.Certificate, OfKey: s.OfKey, Transitive: s.Transitive, Parents: s.Parents, Born: s.Born,
-		NotAfter: s.NotAfter,
-		Stored:   true, Counted: true}
+		NotAfter: s.NotAfter, Stored: s.Stored, Counted: s.Counted}
 }
 
 func TestSessionRoundTrip(t *testing.T) {
@@ -75,11 +75,14 @@ func TestFullSessionIsFull(t *testing.T) {
 
 // A token without transitive tags has the format of release 1.
 func TestSessionGoldenVectors(t *testing.T) {
-	first, second, child := fullSession(), fullSession(), fullSession()
+	first, second, child, cutOff := fullSession(), fullSession(), fullSession(), fullSession()
 	first.NotAfter, second.NotAfter, child.NotAfter = 0, 0, 0
+	for _, s := range []*Session{first, second, child, cutOff} {
+		s.Stored, s.Counted = false, false
+	}
 	first.Transitive, first.Parents, first.Born, second.Parents, second.Born = nil, nil, 0, nil, 0
 	for file, s := range map[string]*Session{"testdata/session.hex": first, "testdata/own.hex": ownSession(),
-		"testdata/transitive.hex": second, "testdata/child.hex": child, "testdata/cutoff.hex": fullSession()} {
+		"testdata/transitive.hex": second, "testdata/child.hex": child, "testdata/cutoff.hex": cutOff} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

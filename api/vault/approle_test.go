@@ -174,8 +174,9 @@ func TestSecretIDsAndTokensAreBounded(t *testing.T) {
 		last = l.holding(l.logInWith(secret))
 	}
 	l.send("PUT", ciPath+"secret-id", "").is(400, "5000 secret ids")
-	if n := strings.Count(l.send("LIST", ciPath+"secret-id", "").text("data.keys"), "-"); n != 4*5000 {
-		t.Errorf("%d are listed", n/4)
+	list := l.send("LIST", ciPath+"secret-id", "").Body.String()
+	if n := strings.Count(list[:strings.Index(list, "]")], `","`) + 1; n != 5000 {
+		t.Errorf("%d are listed", n)
 	}
 	l.logInWith(secret).is(200, `"lease_duration":3600`, "5000 renewable tokens")
 	l.do(kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "ci", TokenUses: new(1)})
