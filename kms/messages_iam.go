@@ -129,7 +129,7 @@ type (
 		MaxSessionDuration *int `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"`
 
 		// the role_id of AppRole logins; without one, no secret id works
-		RoleID *string `json:"role_id,omitempty" is:"AppRoleID" since:"4"`
+		RoleID *string `json:"role_id,omitempty" is:"noted,AppRoleID" since:"4"`
 		// the longest lifetime of a new secret id in seconds, or 0 for no end
 		SecretIDTTL *int `json:"secret_id_ttl,omitempty" is:"noted,LoginLimit" since:"4"`
 		// the most logins with a new secret id, or 0 for any number

@@ -153,6 +153,8 @@ func TestRecordedConnection(t *testing.T) {
 // responses lists, for each operation that has responseElements, the names of their fields. Nested fields are written
 // with a dot.
 var responses = map[string]string{
+	"CreateSecretID":              "accessor",
+	"ImportSecretID":              "accessor",
 	"GetSecret":                   "version",
 	"ImportSecret":                "importedVersions",
 	"PutSecret":                   "version",

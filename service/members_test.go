@@ -16,6 +16,11 @@ import (
 
 // excused lists the request fields that no audit record shows, with the reason for each.
 var excused = map[string]string{
+	"ImportSecretIDRequest.SecretID": "secret",
+	"CreateSecretIDRequest.Metadata": "the caller's text, which might be secret",
+	"ImportSecretIDRequest.Metadata": "the caller's text, which might be secret",
+	"DeleteSecretIDRequest.Accessor": "shown once it is found, since it might be a secret id in the wrong place",
+
 	"EncryptRequest.Plaintext":                                     "plaintext",
 	"DecryptRequest.CiphertextBlob":                                "ciphertext",
 	"ReEncryptRequest.CiphertextBlob":                              "ciphertext",
@@ -66,6 +71,18 @@ func excuse(request, member string) string {
 
 // fieldValues supplies valid values for the fields that the standard valid requests leave empty.
 var fieldValues = map[string]any{
+	"RoleID":        new("role-id"),
+	"TokenPeriodic": new(true),
+	"AnyAZP":        new(true),
+	"SecretIDTTL":   new(61),
+	"SecretIDUses":  new(62),
+	"TokenTTL":      new(63),
+	"TokenMaxTTL":   new(64),
+	"TokenUses":     new(65),
+	"ClockLeeway":   new(66),
+	"Lifetime":      new(67),
+	"Uses":          new(68),
+
 	"SearchKeysRequest.Query":                "orders",
 	"SearchKeysRequest.KeyState":             "Enabled",
 	"SearchKeysRequest.KeySpec":              "HMAC_256",
@@ -358,6 +375,8 @@ func excusedValue(f reflect.Value) {
 		f.Set(reflect.ValueOf(kms.Recipient{"AttestationDocument": canary}))
 	case f.Kind() == reflect.String:
 		f.SetString(canary)
+	case f.Type() == reflect.TypeFor[map[string]string]():
+		f.Set(reflect.ValueOf(map[string]string{canary: canary}))
 	case f.Type() == reflect.TypeFor[[]string]():
 		f.Set(reflect.ValueOf([]string{canary}))
 	case f.Kind() == reflect.Slice:

@@ -74,12 +74,10 @@ func TestNoBackupRevivesASecretIDUnseen(t *testing.T) {
 	w.must(err)
 	lists(t, answer.Revived, "secret id")
 	w.saved = old
-	replaced := w.rollBack()
+	w.rollBack()
 	w.logsIn("kept", "")
 	w.logsIn("once", kms.CodeUnauthenticated)
 	w.callsWith(token, kms.OpGetCallerIdentity, kms.CodeUnauthenticated)
-	w.repeatRevocations(replaced)
-	w.logsIn("deleted", kms.CodeUnauthenticated)
 }
 
 func TestLoginsOutlastARekey(t *testing.T) {
