@@ -84,9 +84,12 @@ func TestLoginsOutlastARekey(t *testing.T) {
 	w, _ := newAppRoleWorld(t)
 	token := w.logsIn("kept", "")
 	w.reseal()
-	w.Advance(20 * day)
-	w.DropTombstones()
-	w.must(w.node.Reseal(t.Context()))
+	for range 2 { // The records are sealed anew first, and the old keys go later.
+		w.Advance(10 * day)
+		w.DropTombstones()
+		w.must(w.node.CatchUp(t.Context()))
+		w.must(w.node.Reseal(t.Context()))
+	}
 	if end, _ := w.node.Service.Catalog.View().TermsEnd(); end != 0 {
 		t.Fatal("the old keyring is still there")
 	}

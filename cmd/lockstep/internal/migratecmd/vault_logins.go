@@ -30,7 +30,7 @@ func (r *vaultRun) readLogins(ctx context.Context, m *vaultdraft.Method) {
 }
 
 // compareSecretIDs names the roles that have fewer secret ids here than in Vault. Both sides keep only keyed hashes, so
-// nothing but their number can be compared.
+// nothing but their number can be compared. Registering them comes after the draft, so only --verify fails for them.
 func (r *vaultRun) compareSecretIDs(ctx context.Context) {
 	for _, m := range r.report.Methods {
 		if !m.HasSecretIDs() {
@@ -44,10 +44,10 @@ func (r *vaultRun) compareSecretIDs(ctx context.Context) {
 				here, err = r.countSecretIDs(ctx, name)
 			}
 			if err != nil {
-				r.report.addWarning("The secret ids of the role %s are not moved, and could not be counted: %s", name,
+				r.report.addGap("The secret ids of the role %s are not moved, and could not be counted: %s", name,
 					cli.OneLine(err))
 			} else if here < len(there) {
-				r.report.addWarning("The role %s has %s in Vault, which hands out none, and %d here. Once the draft "+
+				r.report.addGap("The role %s has %s in Vault, which hands out none, and %d here. Once the draft "+
 					"has run, register each: 'lockstep role secret-id import %[1]s FILE'.", name,
 					text.Count(len(there), "secret id"), here)
 			}
