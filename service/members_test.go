@@ -375,8 +375,6 @@ func excusedValue(f reflect.Value) {
 		f.Set(reflect.ValueOf(kms.Recipient{"AttestationDocument": canary}))
 	case f.Kind() == reflect.String:
 		f.SetString(canary)
-	case f.Type() == reflect.TypeFor[map[string]string]():
-		f.Set(reflect.ValueOf(map[string]string{canary: canary}))
 	case f.Type() == reflect.TypeFor[[]string]():
 		f.Set(reflect.ValueOf([]string{canary}))
 	case f.Kind() == reflect.Slice:

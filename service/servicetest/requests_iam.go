@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -183,7 +184,7 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 			return &kms.ListSecretIDsRequest{Name: s.Identity}
 		}},
 		kms.OpDeleteSecretID: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
-			return &kms.DeleteSecretIDRequest{Name: s.Identity, Accessor: s.accessor}
+			return &kms.DeleteSecretIDRequest{Name: s.Identity, Accessor: cmp.Or(s.accessor, "unknown-accessor")}
 		}},
 
 		kms.OpCreateAccessKey: {prepare: user, Request: byName},
