@@ -26,7 +26,7 @@ type (
 		Tuning map[string]string `json:"tuning,omitempty"`
 		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves the mount. The default is 2. With 1,
 		// the default of max_versions is 10.
-		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion"`
+		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion" since:"4"`
 		DryRun    bool `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
@@ -46,7 +46,7 @@ type (
 		// empty value removes its entry, and entries that are not named stay.
 		Tuning map[string]string `json:"tuning,omitempty"`
 		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves an enabled mount.
-		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion"`
+		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion" since:"4"`
 	}
 
 	// MountAnswer describes a mount.
