@@ -272,6 +272,10 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				servicetest.Want(t, op.Name, err, "")
 				continue
 			}
+			if strings.Contains(op.Name, "SecretID") { // The role's name means one of the caller's own.
+				servicetest.Want(t, op.Name, err, kms.CodeNotFound)
+				continue
+			}
 			if op.Resource == kms.ResourceIdentity && (op.Created && op != kms.OpCreateAccessKey || strings.HasPrefix(op.Name, "List") && op.RequestType().Name() != "IdentityRequest" && op.RequestType().Name() != "PolicyRequest") {
 				// Each account has its own namespace, so the other tenant's names are available here and are not
 				// listed.
