@@ -50,7 +50,8 @@ const rightsIssuer = "https://issuer.example"
 func newRightsWorld(t *testing.T) *rightsWorld {
 	public, private := must2(ed25519.GenerateKey(nil))
 	w := &rightsWorld{t: t, bao: startBao(t), cluster: cluster.Start(t, cluster.Options{}), issuer: private}
-	for path, kind := range map[string]string{"team/kv": "kv-v2", "old": "kv", "transit": "transit", "team/pay": "transit"} {
+	for path, kind := range map[string]string{"team/kv": "kv-v2", "old": "kv", "transit": "transit",
+		"team/pay": "transit"} {
 		w.bao.enable(t, path, kind)
 	}
 	w.bao.do(t, "PUT", "sys/auth/jwt", object{"type": "jwt"})
@@ -135,7 +136,8 @@ func (w *rightsWorld) addKeys(mount string) {
 }
 
 func pathBlock(path, capabilities, more string) string {
-	return fmt.Sprintf("path %q {\ncapabilities = %s\n%s\n}\n", path, must(json.Marshal(strings.Fields(capabilities))), more)
+	return fmt.Sprintf("path %q {\ncapabilities = %s\n%s\n}\n", path,
+		must(json.Marshal(strings.Fields(capabilities))), more)
 }
 
 func (w *rightsWorld) addRole(name string, policies ...string) {
@@ -155,7 +157,8 @@ func (w *rightsWorld) move() error {
 		"x": base64.RawURLEncoding.EncodeToString(w.issuer.Public().(ed25519.PublicKey))}}}
 	env := []string{"VAULT_ADDR=" + w.bao.url, "VAULT_TOKEN=" + w.bao.token,
 		"JWKS_JWT=" + m.Write("jwks.json", string(must(json.Marshal(keys))))}
-	out, err := w.cluster.Shell(w.t, "lockstep migrate vault --dry-run --hmac -o json --draft "+m.Dir+"/access.sh", env...)
+	out, err := w.cluster.Shell(w.t,
+		"lockstep migrate vault --dry-run --hmac -o json --draft "+m.Dir+"/access.sh", env...)
 	var report struct {
 		Methods []struct {
 			Roles []struct {
@@ -251,7 +254,8 @@ func TestOrdinaryRolesNeedNoRemark(t *testing.T) {
 		"narrowed": {pathBlock("secret/*", all, ""), pathBlock("secret/+/a/*", "read list", "")},
 		"folder":   {pathBlock("old/*", all, ""), pathBlock("old/a/*", "read list", "")},
 		"transit":  {pathBlock("transit/*", all, "") + pathBlock("team/pay/+/a", "update", "")},
-		"issuer": {pathBlock("auth/approle/role/+/secret-id", "update list", "") + pathBlock("auth/approle/role/a/role-id", "read", ""),
+		"issuer": {pathBlock("auth/approle/role/+/secret-id", "update list", "") +
+			pathBlock("auth/approle/role/a/role-id", "read", ""),
 			pathBlock("auth/approle/role/b/*", "deny", "")},
 		"twelve": many[79:],
 		"long":   {strings.Join(many, "")},
@@ -310,7 +314,8 @@ func TestRandomPolicies(t *testing.T) {
 	for i := range policies {
 		// The rules of a role are mostly in one mount, so that they get in each other's way.
 		mount := []string{"secret/", "old/", "transit/", "team/kv/", "team/pay/", ""}[i%6]
-		near := slices.DeleteFunc(slices.Clone(w.trials), func(q trial) bool { return !strings.HasPrefix(q.path, mount) })
+		near := slices.DeleteFunc(slices.Clone(w.trials),
+			func(q trial) bool { return !strings.HasPrefix(q.path, mount) })
 		policies[i] = make([]string, 1+r.IntN(3))
 		for n := range 3 + r.IntN(12) {
 			policies[i][n%len(policies[i])] += randomBlock(r, near[r.IntN(len(near))], template)
@@ -321,7 +326,8 @@ func TestRandomPolicies(t *testing.T) {
 	for i := range policies {
 		role, before := fmt.Sprint("role", i), w.unremarked
 		if w.compare(role); w.unremarked > before || strings.Contains(fmt.Sprint(w.remarks[role]), "would also allow") {
-			t.Errorf("%s has the remarks %q and the policies %s", role, w.remarks[role], strings.Fields(fmt.Sprint(policies[i])))
+			t.Errorf("%s has the remarks %q and the policies %s", role, w.remarks[role],
+				strings.Fields(fmt.Sprint(policies[i])))
 		}
 		if w.remarks[role] == nil {
 			whole++

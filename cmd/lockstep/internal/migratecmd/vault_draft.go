@@ -33,7 +33,8 @@ func (r *vaultRun) describeMounts(ctx context.Context) {
 			m.IsVersion2Here = err == nil && here.EnabledAt != nil && here.KVVersion != 1
 		}
 		if m.IsVersion2Here && r.draftFile != "" {
-			r.remark("The rights in %s/ are for KV version 2, which it is here. Draft again if you change that.", m.Path)
+			r.remark("The rights in %s/ are for KV version 2, which it is here. Draft again if you change that.",
+				m.Path)
 		}
 		if m.Engine != vaultdraft.Transit {
 			continue
@@ -77,7 +78,8 @@ func (r *vaultRun) describeKeys(ctx context.Context, m *vaultdraft.Mount) error 
 		}
 		for _, a := range page.Aliases {
 			// Vault's door refuses the reserved names.
-			if mount, name := kms.SplitMountedAlias(a.AliasName); mount == m.Path && kms.ValidateAliasName(a.AliasName) == nil {
+			mount, name := kms.SplitMountedAlias(a.AliasName)
+			if mount == m.Path && kms.ValidateAliasName(a.AliasName) == nil {
 				m.KeysHere = append(m.KeysHere, name)
 			}
 		}
@@ -129,7 +131,8 @@ func (r *vaultReport) printRemarks(w io.Writer) {
 // draftFailure returns an error if the draft that was written to a file has remarks.
 func (r *vaultReport) draftFailure(file string) error {
 	if n := len(r.Remarks()); n > 0 && file != "" {
-		return fmt.Errorf("%s is written, but differs from Vault: read its %s marked REVIEW", file, text.Count(n, "line"))
+		return fmt.Errorf("%s is written, but differs from Vault: read its %s marked REVIEW", file,
+			text.Count(n, "line"))
 	}
 	return nil
 }

@@ -258,6 +258,14 @@ func (r *vaultReport) policyRows() [][]any {
 	return rows
 }
 
+// policyCell names the policies of a role, or counts them if the names would make the table too wide.
+func policyCell(names []string) string {
+	if all := strings.Join(names, ","); len(all) <= 30 || len(names) == 1 {
+		return all
+	}
+	return fmt.Sprintf("%d policies", len(names))
+}
+
 func (r *vaultReport) roleRows() [][]any {
 	rows := [][]any{{"AUTH MOUNT", "TYPE", "ROLE", "POLICIES", "DRAFT"}}
 	for _, m := range r.Methods {
@@ -265,7 +273,7 @@ func (r *vaultReport) roleRows() [][]any {
 			rows = append(rows, []any{m.Path + "/", m.Type, "", "", "none"})
 		}
 		for _, role := range m.Roles {
-			rows = append(rows, []any{m.Path + "/", m.Type, role.Name, strings.Join(role.Policies, ","),
+			rows = append(rows, []any{m.Path + "/", m.Type, role.Name, policyCell(role.Policies),
 				draftState(role.Commands != "", role.Review)})
 		}
 	}

@@ -131,7 +131,8 @@ func (d *drafter) checkRule(r rule, found *differences) {
 			found.add(r.path, "is refused here, since it has "+strings.Join(r.limits, " and "), c)
 		case slices.ContainsFunc(unremarkable, isUsual):
 		case r.hasTemplate:
-			found.add(r.path, "is refused here, since it has a template. Use a policy variable, such as ${aws:username}", c)
+			found.add(r.path,
+				"is refused here, since it has a template. Use a policy variable, such as ${aws:username}", c)
 		case i < 0 && slices.ContainsFunc(d.areas, func(a area) bool { return a.guarded.overlap(c, r.pattern) }):
 			found.add(r.path, "is drafted only for the engines that are served here", c)
 		case i >= 0 && d.areas[i].Engine == appRoles && r.pattern.overlaps(parsePattern(d.areas[i].Path+"/role/+")):

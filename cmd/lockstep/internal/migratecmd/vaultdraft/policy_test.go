@@ -83,7 +83,8 @@ func TestRights(t *testing.T) {
 		{"team/pay/decrypt/* update", "", "", "update on team/pay/decrypt/* ALSO reaches keys"},
 		{"transit/export/* read", "", "", "read on transit/export/* has no equivalent"},
 		{"pki/issue/a update", "", "", "update on pki/issue/a has no equivalent"},
-		{"auth/ci/role/+/secret-id update", "update:auth/ci/role/a/secret-id", "update:auth/ci/role/a/custom-secret-id", ""},
+		{"auth/ci/role/+/secret-id update", "update:auth/ci/role/a/secret-id",
+			"update:auth/ci/role/a/custom-secret-id", ""},
 		{"auth/ci/* update", "update:auth/ci/role/a/secret-id", "", "does not manage the roles"},
 		{"auth/token/create deny", "", "", "update on auth/token/create is ALLOWED"},
 		{"secret/config deny", "", "", "read on secret/config is ALLOWED"},
@@ -149,7 +150,8 @@ func TestCheckFindsWrongDrafts(t *testing.T) {
 		for _, p := range d.Policies {
 			blocks = append(blocks, p.rules...)
 		}
-		usable := (&drafter{d, d.areas()}).check(combine(blocks), wrong.roleDocuments(roleWith(wrong, c.drafted)), found)
+		documents := wrong.roleDocuments(roleWith(wrong, c.drafted))
+		usable := (&drafter{d, d.areas()}).check(combine(blocks), documents, found)
 		if got := strings.Join(found.remarks(), " "); !strings.Contains(got, c.remark) ||
 			usable == strings.Contains(c.remark, "also allow") {
 			t.Errorf("%s: usable %t, %s", c.rules, usable, got)

@@ -60,7 +60,8 @@ func parseRules(text string) (rules []rule, err error) {
 			return nil, errors.New("one of its paths has an unknown form")
 		}
 		path := strings.TrimPrefix(item.Keys[0].Token.Value().(string), "/")
-		r := rule{path: path, pattern: parsePattern(path), hasTemplate: strings.Contains(markTemplates(path), templateMark),
+		r := rule{path: path, pattern: parsePattern(path),
+			hasTemplate:  strings.Contains(markTemplates(path), templateMark),
 			capabilities: slices.Concat(known.Capabilities, oldCapabilities[known.Policy])}
 		for _, name := range slices.Sorted(maps.Keys(members)) {
 			if name != "policy" && name != "capabilities" && name != "comment" {
