@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -37,7 +38,8 @@ func TestNamesFromVaultAreNotCode(t *testing.T) {
 	}
 	script := d.Script()
 	// The variables' names come from the paths, so the script's own checks are turned into assignments.
-	cmd := exec.Command("sh", "-c", "lockstep() { :; }\n"+strings.ReplaceAll(script, ":?set it", ":=set it"))
+	script = regexp.MustCompile(`:\?set it[^}]*`).ReplaceAllString(script, ":="+os.DevNull)
+	cmd := exec.Command("sh", "-c", "lockstep() { :; }\n"+script)
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%v: %s\n%s", err, out, script)
