@@ -27,7 +27,7 @@ type (
 		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves the mount. The default is 2. With 1,
 		// the default of max_versions is 10.
 		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion" since:"4"`
-		DryRun    bool `json:"dry_run,omitempty" is:"DryRun"`
+		DryRun    bool `json:"dry_run,omitempty" is:"DryRun" since:"4"`
 	}
 
 	// UpdateMountRequest changes the given settings of a mount.

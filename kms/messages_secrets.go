@@ -107,14 +107,14 @@ type (
 		Metadata map[string]string `json:"metadata,omitzero"`
 		// Follow makes a secret whose versions were all imported follow its source. Versions with a value come back if
 		// an import had hidden them, and the settings apply unless they were changed here.
-		Follow bool `json:"follow,omitempty"`
+		Follow bool `json:"follow,omitempty" since:"4"`
 		// Source identifies the other system. With follow, the import fails if the secret came from a different one.
-		Source string `json:"source,omitempty" is:"noted,SecretSource"`
+		Source string `json:"source,omitempty" is:"noted,SecretSource" since:"4"`
 		// Hide lists the versions that the source no longer serves. They are soft-deleted. It needs follow.
-		Hide   []int `json:"hide,omitempty" is:"SecretVersions"`
-		DryRun bool  `json:"dry_run,omitempty" is:"DryRun"`
+		Hide   []int `json:"hide,omitempty" is:"SecretVersions" since:"4"`
+		DryRun bool  `json:"dry_run,omitempty" is:"DryRun" since:"4"`
 		// Planned is what a series of dry runs would add to the account, this one included.
-		Planned *PlannedSecrets `json:"planned,omitempty"`
+		Planned *PlannedSecrets `json:"planned,omitempty" since:"4"`
 	}
 
 	// PlannedSecrets is what a dry run counts against the account's limits.

@@ -171,7 +171,8 @@ func (m *vaultMigration) sameMAC(ctx context.Context, k *vaultKey, id string, ve
 		return false, err
 	}
 	mac, _ := base64.StdEncoding.DecodeString(data.HMAC[strings.LastIndexByte(data.HMAC, ':')+1:])
-	a, err := m.cluster.GenerateMac(ctx, &kms.GenerateMacRequest{KeyID: id, Message: text, MacAlgorithm: "HMAC_SHA_256"})
+	a, err := m.cluster.GenerateMac(ctx,
+		&kms.GenerateMacRequest{KeyID: id, Message: text, MacAlgorithm: "HMAC_SHA_256"})
 	return err == nil && hmac.Equal(a.Mac, mac), err
 }
 
