@@ -173,6 +173,9 @@ func (f secretIDField) lookUp(r *request) (*response, error) {
 	if err != nil {
 		return nil, f.failure(err)
 	}
+	if e.Metadata == nil {
+		e.Metadata = map[string]string{}
+	}
 	return secretIDResponse(e, object{"creation_time": e.CreatedAt, "last_updated_time": e.CreatedAt,
 		"expiration_time": cmp.Or(e.ExpiresAt, &time.Time{}), "metadata": e.Metadata, "cidr_list": []string{},
 		"token_bound_cidrs": []string{}}), nil

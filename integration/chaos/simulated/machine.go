@@ -121,9 +121,10 @@ func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: apiListener{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		VaultListener: apiListener{network.Listen(p.host + chaos.VaultPort), p},
-		Dial:          func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
-		Log:           storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
-		Probe:         p.probe, Intercept: p.probe.Intercept,
+
+		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
+		Log:   storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
+		Probe: p.probe, Intercept: p.probe.Intercept,
 		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
 			t.Contact, t.PromotionDelay, t.Schedule, t.SettleDelay = 2*time.Second, time.Second, time.Second/2,
 				time.Second

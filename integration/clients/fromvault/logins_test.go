@@ -36,6 +36,13 @@ func (tr *transcript) send(s side, method, path string, in object) object {
 		body, _ = out["data"].(object)
 	}
 	line := fmt.Sprint(method, " ", path, ": ", status)
+	// OpenBao's look-ups show these two as they were asked for, and the cluster's as both servers have cut them.
+	if period, ok := body["period"].(float64); ok {
+		body["period"] = min(period, body["creation_ttl"].(float64))
+	}
+	if ttl, ok := body["secret_id_ttl"].(float64); ok && body["creation_time"] != nil {
+		body["secret_id_ttl"] = min(ttl, 32*86400)
+	}
 	for _, name := range []string{"lease_duration", "ttl", "creation_ttl", "period", "secret_id_ttl"} {
 		if seconds, ok := body[name].(float64); ok {
 			line += fmt.Sprintf(" %s=%.0fm", name, math.Round(seconds/60))
