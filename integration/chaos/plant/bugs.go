@@ -127,8 +127,12 @@ var productBugs = []Bug{
 	{Name: "material-stays", Rules: []check.Rule{check.Revocation}, edits: []edit{
 		{"service/keys/import.go", `id == "" { // nothing was ever imported`, `BUG && q.KeyMaterialID == "" || OLD`},
 	}},
+	// The last login with a secret id leaves its record.
+	{Name: "last-use-stays", Rules: []check.Rule{check.Revocation}, edits: []edit{
+		{"service/iam/approle.go", "s.UsesLeft == 1", "OLD && !BUG"},
+	}},
 	// A new epoch trusts the counts of uses in the state that it starts from.
-	{Name: "uses-come-back", Rules: []check.Rule{check.Revocation}, edits: []edit{
+	{Name: "uses-come-back", Test: Test{"server/backup", "TestNoBackupRevivesASecretIDUnseen"}, edits: []edit{
 		{"service/catalog/tokens.go", "s.Epoch != v.Epoch()", "OLD && !BUG"},
 		{"service/catalog/tokens.go", "t.Epoch != v.TokenEpoch(s.Counted)", "OLD && !BUG"},
 	}},

@@ -34,7 +34,7 @@ func TestNamesFromVaultAreNotCode(t *testing.T) {
 		d.Methods = append(d.Methods, &Method{Path: kind + hostile, Type: kind,
 			Config: MethodConfig{BoundIssuer: map[string]string{jwt: "https://" + hostile}[kind], DefaultRole: hostile},
 			Roles: []*Role{{Name: hostile, Config: RoleConfig{Policies: list, ServiceAccounts: list, Namespaces: list,
-				Audiences: list, Subject: hostile}}}})
+				Audiences: list, Subject: hostile, LoginConfig: LoginConfig{RoleID: hostile}}}}})
 	}
 	script := d.Script()
 	// The variables' names come from the paths, so the script's own checks are turned into assignments.
