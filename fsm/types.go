@@ -39,7 +39,9 @@ const (
 	KindAuthMount     Kind = 24
 	KindRevocations   Kind = 25
 	KindKeyStore      Kind = 26
-	KindObject        Kind = 27
+	KindSecretID      Kind = 27
+	KindStoredToken   Kind = 28
+	KindObject        Kind = 29
 )
 
 // numKinds is one more than the highest kind, so that arrays can be indexed by kind.
@@ -57,8 +59,8 @@ var kindNames = [...]string{
 	KindOldestTerm: "oldest keyring term", KindSecret: "secret", KindSecretValue: "secret value",
 	KindMount:     "mount",
 	KindAuthMount: "auth mount", KindRevocations: "list of revoked sessions",
-	KindKeyStore: "key store",
-	KindObject:   "KMIP object",
+	KindKeyStore: "key store", KindSecretID: "secret id", KindStoredToken: "stored token",
+	KindObject: "KMIP object",
 }
 
 // String returns the kind's name, for messages.

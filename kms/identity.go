@@ -46,7 +46,16 @@ type Identity struct {
 	// "policy NAME", "group NAME", "boundary" and "trust". The part "" stands for all.
 	Changed map[string]int64 `cbor:"18,keyasint,omitempty"`
 
-	KMIP *KMIPClient `cbor:"23,keyasint,omitempty"` // users only
+	KMIP   *KMIPClient `cbor:"23,keyasint,omitempty"` // users only
+	Logins *RoleLogins `cbor:"19,keyasint,omitempty"` // nil unless a role has such settings
+}
+
+// LoginSettings returns a copy of i.Logins, or the zero value.
+func (i *Identity) LoginSettings() RoleLogins {
+	if i.Logins == nil {
+		return RoleLogins{}
+	}
+	return *i.Logins
 }
 
 // Key returns a string that identifies i within its account, for use in its record id. Names that differ only in case

@@ -18,6 +18,15 @@ var (
 var OpRevokeOwnSession = op[Empty, Empty](Operation{
 	Name: "RevokeOwnSession", Source: sourceLockstep, Resource: ResourceNone, Mutates: true, Revokes: true})
 
+// The operations by which the Vault door prolongs the caller's stored token, and counts a use of it. They are not in
+// Operations and need no permission, because the role's settings bound them.
+var (
+	OpRenewOwnSession = op[Empty, Empty](Operation{
+		Name: "RenewOwnSession", Source: sourceLockstep, Resource: ResourceNone, Mutates: true})
+	OpUseOwnSession = op[Empty, Empty](Operation{
+		Name: "UseOwnSession", Source: sourceLockstep, Resource: ResourceNone, Mutates: true})
+)
+
 // AuthMount is the record that says what the logins at one path below Vault's auth/ mean.
 type AuthMount struct {
 	Schema      uint8  `cbor:"0,keyasint"` // always 1
@@ -33,4 +42,40 @@ type Revocations struct {
 	Schema uint8 `cbor:"0,keyasint"` // always 1
 	// Entries has 16 bytes for each session, as auth.Revoked describes.
 	Entries []byte `cbor:"1,keyasint,omitempty"`
+}
+
+// StoredToken is the record of a session that can be renewed or has counted uses. See service/iam/DESIGN.md.
+type StoredToken struct {
+	Schema uint8 `cbor:"0,keyasint"` // always 1
+	// Session is an encoded auth.Session, which has the SHA-256 of the token in place of a secret.
+	Session  []byte `cbor:"1,keyasint,omitempty"`
+	Created  int64  `cbor:"2,keyasint,omitempty"` // Unix milliseconds
+	Expires  int64  `cbor:"3,keyasint,omitempty"` // takes the place of the session's
+	NotAfter int64  `cbor:"4,keyasint,omitempty"` // the expiry of the client certificate that logged in
+	UsesLeft int    `cbor:"5,keyasint,omitempty"` // only for a session that is counted
+	Epoch    uint64 `cbor:"6,keyasint,omitempty"` // see catalog.View.TokenEpoch
+}
+
+// The operations on secret ids, with which Vault's clients log in to a role.
+var (
+	OpCreateSecretID = iamCreateOp[CreateSecretIDRequest, SecretIDAnswer]("CreateSecretID")
+	OpImportSecretID = iamCreateOp[ImportSecretIDRequest, SecretIDAnswer]("ImportSecretID")
+	OpListSecretIDs  = iamReadOp[ListSecretIDsRequest, ListSecretIDsAnswer]("ListSecretIDs")
+	OpDeleteSecretID = iamRevokeOp[DeleteSecretIDRequest, Empty]("DeleteSecretID")
+)
+
+// SecretID is the record of a secret id. The record's id is a keyed hash of the secret.
+type SecretID struct {
+	Schema   uint8  `cbor:"0,keyasint"` // always 1
+	Account  string `cbor:"1,keyasint"`
+	Role     string `cbor:"2,keyasint"` // the role's name
+	Identity string `cbor:"3,keyasint"` // the role's Identity.ID, which a later role of that name lacks
+	Accessor string `cbor:"4,keyasint"`
+	Created  int64  `cbor:"5,keyasint"`           // Unix milliseconds
+	Expires  int64  `cbor:"6,keyasint,omitempty"` // 0 means never
+	UsesLeft int    `cbor:"7,keyasint,omitempty"` // 0 means any number; the last use deletes the record
+	Epoch    uint64 `cbor:"8,keyasint,omitempty"` // the only epoch in which UsesLeft is known to be right
+	// Seed lets a node derive a secret that it generated again, for a request that is repeated.
+	Seed     string            `cbor:"9,keyasint,omitempty"`
+	Metadata map[string]string `cbor:"10,keyasint,omitempty"`
 }

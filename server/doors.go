@@ -62,7 +62,7 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	if err := s.openKMIP(cfg, hooks.KMIPListener); err != nil {
 		return err
 	}
-	return s.openVault(cfg, d, svc)
+	return s.openVault(cfg, hooks.VaultListener, d, svc)
 }
 
 // apiListener returns the listener for the API's HTTP server. With lean_http, the listener serves simple requests

@@ -16,6 +16,11 @@ import (
 
 // excused lists the request fields that no audit record shows, with the reason for each.
 var excused = map[string]string{
+	"ImportSecretIDRequest.SecretID": "secret",
+	"CreateSecretIDRequest.Metadata": "the caller's text, which might be secret",
+	"ImportSecretIDRequest.Metadata": "the caller's text, which might be secret",
+	"DeleteSecretIDRequest.Accessor": "shown once it is found, since it might be a secret id in the wrong place",
+
 	"EncryptRequest.Plaintext":                                     "plaintext",
 	"DecryptRequest.CiphertextBlob":                                "ciphertext",
 	"ReEncryptRequest.CiphertextBlob":                              "ciphertext",
@@ -73,6 +78,18 @@ func excuse(request, member string) string {
 
 // fieldValues supplies valid values for the fields that the standard valid requests leave empty.
 var fieldValues = map[string]any{
+	"RoleID":        new("role-id"),
+	"TokenPeriodic": new(true),
+	"AnyAZP":        new(true),
+	"SecretIDTTL":   new(61),
+	"SecretIDUses":  new(62),
+	"TokenTTL":      new(63),
+	"TokenMaxTTL":   new(64),
+	"TokenUses":     new(65),
+	"ClockLeeway":   new(66),
+	"Lifetime":      new(67),
+	"Uses":          new(68),
+
 	"SearchKeysRequest.Query":                "orders",
 	"SearchKeysRequest.KeyState":             "Enabled",
 	"SearchKeysRequest.KeySpec":              "HMAC_256",

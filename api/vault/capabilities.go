@@ -45,6 +45,9 @@ var capabilities = map[string]needs{
 	"{mount}/destroy/{path...}":  {"update": "kv:DestroySecretVersions"},
 	"{mount}/config":             {"read": "", "update": "vault:UpdateMount"},
 
+	"{mount}/{path...}": {"read": "kv:GetSecret", "create": "kv:PutSecret", "update": "kv:PutSecret",
+		"delete": "kv:DeleteSecretVersions", "list": "kv:ListSecrets"},
+
 	"sys/mounts": {"read": ""},
 	"sys/mounts/{path...}": {"read": "", "create": "vault:CreateMount", "update": "vault:CreateMount",
 		"delete": "vault:DeleteMount"},
@@ -58,6 +61,14 @@ var capabilities = map[string]needs{
 	"auth/token/renew-self":             {"update": ""},
 	"auth/token/revoke-self":            {"update": ""},
 	"auth/token/create":                 {"update": ""},
+
+	"auth/{role...}/role-id":                    {"read": "iam:GetRole"},
+	"auth/{role...}/secret-id":                  {"update": "iam:CreateSecretID", "list": "iam:ListSecretIDs"},
+	"auth/{role...}/custom-secret-id":           {"update": "iam:ImportSecretID"},
+	"auth/{role...}/secret-id/lookup":           {"update": "iam:ListSecretIDs"},
+	"auth/{role...}/secret-id/destroy":          {"update": "iam:DeleteSecretID", "delete": "iam:DeleteSecretID"},
+	"auth/{role...}/secret-id-accessor/lookup":  {"update": "iam:ListSecretIDs"},
+	"auth/{role...}/secret-id-accessor/destroy": {"update": "iam:DeleteSecretID", "delete": "iam:DeleteSecretID"},
 }
 
 // needsOf returns what the capabilities need at a target, including the variants that share a route.
@@ -72,10 +83,14 @@ func needsOf(t target) needs {
 }
 
 // question returns the question whether the caller may perform an action on what a target names.
-func (t target) question(action string) iam.Question {
+func (t target) question(path, capability, action string) iam.Question {
+	path, _ = apiPath("/v1/" + path)
 	service, name, _ := strings.Cut(action, ":")
-	q := iam.Question{Action: action, Service: service}
+	q := iam.Question{Action: action, Service: service, Vault: policyView(path, capability)}
+	q.Vault.KVVersion1 = t.path == version1Target(path).path
 	switch {
+	case service == "iam":
+		q.AuthMount, q.Resource = splitAppRole(t.vars["role"])
 	case service == "vault" && t.mount == "":
 		q.Resource = "mount/" + strings.TrimSuffix(strings.TrimSuffix(t.vars["path"], "/"), "/tune")
 	case service == "vault":
@@ -96,18 +111,23 @@ func (t target) question(action string) iam.Question {
 func (r *request) targetOf(path string) (target, error) {
 	path, _ = apiPath("/v1/" + path)
 	all := r.door.targets(path)
-	switch {
-	case len(all) == 0:
-		return target{}, nil
-	case all[0].mountType == "":
-		return all[0], nil
+	if !mayBeVersion1(path) {
+		switch {
+		case len(all) == 0:
+			return target{}, nil
+		case all[0].mountType == "":
+			return all[0], nil
+		}
 	}
 	m, err := r.findMount(path)
 	if err != nil {
 		return target{}, replaceNotFound(err, nil)
 	}
+	if m.KVVersion == 1 {
+		return version1Target(path), nil
+	}
 	for _, t := range all {
-		if t.mount == m.Path && t.mountType == m.Type {
+		if t.mountType == "" || t.mount == m.Path && t.mountType == m.Type {
 			return t, nil
 		}
 	}
@@ -130,9 +150,9 @@ func capabilitiesSelf(r *request) (*response, error) {
 		if targets[i], err = r.targetOf(path); err != nil {
 			return nil, err
 		}
-		for _, actions := range needsOf(targets[i]) {
+		for capability, actions := range needsOf(targets[i]) {
 			for _, action := range strings.Fields(strings.ReplaceAll(actions, "|", " ")) {
-				if one := targets[i].question(action); !slices.Contains(q.All, one) {
+				if one := targets[i].question(path, capability, action); !slices.Contains(q.All, one) {
 					q.All = append(q.All, one)
 				}
 			}
@@ -144,8 +164,8 @@ func capabilitiesSelf(r *request) (*response, error) {
 	}
 	data := object{}
 	for i, t := range targets {
-		data[paths[i]] = needsOf(t).met(func(action string) bool {
-			return answers.Allowed[slices.Index(q.All, t.question(action))]
+		data[paths[i]] = needsOf(t).met(func(capability, action string) bool {
+			return answers.Allowed[slices.Index(q.All, t.question(paths[i], capability, action))]
 		})
 	}
 	if len(paths) == 1 {
@@ -155,9 +175,10 @@ func capabilitiesSelf(r *request) (*response, error) {
 }
 
 // met returns the capabilities whose actions are allowed, in Vault's order.
-func (n needs) met(allowed func(action string) bool) (all []string) {
-	lacking := func(choices string) bool { return !slices.ContainsFunc(strings.Split(choices, "|"), allowed) }
+func (n needs) met(allowed func(capability, action string) bool) (all []string) {
 	for _, capability := range slices.Sorted(maps.Keys(n)) {
+		isAllowed := func(action string) bool { return allowed(capability, action) }
+		lacking := func(choices string) bool { return !slices.ContainsFunc(strings.Split(choices, "|"), isAllowed) }
 		if !slices.ContainsFunc(strings.Fields(n[capability]), lacking) {
 			all = append(all, capability)
 		}

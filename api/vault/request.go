@@ -26,8 +26,13 @@ type request struct {
 	refused   error // set if the body could not be read or the node is busy
 	responses []any // responses from the gate, which must be wiped
 
-	mount, mountType string // as in target
-	noMount          bool   // set once the gate has found that the account lacks the mount
+	mount, mountType string            // as in target
+	noMount          bool              // set once the gate has found that the account lacks the mount
+	path             *gate.MountedPath // nil if the path cannot be in a mount of KV version 1
+
+	view gate.VaultRequest // the source of the condition keys vault:*
+
+	useCounted bool // see countUse
 
 	keyAlias        string // cached result of alias
 	keyAliasInvalid bool
@@ -77,16 +82,21 @@ func authHeader(token kms.SensitiveString) http.Header {
 
 // call runs an operation through the gate and returns its response, which has type A.
 func call[A any](r *request, op *kms.Operation, message any, options ...func(*gate.Call)) (*A, error) {
+	if err := r.countUse(op); err != nil {
+		return nil, err
+	}
 	q, source := r.http, r.door.shared.Source(r.http)
 	c := &gate.Call{
-		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr,
+		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr, UseCounted: r.useCounted,
 		Region: q.Header.Get(wire.HeaderRegion), MaxPlaintext: r.door.maxPlaintext,
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
 		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},
 	}
+	c.Path = r.path
 	if r.mountType != "" {
 		c.Mount, c.MountType = r.mount, r.mountType
 	}
+	c.Vault = r.viewFor(op)
 	for _, option := range options {
 		option(c)
 	}

@@ -249,6 +249,8 @@ var conditionKeys = map[string][]string{
 	"iam": {" permissionsboundary policyarn ", ""},
 	"kv":  {" viasecret ", ""},
 	"sts": {" externalid rolesessionname transitivetagkeys ", " sourceidentity "},
+
+	"vault": {" capability kvversion1 numberedpath path ", ""},
 	"aws": {
 		" currenttime epochtime federatedprovider multifactorauthpresent principalaccount principalarn principalisawsservice principaltype" +
 			" requestedregion resourceaccount securetransport sourcearn sourceip tagkeys tokenissuetime useragent userid username viaawsservice ",

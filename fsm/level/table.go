@@ -39,11 +39,15 @@ var Table = []*Feature{
 	KeyStores,
 	VersionGaps,
 	MountContents,
+	KVVersion1,
+	RequiredMounts,
+	FollowingImports,
 	Rejoins,
 	BoundedStorage,
 	Lineage,
 	KMIP,
 	RestoredBounds,
+	RoleLogins,
 	BuiltinPolicies,
 }
 
@@ -144,6 +148,14 @@ var AuthMounts = &Feature{Name: "Auth mounts", Level: 3, Records: []fsm.Kind{fsm
 var RevokedSessions = &Feature{Name: "Revocations and children of single sessions", Level: 3,
 	Records: []fsm.Kind{fsm.KindRevocations}, Fields: []string{"auth.Session.Parents", "auth.Session.Born"}}
 
+// RoleLogins covers what a role from Vault needs for its logins.
+var RoleLogins = &Feature{Name: "Secret ids, renewable tokens and issuers without a URL", Level: 4,
+	Records: []fsm.Kind{fsm.KindSecretID, fsm.KindStoredToken}, Schemas: []string{"kms.Provider without a URL"},
+	Fields: []string{"auth.Session.Stored", "auth.Session.Counted", "kms.Identity.Logins",
+		"kms.RoleLogins.RoleID", "kms.RoleLogins.SecretIDTTL", "kms.RoleLogins.SecretIDUses",
+		"kms.RoleLogins.TokenTTL", "kms.RoleLogins.TokenMaxTTL", "kms.RoleLogins.TokenPeriodic",
+		"kms.RoleLogins.TokenUses", "kms.RoleLogins.AnyAZP", "kms.RoleLogins.ClockLeeway"}}
+
 // CollectedShares lets every node find the key shares that were submitted to another node.
 var CollectedShares = &Feature{Name: "Key shares collected at any node", Level: 3, Calls: []string{"seal.collect"}}
 
@@ -165,6 +177,16 @@ var Mounts = &Feature{Name: "Mounts", Level: 3, Records: []fsm.Kind{fsm.KindMoun
 // MountContents are the scopes by which a change of a mount notices a concurrent new key or secret in it.
 var MountContents = &Feature{Name: "Guards on the contents of mounts", Level: 4,
 	Schemas: []string{"kms.Secret in the scopes of its folders", "kms.Alias in the scope of its mount"}}
+
+// KVVersion1 marks the mounts that Vault's API serves as KV version 1.
+var KVVersion1 = &Feature{Name: "Mounts of KV version 1", Level: 4, Fields: []string{"kms.Mount.Version1"}}
+
+// RequiredMounts is the setting that refuses writes to a mistyped mount. Release 3 would accept them.
+var RequiredMounts = &Feature{Name: "Required mounts", Level: 4, Values: []string{"setting require_mounts"}}
+
+// FollowingImports covers what tells the changes of a move's source from those that were made here.
+var FollowingImports = &Feature{Name: "Moves that follow Vault", Level: 4, Fields: []string{"kms.Secret.Source",
+	"kms.Secret.SettingsImported", "kms.SecretVersion.DeletedAtSource", "kms.Transit.OwnMinimums"}}
 
 // VersionGaps covers the numbers that versions skip in a new epoch, and what a merge must know of a secret's past.
 // Release 3 would take the skipped numbers for versions, and destroy real ones under max_versions.

@@ -209,6 +209,9 @@ func (r *run) flags(n *node) map[string]string {
 		maps.Copy(f, map[string]string{"kmip-listen": n.kmipAddr(), "kmip-tls-cert-file": cert,
 			"kmip-tls-key-file": key, "kmip-tls-ca-file": filepath.Join(r.certDir, transport.CACertFile)})
 	}
+	if address, real := strings.CutPrefix(n.vaultURL(), "https://"); real && r.release(n) > 1 {
+		f["vault-listen"] = address // A simulated machine brings its own listener.
+	}
 	if n.electionTimeout != "" {
 		f["raft-election-timeout"] = n.electionTimeout
 	}

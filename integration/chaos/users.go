@@ -30,7 +30,8 @@ type users struct {
 	folders     []*folder // owned by keepEditing while the users run
 	ownedFolder *folder   // written by the steps of the schedule; see writeOwnedSecret
 	kmip        kmipClient
-	ownedNames  uint64 // the number of names that registerOwned has tried
+	ownedNames  uint64    // the number of names that registerOwned has tried
+	counted     []counted // owned by keepLoggingIn
 
 	keys        []string     // ids of the keys created so far; guarded by mu
 	signingKeys []string     // those of them that sign; guarded by mu
@@ -73,6 +74,9 @@ func (u *users) prepare() (err error) {
 		u.setUp(newKey(kms.CreateKeyRequest{}, &u.key)), u.setUp(newKey(kms.CreateKeyRequest{}, &u.probeKey)))
 	u.keys = []string{u.key, u.probeKey}
 	u.ownedFolder = newFolder("owned", u.key)
+	if err == nil && u.schedule.Release == ThisRelease {
+		err = u.addAppRole(countedRole, countedUses)
+	}
 	for _, kind := range u.pickRights(rng) {
 		if err == nil {
 			err = u.addRight(kind)
@@ -117,6 +121,10 @@ func (u *users) start() {
 	u.do(func(ctx context.Context) { u.keepEditing(ctx, editing) })
 	registering := newRand(u.schedule.Seed, 1_000_000+uint64(u.serial.Load()))
 	u.do(func(ctx context.Context) { u.keepRegistering(ctx, registering) })
+	if u.schedule.Release == ThisRelease {
+		logins := newRand(u.schedule.Seed, 1<<32+uint64(u.serial.Load()))
+		u.do(func(ctx context.Context) { u.keepLoggingIn(ctx, logins) })
+	}
 }
 
 // generateLoad starts user operations at random times, often two at once, without waiting for earlier operations to

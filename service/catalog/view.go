@@ -38,7 +38,7 @@ type snapshot struct {
 	mounts          *btree.Map[string, *mountEntry]
 	stores          *btree.Map[string, *storeEntry]
 	objects         *btree.Map[string, *kms.Object] // by objectKeys
-	secrets         *btree.Map[string, fsm.ID]      // record IDs, by secretIndexKey
+	secrets         *btree.Map[string, secretEntry] // record IDs, by secretIndexKey
 	unreadable      *btree.Map[string, struct{}]    // live records that cannot be decrypted, by refKey
 	due             ordered.Set[dueItem]            // keys on which the scheduler must act
 	waiting         ordered.Set[dueItem]            // keys with versions that wait for sites, all at time 0

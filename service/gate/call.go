@@ -44,6 +44,11 @@ type Call struct {
 	// AuthMount is the path at which one of Vault's clients logs in. It selects the account of a role's name and of a
 	// client certificate.
 	AuthMount string
+	// UseCounted means that a use of the token was taken for the request that this call is part of.
+	UseCounted bool
+
+	// Vault is the request that the call serves at Vault's door, and nil at the other doors.
+	Vault *VaultRequest
 
 	// FallbackAlias is a second alias name that the request may mean. It is used if the alias in Request does not
 	// exist. A REST path that ends in alias/a, for example, can name either alias/alias/a or alias/a.
@@ -52,6 +57,8 @@ type Call struct {
 	// Mount is the path of a mount that the caller's account must have, with the type MountType. Otherwise the call
 	// fails with the cause ErrNoMount. It is "" if the call needs no mount.
 	Mount, MountType string
+	// Path is set by the Vault door for a path that a mount of KV version 1 would give another meaning.
+	Path *MountedPath
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
 	IdempotencyKey     string // "" if the call will not be retried

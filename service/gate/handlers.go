@@ -41,7 +41,7 @@ func (t *Table) prepareFields() {
 	}
 }
 
-// Handler describes how one operation is served. Exactly one of Read, Change and act is set.
+// Handler describes how one operation is served. Exactly one of Read, Change and act is set, except by ReadOrWrite.
 type Handler struct {
 	message      reflect.Type              // type of the request message
 	fields       []messageField            // fields of the message
@@ -67,6 +67,7 @@ type Handler struct {
 	fresh       bool // see Fresh
 	grows       bool // see Grows
 	itemized    bool // see Itemized
+	countsUse   bool // see CountsUse
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
@@ -104,6 +105,9 @@ func Lasting(u *Handler) { u.lasting = true }
 
 // WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.
 func WhileCutOff(u *Handler) { u.whileCutOff = true }
+
+// CountsUse marks the change that takes one use of a counted token, and so comes before Call.UseCounted.
+func CountsUse(u *Handler) { u.countsUse = true }
 
 // Fresh marks a change whose handler has side effects that no guard takes back, such as fetching key shares. The gate
 // catches up with the leader before it runs such a handler.
@@ -195,6 +199,24 @@ func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Ch
 		replay:  replay,
 	}
 	return u.with(options)
+}
+
+// ReadOrWrite returns the handler of an operation that writes only in some states, such as a login. It is served as a
+// read, and starts over as a change if decide returns writes. Its door must send no idempotency key.
+func ReadOrWrite[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error),
+	options ...Option) *Handler {
+	u := Write(check, decide, nil, options...)
+	u.Read = func(r *Request) (any, error) {
+		c, err := u.Change(r)
+		if err != nil {
+			return nil, err
+		}
+		if len(c.Writes) > 0 {
+			return c, nil
+		}
+		return c.Answer, nil
+	}
+	return u
 }
 
 // Replay returns a function that builds the response to a retried change. The function find authorizes the request

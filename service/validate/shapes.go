@@ -101,6 +101,7 @@ var shapes = map[string]*Shape{
 	// Secrets.
 	"SecretName":     {Min: 1, Max: 512, CountBytes: true},
 	"SecretPrefix":   {Max: 512, CountBytes: true},
+	"SecretSource":   {Max: 128, CountBytes: true},
 	"SecretValue":    {Min: 2, Max: kms.MaxSecretValue, Secret: true},
 	"SecretVersion":  {Max: 1<<31 - 1},
 	"SecretVersions": {Max: 250},
@@ -122,6 +123,7 @@ var shapes = map[string]*Shape{
 
 	// Mounts.
 	"MountPath": {Min: 1, Max: 128, CountBytes: true},
+	"KVVersion": {Min: 1, Max: 2},
 	"MountType": {Enum: []string{kms.MountKV, kms.MountTransit}},
 
 	// Keys migrated from Vault.
@@ -238,6 +240,12 @@ var shapes = map[string]*Shape{
 		Message: "An auth mount is the path between auth/ and /login, such as k8s-prod or ci/gitlab: " +
 			"up to 128 letters, digits and _.@-, with single slashes."},
 	"RolePart": {Min: 1, Max: 64, Pattern: namePattern},
+
+	"AppRoleID":   {Max: 256, Pattern: pattern(`[!-~]*`), Secret: true},
+	"SecretID":    {Min: 1, Max: 1024, CountBytes: true, Secret: true},
+	"Accessor":    {Min: 1, Max: 64, Secret: true},
+	"LoginLimit":  {Max: 1<<31 - 1},
+	"ClockLeeway": {Max: 3600},
 
 	// STS.
 	"SessionName": {Min: 2, Max: 64, Pattern: sessionPattern,

@@ -47,7 +47,7 @@ func (h *History) Check() []Violation {
 		{Kept, cmp.Or(h.findDestroyedKey(), h.findLostValue(), h.findLostObject())},
 		{Found, h.findFalseMiss()},
 		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue(), h.findConfusedObjects())},
-		{Revocation, h.findUseAfterRevocation()},
+		{Revocation, cmp.Or(h.findUseAfterRevocation(), h.findUseBeyondLimit())},
 		{Rejoined, h.findSilentRevival()},
 		{Numbered, h.findReusedNumber()},
 		{Takeover, h.WrongTakeover},

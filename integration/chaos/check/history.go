@@ -24,6 +24,7 @@ type History struct {
 	// FinalValues holds the values that the secret of each folder has at the end.
 	FinalValues map[string][]string
 	KeyVersions []KeyVersion
+	CountedUses []CountedUse
 
 	ObjectCalls  []ObjectCall      // in the order of their ends
 	FinalObjects map[string]string // the name of each KMIP object that clients see at the end, by id

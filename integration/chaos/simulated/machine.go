@@ -82,6 +82,7 @@ func (m *machine) Start(flags map[string]string, release int) error {
 			if seams.KMIPListener != nil {
 				seams.KMIPListener.Close()
 			}
+			seams.VaultListener.Close()
 			if !errors.Is(err, server.ErrRestart) || !p.restart(cfg.Name) {
 				p.exit(err)
 				return
@@ -122,6 +123,8 @@ func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 	s := server.TestHooks{
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: apiListener{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
+		VaultListener: apiListener{network.Listen(p.host + chaos.VaultPort), p},
+
 		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:   storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
 		Probe: p.probe, Intercept: p.probe.Intercept,
