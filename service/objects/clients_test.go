@@ -30,7 +30,7 @@ func TestRenewAndRevoke(t *testing.T) {
 
 	others := &kms.RevokeKMIPClientRequest{Name: "mysql", Keep: "mistyped"}
 	w.WantRefused(t, "keeping an unknown one", w.admin, kms.OpRevokeKMIPClient, others, kms.CodeNotFound)
-	others.Keep = fmt.Sprintf("%.6x", sha256.Sum256(next.KMIP.Raw))
+	others.Keep = fmt.Sprintf("%.6x", sha256.Sum256(next.KMIP.Certificate[0]))
 	w.admin.Must(t, kms.OpRevokeKMIPClient, others)
 	w.client.WantObject(t, w.id, kms.CodeUnauthenticated)
 	_, err := behind.Do(w.cert, kms.OpDestroyObject, byID(w.id))
