@@ -60,7 +60,7 @@ func valuesOf(name string, right reflect.Value) (all []choice) {
 	switch right.Kind() {
 	case reflect.Bool:
 		add("true", true)
-	case reflect.Int:
+	case reflect.Int, reflect.Int64:
 		for _, n := range []int{-1, 0, 1, 99, 1 << 30} {
 			add(strconv.Itoa(n), n)
 		}

@@ -21,6 +21,8 @@ var excused = map[string]string{
 	"ImportSecretIDRequest.Metadata": "the caller's text, which might be secret",
 	"DeleteSecretIDRequest.Accessor": "shown once it is found, since it might be a secret id in the wrong place",
 
+	"ImportSecretRequest.Planned": "only a dry run has it, and it is the sum of other requests",
+
 	"EncryptRequest.Plaintext":                                     "plaintext",
 	"DecryptRequest.CiphertextBlob":                                "ciphertext",
 	"ReEncryptRequest.CiphertextBlob":                              "ciphertext",
@@ -82,6 +84,11 @@ var fieldValues = map[string]any{
 	"ClockLeeway":   new(66),
 	"Lifetime":      new(67),
 	"Uses":          new(68),
+
+	"KVVersion":                   new(1),
+	"ImportSecretRequest.Source":  "system_seven",
+	"ImportSecretRequest.Hide":    []int{77},
+	"ImportSecretRequest.Planned": &kms.PlannedSecrets{Bytes: 7654321987654},
 
 	"SearchKeysRequest.Query":                "orders",
 	"SearchKeysRequest.KeyState":             "Enabled",
@@ -194,6 +201,7 @@ var fieldValues = map[string]any{
 
 // companionFields sets the other fields that a field in fieldValues requires.
 var companionFields = map[string]func(q reflect.Value){
+	"ImportSecretRequest.Hide": func(q reflect.Value) { q.FieldByName("Follow").SetBool(true) },
 	"DryRunModifiers": func(q reflect.Value) {
 		q.FieldByName("DryRun").SetBool(true)
 		// Name the key in a request that would otherwise take it from the ciphertext.
