@@ -182,7 +182,10 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	case ctx.Err() != nil:
 		return errors.New("interrupted: run the same command again to go on")
 	}
-	return cmp.Or(r.report.failure(), draftErr, r.report.draftFailure(o.draftFile))
+	if err := cmp.Or(r.report.failure(), draftErr); err != nil {
+		return err
+	}
+	return r.report.draftFailure(o.draftFile)
 }
 
 // names returns the names of all keys at the source.
