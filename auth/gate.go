@@ -109,7 +109,7 @@ func Decide(q *Query) Decision {
 		d.Reason = ReasonConsole
 	case op == kms.OpGetSessionToken:
 		d.Reason = ReasonNotOneself
-	case p.Session != nil && p.Session.OfKey != "" && forbiddenToUserSession(service, action) &&
+	case p.Session != nil && p.Session.OfKey != "" && forbiddenToUserSession(op, service, action) &&
 		p.Session.Issuer != kms.ConsoleDoor:
 		d.Reason = ReasonOwnSession
 	case own != (op.Resource == kms.ResourceCluster) && !readsAudit:
@@ -126,10 +126,12 @@ func Decide(q *Query) Decision {
 
 // forbiddenToUserSession reports whether an action is forbidden to a session from GetSessionToken, that is, a session
 // of a user or root rather than of a role.
-func forbiddenToUserSession(service, action string) bool {
+func forbiddenToUserSession(op *kms.Operation, service, action string) bool {
 	switch strings.ToLower(service) {
 	case "iam", "rolesanywhere":
 		return true
+	case "kmip": // A client is a user, and its certificate would outlast the session.
+		return op.Resource == kms.ResourceIdentity
 	case "sts":
 		return !strings.EqualFold(action, kms.OpAssumeRole.Action) && !strings.EqualFold(action, "sts:TagSession")
 	}

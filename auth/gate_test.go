@@ -197,6 +197,7 @@ func TestDecideEveryOperation(t *testing.T) {
 	resources := map[kms.ResourceKind]string{kms.ResourceNone: "*", kms.ResourceKey: keyARN, kms.ResourceAlias: aliasARN,
 		kms.ResourceAccount: "*", kms.ResourceCluster: "*", kms.ResourceIdentity: userARN, kms.ResourceRole: roleARN,
 		kms.ResourceSecret: "arn:aws:kv:us-east-1:111122223333:secret/kv/a",
+		kms.ResourceObject: kms.ObjectARN("aws", tenant, "db", "a"),
 		kms.ResourceMount:  "arn:aws:vault::111122223333:mount/kv"}
 	trust := parse(t, policy.TrustPolicy, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:root"},"Action":"sts:*"}]}`)
 	all := statement(t, "Allow", "*")

@@ -87,6 +87,16 @@ func TestAdministrationNeedsTheRightOnTheScope(t *testing.T) {
 	}
 }
 
+func TestOwnSessionGetsNoCertificate(t *testing.T) {
+	w := st.NewWorld(t, st.SessionOptions)
+	session := st.Bearer(w.SessionToken(t, w.Alice, nil).SessionToken)
+	for _, op := range []*kms.Operation{kms.OpCreateKMIPClient, kms.OpRenewKMIPClient} {
+		q := st.ValidRequests[op].Request(w.NewSubject(t, w.Alice, op, "alias/"+op.Name))
+		_, err := st.DoWithProof(w.Node, session, op, q)
+		st.Want(t, op.Name, err, kms.CodeAccessDenied)
+	}
+}
+
 func TestBelowTheLevel(t *testing.T) {
 	w := st.NewWorld(t, st.Options{})
 	w.TakeLevel()
