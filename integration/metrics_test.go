@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 const (
@@ -244,6 +245,11 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	}})
 	generateTraffic(t, c)
 	proxy.connect(t, c)
+	cert := servicetest.KMIPCertificate(servicetest.Operator, "db", time.Now().Add(time.Hour))
+	kmipClient := &kms.CreateKMIPClientRequest{Name: "db", Scope: "db", Certificate: servicetest.CertificatePEM(cert)}
+	if _, err := c.Client().CreateKMIPClient(t.Context(), kmipClient); err != nil {
+		t.Fatal(err)
+	}
 	full, err := c.Client().CreateAccount(t.Context(), &kms.CreateAccountRequest{})
 	if err != nil {
 		t.Fatal(err)

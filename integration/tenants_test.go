@@ -435,6 +435,9 @@ var opsWithoutTarget = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, k
 	kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore,
 	kms.OpDisconnectCustomKeyStore,
 	kms.OpDescribeCustomKeyStores, kms.OpUpdateSecret, kms.OpImportSecret,
+	// KMIP's names and ids are looked up in the caller's account, as the tests of service/objects show.
+	kms.OpListObjects, kms.OpRestoreObject, kms.OpRenameObject, kms.OpCreateKMIPClient, kms.OpRenewKMIPClient,
+	kms.OpRevokeKMIPClient, kms.OpListKMIPClients,
 	// A path always means a mount of the caller's own account.
 	kms.OpCreateMount, kms.OpUpdateMount, kms.OpDeleteMount, kms.OpDescribeMount, kms.OpListMounts,
 	kms.OpCreateGroup, kms.OpCreatePolicy, kms.OpCreateOIDCProvider, kms.OpCreateTrustAnchor, kms.OpListOIDCProviders, kms.OpListTrustAnchors,

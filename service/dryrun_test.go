@@ -33,7 +33,10 @@ func TestDryRun(t *testing.T) {
 		if op.Resource == kms.ResourceCluster { // Unlike AWS's dry runs, the dry run of a ceremony returns its plan.
 			continue
 		}
-		has[op.Name] = true
+		ofAWS := op.Source == kms.OpEncrypt.Source
+		if ofAWS {
+			has[op.Name] = true
+		}
 		t.Run(op.Name, func(t *testing.T) {
 			w := newWorld(t, servicetest.TwoRegions)
 			s := w.NewSubject(t, w.Alice, op, "alias/a")
@@ -62,6 +65,9 @@ func TestDryRun(t *testing.T) {
 			}
 			if got := usage(); got != used {
 				t.Errorf("a dry run is noted as a use: %s, before %s", got, used)
+			}
+			if !ofAWS { // The request names no key.
+				return
 			}
 
 			// A request that would fail also fails as a dry run.

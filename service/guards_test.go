@@ -304,7 +304,8 @@ func TestEveryReadIsRecorded(t *testing.T) {
 	raw, _ := kms.KeyIDBytes(w.CreateKey(w.Alice))
 	view := w.Catalog.View()
 	key, _ := view.Key(st.AliceScope, raw)
-	examples := []any{key, "a", int64(1), view.IDs().Rekey(), &kms.Object{Attributes: kms.ObjectAttributes{Name: "a"}},
+	examples := []any{key, "a/b", int64(1), view.IDs().Rekey(),
+		&kms.Object{Attributes: kms.ObjectAttributes{Name: "a"}},
 		&kms.Key{State: kms.StateEnabled, External: &kms.ExternalKey{}}}
 	guards := func(v *catalog.View) int {
 		var txn fsm.Txn

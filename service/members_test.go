@@ -63,6 +63,8 @@ var excused = map[string]string{
 	"*.InitToken":                                                  "secret",
 	"*.GrantTokens":                                                "tokens; the grants that they name are known by the key",
 
+	"*.Expected":                          "the policy that an earlier record shows",
+	"LocateObjectsRequest.After":          "the door derives it from the offset",
 	"RegisterObjectRequest.Value":         "plaintext",
 	"*.Attributes":                        "may hold anything; their names and the object's are shown",
 	"SetObjectAttributeRequest.Attribute": "may hold anything; its name is shown",
@@ -80,6 +82,10 @@ func excuse(request, member string) string {
 
 // fieldValues supplies valid values for the fields that the standard valid requests leave empty.
 var fieldValues = map[string]any{
+	"Expected":                     new("an earlier policy"),
+	"RevokeKMIPClientRequest.Keep": "0a1b2c3d4e5f",
+	"LocateObjectsRequest.After":   "an earlier page",
+
 	"RoleID":        new("role-id"),
 	"TokenPeriodic": new(true),
 	"AnyAZP":        new(true),

@@ -129,7 +129,7 @@ func TestPagesNameCommands(t *testing.T) {
 // with.
 func TestIntegrationsNameTestedVersions(t *testing.T) {
 	var used string
-	for _, file := range []string{"go.mod", "generated/testdata/go.mod", "tools/tools_test.go"} {
+	for _, file := range []string{"go.mod", "generated/testdata/go.mod", "tools/tools_test.go", "cluster/programs.go"} {
 		text, err := os.ReadFile("../../integration/clients/" + file)
 		if err != nil {
 			t.Fatal(err)

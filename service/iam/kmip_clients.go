@@ -105,6 +105,10 @@ func createKMIPClient(r *gate.Request, q *kms.CreateKMIPClientRequest) (*gate.Ch
 		return nil, err
 	}
 	c, err := newIdentity(r, user, i)
+	if kms.CodeOf(err) == kms.CodeAlreadyExists {
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "A user with name %s already exists. Choose another name, or "+
+			"give an existing client new files with 'lockstep kmip client renew'.", i.Name)
+	}
 	if err != nil {
 		return nil, err
 	}

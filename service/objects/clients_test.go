@@ -113,3 +113,15 @@ func TestBelowTheLevel(t *testing.T) {
 		w.WantRefused(t, op.Name, w.As(who), op, requestFor(op, "a"), kms.CodeLevelNotTaken)
 	}
 }
+
+func TestClientsOfAccountsAreApart(t *testing.T) {
+	w := newWorld(t)
+	bob := w.As(w.Bob)
+	_, q := renewal(st.AliceID, "mysql", 2)
+	w.WantRefused(t, "renewing", bob, kms.OpRenewKMIPClient, q, kms.CodeNotFound)
+	w.WantRefused(t, "revoking", bob, kms.OpRevokeKMIPClient, &kms.RevokeKMIPClientRequest{Name: "mysql"},
+		kms.CodeNotFound)
+	if all := bob.Must(t, kms.OpListKMIPClients, &kms.Empty{}).(*kms.ListKMIPClientsAnswer); len(all.Clients) > 0 {
+		t.Errorf("Bob lists %v", all.Clients)
+	}
+}

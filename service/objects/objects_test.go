@@ -171,7 +171,7 @@ func (w *world) claim(t *testing.T, op *kms.Operation) (st.Credentials, any) {
 	}
 	q := byID(w.client.Register(t, "x"))
 	w.client.Must(t, kms.OpDestroyObject, q)
-	return w.Alice, q
+	return w.Alice, restoring(q.ObjectID)
 }
 
 func TestNamesAreUniqueAtALaggingNode(t *testing.T) {

@@ -26,7 +26,7 @@ func CheckEmptyFlags(cmd *cobra.Command) (err error) {
 		clears := strings.HasPrefix(cmd.CommandPath(), "lockstep profile ") ||
 			cmd.Name() == "update" && strings.HasSuffix(f.Name, "-file")
 		if guards && !clears && (slices.Contains(valuesOf(f), "") || f.Value.String() == "[]") {
-			err = UsageErrorf("--%s is empty, as from a variable that is not set: give a value, or leave it out",
+			err = UsageErrorf("--%s is empty, as from a variable that is not set: give it a value",
 				f.Name)
 		}
 	})

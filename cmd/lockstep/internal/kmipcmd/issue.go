@@ -188,7 +188,8 @@ func (i *issuer) discard() {
 func (i *issuer) print(w io.Writer, c *kms.KMIPClientEntry) {
 	printClients(w, *c)
 	fmt.Fprintln(w)
-	cli.NonZeroPairs(w, "SERVER", i.address, "SERVER'S CA", i.path("ca.pem"), "CERTIFICATE", i.path("cert.pem"),
+	cli.NonZeroPairs(w, "ONE OF THE NODES", i.address,
+		"SERVER'S CA", i.path("ca.pem"), "CERTIFICATE", i.path("cert.pem"),
 		"PRIVATE KEY", i.path("key.pem"), "BOTH IN ONE", i.path("client.pem"))
 	if len(c.Certificates) > 1 {
 		fmt.Fprintf(w, "\nOnce the client has fetched its key with the new files:\n"+
