@@ -245,16 +245,17 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	}})
 	generateTraffic(t, c)
 	proxy.connect(t, c)
-	cert := servicetest.KMIPCertificate(servicetest.Operator, "db", time.Now().Add(time.Hour))
-	kmipClient := &kms.CreateKMIPClientRequest{Name: "db", Scope: "db", Certificate: servicetest.CertificatePEM(cert)}
-	if _, err := c.Client().CreateKMIPClient(t.Context(), kmipClient); err != nil {
-		t.Fatal(err)
-	}
 	full, err := c.Client().CreateAccount(t.Context(), &kms.CreateAccountRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	createKey(t, c.NewClient(full.AccessKeyID, string(full.SecretAccessKey), c.Nodes[0]), strings.Repeat("x", 8000))
+	tenant := c.NewClient(full.AccessKeyID, string(full.SecretAccessKey), c.Nodes[0])
+	cert := servicetest.KMIPCertificate(full.Account.AccountID, "db", time.Now().Add(time.Hour))
+	kmipClient := &kms.CreateKMIPClientRequest{Name: "db", Scope: "db", Certificate: servicetest.CertificatePEM(cert)}
+	if _, err := tenant.CreateKMIPClient(t.Context(), kmipClient); err != nil {
+		t.Fatal(err)
+	}
+	createKey(t, tenant, strings.Repeat("x", 8000))
 	var all map[string]*dto.MetricFamily
 	c.Eventually(time.Minute, "a scrape of the leader", func(context.Context) error {
 		if all = families(t, c); all["lockstep_site_members_healthy"] == nil {

@@ -46,8 +46,9 @@ warn of their end, until you revoke them.` + filesHelp,
 func (a commands) revoke() *cobra.Command {
 	r := &kms.RevokeKMIPClientRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "revoke NAME", Short: "End a client's certificates",
-		Long:    `Ends a client's certificates, also on open connections.`,
-		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n  lockstep kmip client revoke orders-db"})
+		Long: `Ends a client's certificates, also on open connections.`,
+		Example: "  lockstep kmip client revoke orders-db --keep 3f9a1c07be52\n" +
+			"  lockstep kmip client revoke orders-db"})
 	cmd.Flags().StringVar(&r.Keep, "keep", "", "the certificate that stays, as 'renew' and 'list' print it")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeKMIPClient, (*client.Client).RevokeKMIPClient), r,
 		cli.ArgsInto(&r.Name), func(w io.Writer, c *kms.KMIPClientEntry) { printClients(w, *c) })
