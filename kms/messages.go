@@ -79,6 +79,8 @@ type (
 		Account string `json:"account"`
 		ARN     string `json:"arn"`
 		UserID  string `json:"user_id"`
+		// Region is the region that the request went to.
+		Region string `json:"region,omitempty"`
 	}
 
 	// SettingRequest names a replicated setting.

@@ -39,7 +39,7 @@ type VaultImport struct {
 	MinDecryptionVersion int `json:"min_decryption_version,omitzero" is:"VaultVersion"`
 	// MinEncryptionVersion is the key's minimum in Vault. It is adopted under the same condition.
 	MinEncryptionVersion int `json:"min_encryption_version,omitzero" is:"VaultVersion"`
-	// Follow sets both minimums even if that disables or enables versions, which needs the permission for that. It
+	// Follow raises both minimums even if that disables versions, which needs the permission for that. It
 	// fails if the key was rotated here, or its minimums were set here.
 	Follow bool `json:"follow,omitempty"`
 }

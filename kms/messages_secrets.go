@@ -53,6 +53,8 @@ type (
 		Imported  bool       `json:"imported,omitempty"`   // whether the version was copied from another system
 		// DeletedAtSource says that only an import has hidden the version, so that a later one may bring it back.
 		DeletedAtSource bool `json:"deleted_at_source,omitempty"`
+		// UndeletedHere says that somebody has undeleted this imported version, so that no import hides it again.
+		UndeletedHere bool `json:"undeleted_here,omitempty"`
 	}
 
 	// SecretAnswer describes a secret, without its values.

@@ -85,6 +85,8 @@ type SecretVersion struct {
 	Undeleted int64 `cbor:"10,keyasint,omitempty"`
 	// DeletedAtSource says that only an import has hidden the version, so that a later one may bring it back.
 	DeletedAtSource bool `cbor:"11,keyasint,omitempty"`
+	// UndeletedHere says that somebody has undeleted this imported version, so that no import hides it again.
+	UndeletedHere bool `cbor:"12,keyasint,omitempty"`
 }
 
 // SecretValue is the record that holds the encrypted value of one version of a secret. The encryption context ties the

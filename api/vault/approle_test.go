@@ -134,6 +134,23 @@ func TestARenewalProlongsTheSameToken(t *testing.T) {
 	l.sweepLeaves(0, fsm.KindStoredToken, 0)
 }
 
+func TestAChildEndsWithItsShortenedParent(t *testing.T) {
+	l := newLogins(t).appRole(kms.UpdateRoleRequest{TokenTTL: new(600)})
+	parent := l.holding(l.logInWith(l.secretID("")))
+	child := parent.child("{}")
+	grandchild := child.child("{}")
+	parent.renew(`{"increment":30}`).is(200)
+	child.lookup().is(200)
+	l.cluster.Advance(31 * time.Second)
+	for _, c := range []caller{parent, child, grandchild} {
+		c.lookup().is(403)
+		for revision := range l.cluster.State().Index() { // No key of the cache passes as a token.
+			key := fmt.Sprint(c.header.Get("X-Vault-Token"), " ", l.cluster.State().Epoch(), revision)
+			l.withToken(key).lookup().is(403)
+		}
+	}
+}
+
 func TestAPeriodicTokenLastsUntilItIsRevoked(t *testing.T) {
 	l := newLogins(t).appRole(kms.UpdateRoleRequest{TokenTTL: new(32 * 86400), TokenPeriodic: new(true)})
 	c := l.holding(l.logInWith(l.secretID("")))
@@ -183,6 +200,23 @@ func TestSecretIDsAndTokensAreBounded(t *testing.T) {
 	l.logInWith(secret).is(400, "5000 renewable tokens")
 	last.revoke().is(204)
 	l.logInWith(secret).is(200, `"lease_duration":86400`)
+
+	// The tokens of a deleted role count for the account until they are swept.
+	replaceRole := func(q kms.UpdateRoleRequest) {
+		l.do(kms.OpDeleteRole, &kms.IdentityRequest{Name: "ci"})
+		q.TokenTTL = new(86400)
+		secret = l.appRole(q).secretID("")
+	}
+	replaceRole(kms.UpdateRoleRequest{})
+	for range 5000 {
+		l.logInWith(secret)
+	}
+	replaceRole(kms.UpdateRoleRequest{})
+	l.logInWith(secret).is(200, `"lease_duration":3600`, "10000 renewable tokens")
+	for _, q := range []kms.UpdateRoleRequest{{TokenUses: new(1)}, {TokenPeriodic: new(true)}} {
+		replaceRole(q)
+		l.logInWith(secret).is(200, `"lease_duration":86400`)
+	}
 }
 
 func TestARoleSaysWhichJWTsItTakesAndForHowLong(t *testing.T) {
@@ -231,4 +265,6 @@ func TestSettingsForLoginsWaitForTheirLevel(t *testing.T) {
 	_, err = c.node.Do(c.cluster.Root, kms.OpCreateOIDCProvider,
 		&kms.CreateOIDCProviderRequest{URL: "rke", JWKS: servicetest.UnusedJWKS})
 	servicetest.Want(t, "an issuer", err, kms.CodeLevelNotTaken)
+	_, err = c.node.Do(c.cluster.Root, kms.OpPutAuthMount, &kms.PutAuthMountRequest{Path: "jwt", Issuer: "rke"})
+	servicetest.Want(t, "a mount's issuer", err, kms.CodeLevelNotTaken)
 }

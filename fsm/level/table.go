@@ -186,7 +186,8 @@ var RequiredMounts = &Feature{Name: "Required mounts", Level: 4, Values: []strin
 
 // FollowingImports covers what tells the changes of a move's source from those that were made here.
 var FollowingImports = &Feature{Name: "Moves that follow Vault", Level: 4, Fields: []string{"kms.Secret.Source",
-	"kms.Secret.SettingsImported", "kms.SecretVersion.DeletedAtSource", "kms.Transit.OwnMinimums"}}
+	"kms.Secret.SettingsImported", "kms.SecretVersion.DeletedAtSource", "kms.SecretVersion.UndeletedHere",
+	"kms.Transit.OwnMinimums"}}
 
 // VersionGaps covers the numbers that versions skip in a new epoch, and what a merge must know of a secret's past.
 // Release 3 would take the skipped numbers for versions, and destroy real ones under max_versions.

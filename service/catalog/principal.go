@@ -314,9 +314,20 @@ func (v *View) issuedUntil(term uint32) int64 {
 
 // Session implements auth.Directory.
 func (v *View) Session(token string) (*auth.Session, bool) {
+	if strings.Contains(token, " ") { // It could name an earlier revision in the cache: see revisionKey.
+		return nil, false
+	}
 	if id, ok := auth.StoredTokenID(token); ok {
 		return v.storedSession(id, token)
 	}
+	s, ok := v.sealedSession(token)
+	if ok && s.Stored {
+		return v.childSession(s, token)
+	}
+	return s, ok
+}
+
+func (v *View) sealedSession(token string) (*auth.Session, bool) {
 	if s := v.session.tokens.get(token); s != nil {
 		return s, true
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -46,7 +47,7 @@ func (v *View) storedSession(id, token string) (*auth.Session, bool) {
 	if !live {
 		return nil, false
 	}
-	key := fmt.Sprintf("%s %d %d", token, v.Epoch(), record.Revision)
+	key := v.revisionKey(token, record.Revision)
 	if s := v.session.tokens.get(key); s != nil {
 		return s, true
 	}
@@ -56,6 +57,39 @@ func (v *View) storedSession(id, token string) (*auth.Session, bool) {
 	}
 	v.session.tokens.put(key, s)
 	return s, true
+}
+
+func (v *View) revisionKey(token string, revision uint64) string {
+	return fmt.Sprintf("%s %d %d", token, v.Epoch(), revision)
+}
+
+// childSession returns a copy of s that ends no later than its stored ancestor, which a renewal may have shortened.
+func (v *View) childSession(s *auth.Session, token string) (*auth.Session, bool) {
+	ref := v.IDs().StoredToken(s.Parents[0])
+	record, live := v.get(ref)
+	if !live {
+		return s, true // keepsRecord refuses it as revoked.
+	}
+	key := v.revisionKey(token, record.Revision)
+	if child := v.session.tokens.get(key); child != nil {
+		return child, true
+	}
+	parent, _, err := v.StoredToken(ref)
+	if err != nil {
+		return nil, false
+	}
+	plain, err := s.Encode()
+	defer secret.Wipe(plain)
+	if err != nil {
+		return nil, false
+	}
+	child, err := auth.DecodeSession(plain)
+	if err != nil {
+		return nil, false
+	}
+	child.Expires = min(child.Expires, parent.Expires)
+	v.session.tokens.put(key, child)
+	return child, true
 }
 
 // keepsRecord reports whether the record is still there on which a stored session or its child depends.

@@ -26,7 +26,8 @@ func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	return &kms.CallerIdentityAnswer{Account: r.Principal.Account, ARN: r.Principal.ARN, UserID: r.Principal.UserID}, nil
+	return &kms.CallerIdentityAnswer{Account: r.Principal.Account, ARN: r.Principal.ARN, UserID: r.Principal.UserID,
+		Region: r.Scope.Region}, nil
 }
 
 func createAccountAudit(_ *gate.Request, a *kms.CreateAccountAnswer) []audit.Pair {

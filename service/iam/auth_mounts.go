@@ -40,6 +40,9 @@ func putAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) (*gate.Change, er
 	if err := r.View.RequireLevel(level.AuthMounts); err != nil {
 		return nil, err
 	}
+	if err := allowSignInSettings(r, &kms.Provider{URL: q.Issuer}); err != nil {
+		return nil, err
+	}
 	m := &kms.AuthMount{Schema: 1, Path: q.Path, Account: cmp.Or(q.AccountID, r.Scope.Account), Issuer: q.Issuer,
 		RolePrefix: q.RolePrefix, DefaultRole: q.DefaultRole}
 	if _, err := r.View.Account(m.Account); err != nil {

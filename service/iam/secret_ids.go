@@ -104,7 +104,7 @@ func addSecretID(r *gate.Request, q *kms.ImportSecretIDRequest, seed string) (*g
 		return nil, err
 	}
 	scopes := r.View.IDs().LoginsOf(fsm.KindSecretID, i.Account, i.ID)
-	if err := requireRoom(r, scopes, "secret ids"); err != nil {
+	if err := requireRoom(r, scopes, maxLoginsOfAccount, "secret ids"); err != nil {
 		return nil, err
 	}
 	c := &gate.Change{Event: "secret_id.created", Answer: secretIDAnswer(r, s)}

@@ -46,7 +46,11 @@ func (l *Login) store(r *gate.Request, settings kms.RoleLogins, s *auth.Session,
 		return nil
 	}
 	scopes := r.View.IDs().LoginsOf(fsm.KindStoredToken, s.Account, s.RoleID)
-	err := requireRoom(r, scopes, "renewable tokens")
+	ofAccount := uint64(maxLoginsOfAccount)
+	if settings.TokenUses == 0 && !settings.TokenPeriodic {
+		ofAccount /= 2 // The rest is kept for the roles that a sealed token does not serve.
+	}
+	err := requireRoom(r, scopes, ofAccount, "renewable tokens")
 	if r.ValidUntil() != 0 {
 		err = kms.Errorf(kms.CodeNoQuorum, "The site is cut off.").RetryIn(time.Second)
 	}
@@ -73,11 +77,11 @@ func (l *Login) store(r *gate.Request, settings kms.RoleLogins, s *auth.Session,
 }
 
 // requireRoom checks that the scopes from IDs.LoginsOf can take another record.
-func requireRoom(r *gate.Request, scopes []fsm.ScopeID, items string) error {
+func requireRoom(r *gate.Request, scopes []fsm.ScopeID, ofAccount uint64, items string) error {
 	if err := r.RequireBelow(scopes[0], maxLoginsOfRole, "The role", items); err != nil {
 		return err
 	}
-	if err := r.RequireBelow(scopes[1], maxLoginsOfAccount, "The account", items); err != nil {
+	if err := r.RequireBelow(scopes[1], ofAccount, "The account", items); err != nil {
 		return err
 	}
 	return r.CheckGrowth()

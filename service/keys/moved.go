@@ -114,7 +114,8 @@ func adoptMinVersions(k *catalog.Key, changed *kms.Key, v *kms.VaultImport) {
 	}
 }
 
-// followMinVersions gives a copy of k the minimum versions of Vault, if nothing but imports has shaped the key.
+// followMinVersions raises the minimum versions in a copy of k to Vault's, unless they were set here. It lowers none,
+// since neither release 3 nor a rejoin marks the minimums that it has raised.
 func followMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key, v *kms.VaultImport) error {
 	if err := r.View.RequireLevel(level.FollowingImports); err != nil {
 		return err
@@ -123,8 +124,8 @@ func followMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key, v *kms
 		return kms.Errorf(kms.CodeInvalidState, "Only a moved key follows Vault, and only until it is rotated or its "+
 			"minimum versions are set here.")
 	}
-	changed.MinDecryption = v.MinDecryptionVersion
-	changed.MinEncryption = v.MinEncryptionVersion
+	changed.MinDecryption = max(k.MinDecryption, v.MinDecryptionVersion)
+	changed.MinEncryption = max(k.MinEncryption, v.MinEncryptionVersion)
 	return checkMinVersions(r, k, changed)
 }
 

@@ -115,6 +115,8 @@ func TestMinimumVersionsFollowVaultUntilTheKeyIsChangedHere(t *testing.T) {
 		raise.Vault.Follow, raise.Vault.MinDecryptionVersion = true, 3
 		w.WantRefused(t, "without the right to disable", importer, kms.OpImportKeyMaterial, raise, kms.CodeAccessDenied)
 		do.Must(t, kms.OpImportKeyMaterial, raise)
+		raise.Vault.MinDecryptionVersion = 2 // No import lowers it again.
+		do.Must(t, kms.OpImportKeyMaterial, raise)
 		if got := do.Describe(t, key).MinDecryptionVersion; got != 3 {
 			t.Errorf("the minimum is %d", got)
 		}

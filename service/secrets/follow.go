@@ -85,7 +85,11 @@ func follow(r *gate.Request, c *gate.Change, s *kms.Secret, q *kms.ImportSecretR
 		switch v := s.Version(n); {
 		case v == nil:
 			return errNoVersion(s, n)
-		case v.Deleted == 0 && !v.Destroyed:
+		case v.Deleted != 0 || v.Destroyed:
+		case v.UndeletedHere:
+			return kms.Errorf(kms.CodeInvalidState, "Version %d of %s was undeleted here, so no import hides it; "+
+				"nothing was changed.", n, s.Name)
+		default:
 			v.Deleted = r.LogNow()
 			v.DeletedAtSource = true
 		}

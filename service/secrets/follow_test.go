@@ -53,6 +53,9 @@ func TestFollowingUndoesNothingThatWasDoneHere(t *testing.T) {
 	do.WantSecret(t, "kv/a", 1, 1)
 	do.WantSecret(t, "kv/a", 5, 5)
 	wantGone(2, 3, 4, 6)
+	do.Must(t, kms.OpImportSecret, hiding(5))
+	do.Must(t, kms.OpUndeleteSecretVersions, versions(5))
+	w.WantRefused(t, "after an undelete", do, kms.OpImportSecret, hiding(5), kms.CodeInvalidState)
 	put := servicetest.PutSecretRequest("kv/a", "", 7)
 	w.WantRefused(t, "without cas", do, kms.OpPutSecret, put, kms.CodeValidation)
 

@@ -151,7 +151,7 @@ func replayEmpty(r *gate.Request, _ *gate.Records) (any, error) {
 func versionEntry(r *gate.Request, v kms.SecretVersion) kms.SecretVersionEntry {
 	return kms.SecretVersionEntry{Version: v.Version, KeyID: kms.ARN(r.Partition, r.Scope, "key/"+v.KeyID),
 		CreatedAt: kms.Time(v.Created), DeletedAt: kms.When(v.Deleted), Destroyed: v.Destroyed,
-		Imported: v.Imported, DeletedAtSource: v.DeletedAtSource}
+		Imported: v.Imported, DeletedAtSource: v.DeletedAtSource, UndeletedHere: v.UndeletedHere}
 }
 
 func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {

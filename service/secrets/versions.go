@@ -52,10 +52,14 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 					kms.AsError(errNoVersion(s, n)).Message)
 			}
 			if v != nil {
+				wasDeleted := v.Deleted != 0
 				if err := do(r, c, s, v); err != nil {
 					return nil, err
 				}
 				v.DeletedAtSource = false // No import undoes what somebody has asked for here.
+				if wasDeleted && v.Deleted == 0 && v.Imported && r.View.Taken(level.FollowingImports) {
+					v.UndeletedHere = true
+				}
 				some = true
 			}
 		}

@@ -57,8 +57,8 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 			"bound_service_account_names": shop, "bound_service_account_namespaces": []string{"prod-*"}},
 		"auth/gitlab/config": {"bound_issuer": "https://gitlab.example", "default_role": "app"},
 		"auth/gitlab/role/app": {"token_policies": shop, "bound_audiences": []string{"vault"},
-			"bound_claims_type": "glob",
-			"bound_claims":      object{"project_id": "7", "ref": []string{"main", "release/*"}}},
+			"bound_claims_type": "glob", "user_claim": "/user/mail", "user_claim_json_pointer": true,
+			"bound_claims": object{"project_id": "7", "ref": []string{"main", "release/*"}}},
 		"auth/gitlab/role/fenced":    {"token_policies": shop, "token_bound_cidrs": []string{"192.0.2.0/24"}},
 		"auth/approle-ci/role/build": {"token_policies": []string{"shop", "missing"}},
 
@@ -107,7 +107,7 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 	}
 	job := func(project, ref string) object {
 		return object{"jwt": object{"iss": "https://gitlab.example", "aud": "vault", "sub": "job",
-			"project_id": project, "ref": ref}}
+			"project_id": project, "ref": ref, "user": object{"mail": "ann"}}}
 	}
 	m.Run("echo old-secret | lockstep role secret-id import build")
 	for mount, in := range map[string]object{"k8s-prod": pod("prod-eu"), "gitlab": job("7", "release/1"),
@@ -125,8 +125,10 @@ func TestDraftGivesTheRightsOfVault(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "access_denied") {
 		t.Errorf("re-encrypting under another key: %v", err)
 	}
-	for i, in := range []object{pod("test"), job("8", "main"), job("7", "feature")} {
-		if _, err := login([]string{"k8s-prod", "gitlab", "gitlab"}[i], in); err == nil {
+	nameless := job("7", "main")
+	delete(nameless["jwt"].(object), "user")
+	for i, in := range []object{pod("test"), job("8", "main"), job("7", "feature"), nameless} {
+		if _, err := login([]string{"k8s-prod", "gitlab"}[min(i, 1)], in); err == nil {
 			t.Errorf("login %d is accepted, which Vault refuses", i)
 		}
 	}

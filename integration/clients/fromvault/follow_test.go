@@ -101,6 +101,10 @@ func TestLaterRunsFollowOpenBao(t *testing.T) {
 	moveAndCompare()
 	checkSameAnswer(t, bao, here, "PUT", "secret/data/app", entryOf("without cas"))
 	bao.run(t, c, true, "lockstep secret undelete secret/destroyed 1; lockstep secret get secret/destroyed", "first")
+	const hideAgain = "lockstep secret delete secret/destroyed 1"
+	bao.run(t, c, false, moveCommand, hideAgain)
+	here.do(t, "GET", "secret/data/destroyed", nil)
+	c.Script(t, hideAgain)
 	bao.do(t, "PUT", "secret/undelete/deleted", one)
 	bao.do(t, "PUT", "old/removed", entryOf("back"))
 	moveAndCompare()
@@ -142,6 +146,12 @@ func TestKeysFollowOpenBao(t *testing.T) {
 	for _, minimum := range []int{2, 1} {
 		bao.do(t, "PUT", "followed/keys/aes256-gcm96/config", object{"min_decryption_version": minimum})
 		bao.run(t, c, false, verifyCommand+only, fmt.Sprintf("min_decryption_version is %d in Vault", minimum))
+		if minimum == 1 {
+			for _, flag := range []string{" --dry-run", ""} {
+				bao.run(t, c, false, moveCommand+only+"/aes256-gcm96"+flag, "is 1 in Vault, and 2 here")
+			}
+			sideOf(c).do(t, "PUT", "followed/keys/aes256-gcm96/config", object{"min_decryption_version": 1})
+		}
 		bao.run(t, c, true, moveCommand+only+"/aes256-gcm96")
 		checkSameAnswer(t, bao, sideOf(c), "PUT", "followed/decrypt/aes256-gcm96", old)
 	}

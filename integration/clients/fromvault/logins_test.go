@@ -169,6 +169,27 @@ func TestLoginsLastAsInOpenBao(t *testing.T) {
 	t.Logf("%d requests to OpenBao, %d here", len(there), len(here))
 }
 
+func TestLoginsThatOpenBaoHasEndedAreNamed(t *testing.T) {
+	bao, c := startBao(t), cluster.Start(t, cluster.Options{})
+	const role, gone = "auth/ended/role/ended", "1 secret id here that Vault has destroyed"
+	bao.do(t, "DELETE", "sys/mounts/secret", nil)
+	bao.do(t, "PUT", "sys/auth/ended", object{"type": "approle"})
+	bao.do(t, "PUT", role, object{"token_ttl": 60})
+	secret := object{"secret_id": bao.do(t, "PUT", role+"/secret-id", nil)["secret_id"]}
+	bao.run(t, c, true, "cd "+t.TempDir()+`; lockstep migrate vault --draft access.sh
+		mkdir bin; ln -s "$0" bin/lockstep; PATH=$PWD/bin:$PATH sh access.sh
+		lockstep role secret-id import ended <<<`+secret["secret_id"].(string))
+	bao.run(t, c, true, verifyCommand)
+	bao.do(t, "PUT", role+"/secret-id/destroy", secret)
+	bao.run(t, c, false, verifyCommand, gone, "lockstep role secret-id list ended")
+	c.Script(t, "lockstep role secret-id list ended")
+	bao.do(t, "PUT", role+"/secret-id", nil) // Both sides have one again.
+	bao.run(t, c, false, moveCommand, gone)
+	bao.do(t, "DELETE", role, nil)
+	bao.run(t, c, false, verifyCommand, "which still work here: ended.")
+	startBao(t).run(t, c, true, moveCommand+" --dry-run")
+}
+
 func TestAppRoleOfTheManual(t *testing.T) {
 	c := cluster.Get(t)
 	m := c.Manual(t, "operations/access.md")

@@ -159,11 +159,11 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 		v.create(request{Name: "mac", KeyType: keysutil.KeyType_HMAC, KeySize: 64}, 2),
 		v.create(request{Name: "long", KeyType: keysutil.KeyType_HMAC, KeySize: 512}, 2)}
 	before := v.names()
-	v.run(t, true, "lockstep migrate vault --dry-run", "WARNING", "NOT CONVERGENT", "NO HMACS", "--hmac")
+	v.run(t, false, "lockstep migrate vault --dry-run", "names 1 difference", "NOT CONVERGENT", "NO HMACS", "--hmac")
 	for way, flags := range map[string]string{"wrapped": " --hmac", "export": "", "backup": ""} {
-		v.run(t, true, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way+flags+
+		v.run(t, false, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way+flags+
 			" --no-version-keys",
-			"shop.orders aes256-gcm96 3 moved, tested", "NOT CONVERGENT", "use only version 2")
+			"shop.orders aes256-gcm96 3 moved, tested", "NOT CONVERGENT", "use only version 2", "names 1 difference")
 		for _, p := range all {
 			for n := 1; n <= p.LatestVersion; n++ {
 				if p.Type.EncryptionSupported() {

@@ -272,8 +272,10 @@ func TestOrdinaryRolesNeedNoRemark(t *testing.T) {
 
 	w.bao.do(t, "PUT", "identity/group", object{"name": "auditors", "policies": "narrowed-1"})
 	sideOf(w.cluster).do(t, "PUT", "transit/keys/own", nil)
+	sideOf(w.cluster).do(t, "PUT", "secret/data/own", entryOf("ours"))
 	w.bao.run(t, w.cluster, false, "lockstep migrate vault --dry-run --only old --draft "+t.TempDir()+"/access.sh",
-		"the group auditors (narrowed-1)", "did not come from Vault, such as own", "differs from Vault")
+		"the group auditors (narrowed-1)", "did not come from Vault, such as own", "such as secret/own",
+		"differs from Vault")
 }
 
 // randomBlock returns a rule that is made from the path of a trial.

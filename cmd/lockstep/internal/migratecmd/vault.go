@@ -80,7 +80,13 @@ exportable in Vault, and leave it in one of 3 ways:
 
 Run it again after an interruption or a change in Vault. What nobody has changed
 here follows Vault: a value that is removed there is hidden here, and never
-destroyed. The exit status is 1 if something could not be moved, or differs.`,
+destroyed. The exit status is 1 if something could not be moved, or differs.
+
+These are only reported: engines of other types, HMAC keys without --hmac,
+retired and soft-deleted versions, keys' rotation schedules and
+deletion_allowed, longer ciphertexts, and policies and roles without --draft.
+Secret ids that are missing here fail only --verify. What a run has no right to
+see or copy fails it only with --only or --verify.`,
 		Example: `  lockstep migrate vault --dry-run --draft access.sh
   lockstep migrate vault
   lockstep migrate vault --verify
@@ -118,7 +124,7 @@ destroyed. The exit status is 1 if something could not be moved, or differs.`,
 		"at level 3, make no keys NAME-vN of older signing, RSA and HMAC versions")
 	f.BoolVar(&o.copyRetiredVersions, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export no key and change nothing")
-	f.BoolVar(&o.verify, "verify", false, "compare keys and secrets; change nothing")
+	f.BoolVar(&o.verify, "verify", false, "compare keys and secrets, not policies; change nothing")
 	for _, other := range []string{"dry-run", "draft", "file"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", other)
 	}
@@ -157,6 +163,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 		return err
 	}
 	r.report.Account = caller.Account
+	r.report.Region = caller.Region
 	r.report.Partition, _, _ = strings.Cut(strings.TrimPrefix(caller.ARN, "arn:"), ":")
 	if keysOnly {
 		m := r.newMigration(o.mount, kms.TransitMount)

@@ -36,9 +36,17 @@ func (r *vaultRun) readPolicies(ctx context.Context) {
 
 // readAuthMethods adds Vault's auth methods and their roles to the draft.
 func (r *vaultRun) readAuthMethods(ctx context.Context) {
+	hasAll := true
+	missed := func(format string, args ...any) {
+		if hasAll = false; r.verify {
+			r.report.addGap(format, args...)
+		} else {
+			r.remark(format, args...)
+		}
+	}
 	var methods map[string]vaultMountEntry
 	if err := r.server.at("sys").get(ctx, "auth", &methods); err != nil {
-		r.remark("The auth methods could not be listed: %s", cli.OneLine(err))
+		missed("The auth methods could not be listed: %s", cli.OneLine(err))
 	}
 	for _, path := range slices.Sorted(maps.Keys(methods)) {
 		m := &vaultdraft.Method{Path: strings.Trim(path, "/"), Type: methods[path].Type}
@@ -47,11 +55,11 @@ func (r *vaultRun) readAuthMethods(ctx context.Context) {
 		}
 		r.report.Methods = append(r.report.Methods, m)
 		if err := readRoles(ctx, r.server.at("auth/"+m.Path), m); err != nil {
-			r.remark("Not all roles of auth/%s could be read: %s", m.Path, cli.OneLine(err))
+			missed("Not all roles of auth/%s could be read: %s", m.Path, cli.OneLine(err))
 		}
 		r.readLogins(ctx, m)
 	}
-	r.compareSecretIDs(ctx)
+	r.compareRoles(ctx, hasAll)
 }
 
 func readRoles(ctx context.Context, s *vaultServer, m *vaultdraft.Method) error {

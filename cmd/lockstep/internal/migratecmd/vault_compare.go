@@ -39,7 +39,7 @@ func (o *vaultOutcome) differs(format string, args ...any) {
 	o.Differences = append(o.Differences, fmt.Sprintf(format, args...))
 }
 
-// takesMinVersions reports whether a run gives a key Vault's minimum versions. A saved file may be out of date.
+// takesMinVersions reports whether a run raises a key's minimum versions to Vault's. A saved file may be out of date.
 func (m *vaultMigration) takesMinVersions(here *kms.KeyMetadata) bool {
 	return m.level.follows() && m.server != nil && !here.RotatedAfterMove && !here.OwnMinimums
 }
@@ -51,25 +51,31 @@ func (m *vaultMigration) followMinVersions(ctx context.Context, k *vaultKey, t v
 		return nil
 	}
 	a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.id})
-	if err != nil || !m.takesMinVersions(&a.Key) || k.minVersionDifferences(&a.Key) == nil {
+	if err != nil || !m.takesMinVersions(&a.Key) || k.minVersionDifferences(&a.Key, higherInVault) == nil {
 		return err
 	}
 	last.Vault.Follow = true
 	if _, err := m.cluster.ImportKeyMaterial(ctx, last); err != nil {
 		o.differs("%s does not get Vault's minimum versions: %s", t.alias, cli.OneLine(err))
 	} else {
-		o.addNote("%s now has Vault's min_decryption_version %d and min_encryption_version %d.", t.alias,
-			max(1, k.MinDecryption), k.MinEncryption)
+		o.addNote("%s now has min_decryption_version %d and min_encryption_version %d.", t.alias,
+			max(1, k.MinDecryption, a.Key.MinDecryptionVersion), max(k.MinEncryption, a.Key.MinEncryptionVersion))
 	}
 	return nil
 }
 
-func (k *vaultKey) minVersionDifferences(here *kms.KeyMetadata) (all []string) {
+// The directions in which a minimum version can differ.
+const (
+	lowerInVault  = -1
+	higherInVault = 1
+)
+
+func (k *vaultKey) minVersionDifferences(here *kms.KeyMetadata, sign int) (all []string) {
 	const format = "min_%s_version is %d in Vault, and %d here."
-	if theirs, ours := max(1, k.MinDecryption), max(1, here.MinDecryptionVersion); theirs != ours {
+	if theirs, ours := max(1, k.MinDecryption), max(1, here.MinDecryptionVersion); cmp.Compare(theirs, ours) == sign {
 		all = append(all, fmt.Sprintf(format, "decryption", theirs, ours))
 	}
-	if theirs, ours := k.MinEncryption, here.MinEncryptionVersion; theirs != ours {
+	if theirs, ours := k.MinEncryption, here.MinEncryptionVersion; cmp.Compare(theirs, ours) == sign {
 		all = append(all, fmt.Sprintf(format, "encryption", theirs, ours))
 	}
 	return all
@@ -78,12 +84,16 @@ func (k *vaultKey) minVersionDifferences(here *kms.KeyMetadata) (all []string) {
 // compareState names the ways in which a key here answers otherwise than Vault's, apart from missing versions.
 func (m *vaultMigration) compareState(ctx context.Context, k *vaultKey, t vaultTarget, here *kms.KeyMetadata,
 	o *vaultOutcome) {
-	switch minimums := k.minVersionDifferences(here); {
+	higher, lower := k.minVersionDifferences(here, higherInVault), k.minVersionDifferences(here, lowerInVault)
+	switch {
 	case !m.level.hasWholeKeys():
-	case m.server == nil, m.dryRun && !m.verify && m.takesMinVersions(here):
-		o.Notes = append(o.Notes, minimums...)
+	case m.server == nil:
+		o.Notes = slices.Concat(o.Notes, higher, lower)
+	case m.dryRun && !m.verify && m.takesMinVersions(here):
+		o.Notes = append(o.Notes, higher...)
+		o.Differences = append(o.Differences, lower...)
 	default:
-		o.Differences = append(o.Differences, minimums...)
+		o.Differences = slices.Concat(o.Differences, higher, lower)
 	}
 	if m.server == nil {
 		return
@@ -110,9 +120,6 @@ func (m *vaultMigration) compareState(ctx context.Context, k *vaultKey, t vaultT
 // verifyKey compares the material of one version without an export. That suffices, since a run adds versions only to a
 // key whose other versions are Vault's.
 func (m *vaultMigration) verifyKey(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
-	if k.Convergent && k.isSymmetric() {
-		o.differs("It is not convergent here.")
-	}
 	if o.Moved > 0 {
 		o.differs("Only Vault has %d of its versions.", o.Moved)
 		o.Moved = 0

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -26,6 +27,9 @@ func (r *vaultRun) remark(format string, args ...any) {
 
 // describeMounts tells the draft what decides on access to each mount besides the policies.
 func (r *vaultRun) describeMounts(ctx context.Context) {
+	if r.report.Region == "" && r.draftFile != "" {
+		r.remark("The rights hold in every region, since a node of an older release answered. Draft again later.")
+	}
 	for i := range r.report.Mounts {
 		m := &r.report.Mounts[i]
 		if m.Engine == vaultdraft.KVVersion1 {
@@ -36,14 +40,43 @@ func (r *vaultRun) describeMounts(ctx context.Context) {
 			r.remark("The rights in %s/ are for KV version 2, which it is here. Draft again if you change that.",
 				m.Path)
 		}
-		if m.Engine != vaultdraft.Transit {
-			continue
+		describe := r.findOtherSecrets
+		if m.Engine == vaultdraft.Transit {
+			describe = r.describeKeys
 		}
-		if err := r.describeKeys(ctx, m); err != nil && r.draftFile != "" {
-			r.remark("Paths in %s/ may allow more here, since its keys and settings could not be compared: %s", m.Path,
+		if err := describe(ctx, m); err != nil && r.draftFile != "" {
+			r.remark("Paths in %s/ may allow more here, since its contents could not be compared: %s", m.Path,
 				cli.OneLine(err))
 		}
 	}
+}
+
+// findOtherSecrets lists both sides again, since --only may have left the mount out. So it is done only for a draft.
+func (r *vaultRun) findOtherSecrets(ctx context.Context, m *vaultdraft.Mount) error {
+	if r.draftFile == "" {
+		return nil
+	}
+	kv := r.newKVMigration(m.Path)
+	kv.isVersion1 = m.Engine == vaultdraft.KVVersion1
+	ours, err := kv.pathsHere(ctx, "")
+	if err != nil || ours == nil {
+		return err
+	}
+	theirs, _, err := kv.walk(ctx, "") // In a folder that cannot be listed, the secrets' sources decide.
+	if err != nil {
+		return err
+	}
+	slices.Sort(theirs)
+	for _, path := range ours {
+		if _, isInVault := slices.BinarySearch(theirs, path); isInVault {
+			continue
+		}
+		s, err := r.cluster.DescribeSecret(ctx, &kms.SecretRequest{Name: kv.name(path)})
+		if err != nil || s.Source == "" || !mayFollow(nil, s, r.source) {
+			m.OtherSecrets = append(m.OtherSecrets, path)
+		}
+	}
+	return nil
 }
 
 func (r *vaultRun) describeKeys(ctx context.Context, m *vaultdraft.Mount) error {

@@ -88,6 +88,7 @@ func (k *vaultKey) checkMovable(first int) error {
 // about those that would break applications.
 func (k *vaultKey) noteDifferences(o *vaultOutcome, first int) {
 	if k.Convergent && k.isSymmetric() {
+		o.differs("It is not convergent here.")
 		o.addWarning("NOT CONVERGENT HERE. Old ciphertexts decrypt, but new ones are not convergent: every " +
 			"encryption and rewrap gives a random ciphertext, so look-ups and unique indexes by ciphertext WILL " +
 			"MISS. Before you switch, make applications look values up by an HMAC, or keep Vault for such a key.")

@@ -50,8 +50,7 @@ func (e *kvEntry) move(ctx context.Context) (err error) {
 	}
 	defer clear(value)
 	isForeign := e.here.Source != "" && e.here.Source != e.source
-	e.follow = e.follows && !isForeign &&
-		!slices.ContainsFunc(e.here.Versions, func(v kms.SecretVersionEntry) bool { return !v.Imported })
+	e.follow = e.follows && mayFollow(e.there, e.here, e.source)
 	switch {
 	case e.there == nil && (e.isNew || isForeign && e.source != "" || e.isGone && e.here.Source == ""):
 		return errNotOfThisMove
@@ -60,7 +59,19 @@ func (e *kvEntry) move(ctx context.Context) (err error) {
 	case e.isVersion1:
 		return e.moveValue(ctx, value)
 	}
-	return e.moveVersions(ctx)
+	if err := e.moveVersions(ctx); err != nil {
+		return err
+	}
+	return e.recordSource(ctx)
+}
+
+// recordSource marks an unchanged secret as this Vault's, while its entry is still there to prove that.
+func (e *kvEntry) recordSource(ctx context.Context) error {
+	if !e.follow || e.changes || e.dryRun || e.here.Source == e.source {
+		return nil
+	}
+	_, err := e.cluster.ImportSecret(ctx, &kms.ImportSecretRequest{Name: e.Name, Follow: true, Source: e.source})
+	return err
 }
 
 // moveRemoval hides a secret that Vault does not have.
@@ -79,13 +90,23 @@ func (e *kvEntry) moveRemoval(ctx context.Context) error {
 	return e.hide(ctx, served)
 }
 
-func (e *kvEntry) hide(ctx context.Context, versions []int) error {
-	switch {
-	case versions == nil:
-		return nil
-	case e.verify || !e.follow:
+// hide hides versions that Vault does not serve, and names those that a run must leave alone.
+func (e *kvEntry) hide(ctx context.Context, unserved []int) error {
+	var versions, kept []int
+	for _, v := range e.here.Versions {
+		switch {
+		case !slices.Contains(unserved, v.Version):
+		case e.verify || !e.follow || v.UndeletedHere:
+			kept = append(kept, v.Version)
+		default:
+			versions = append(versions, v.Version)
+		}
+	}
+	if kept != nil {
 		e.differs("Vault does not serve these versions, and the cluster does. Unless that is meant, hide them: "+
-			"'lockstep secret delete %s %s'", e.Name, spaced(versions))
+			"'lockstep secret delete %s %s'", e.Name, spaced(kept))
+	}
+	if versions == nil {
 		return nil
 	}
 	if err := e.send(ctx, &kms.ImportSecretRequest{Hide: versions}); err != nil {

@@ -39,10 +39,26 @@ func newestOf(s *kms.SecretAnswer) (v kms.SecretVersionEntry) {
 	return v
 }
 
+func (there *kvMetadata) isOriginalOf(here *kms.SecretAnswer) bool {
+	return there != nil && there.Created.UnixMilli() == here.CreatedAt.UnixMilli()
+}
+
+// mayFollow reports whether all values of a secret came from this Vault. Release 3 recorded no source, and then only
+// the entry's time tells this Vault from another with the same paths.
+func mayFollow(there *kvMetadata, here *kms.SecretAnswer, source string) bool {
+	switch {
+	case slices.ContainsFunc(here.Versions, func(v kms.SecretVersionEntry) bool { return !v.Imported }):
+		return false
+	case here.Source != "":
+		return here.Source == source
+	}
+	return len(here.Versions) == 0 || there.isOriginalOf(here)
+}
+
 // planVersions compares an entry with its secret. It fails if the two sides have different histories, since their
 // version numbers would then mean different values.
 func planVersions(there *kvMetadata, here *kms.SecretAnswer, follows bool) (p kvPlan, _ error) {
-	isSameEntry := there.Created.UnixMilli() == here.CreatedAt.UnixMilli()
+	isSameEntry := there.isOriginalOf(here)
 	for _, v := range here.Versions {
 		if follows && !isSameEntry && v.CreatedAt.UnixMilli() < there.Created.UnixMilli() {
 			p.offset = v.Version

@@ -2,7 +2,12 @@ package migratecmd
 
 import (
 	"context"
+	"maps"
+	"net/http"
 	"net/url"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd/vaultdraft"
@@ -11,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// readLogins reads what decides on a method's logins besides its roles: the mount's lifetimes, and the role ids.
+// readLogins reads what decides on a method's logins besides its roles: lifetimes, revocation lists and role ids.
 func (r *vaultRun) readLogins(ctx context.Context, m *vaultdraft.Method) {
 	if len(m.Roles) == 0 {
 		return
@@ -19,6 +24,11 @@ func (r *vaultRun) readLogins(ctx context.Context, m *vaultdraft.Method) {
 	if err := r.server.at("sys/mounts/auth/"+m.Path).get(ctx, "tune", &m.Tuning); err != nil {
 		r.remark("Tokens of auth/%s may last longer or shorter here, since its tuning could not be read: %s", m.Path,
 			cli.OneLine(err))
+	}
+	if m.HasCertificates() {
+		lists, err := r.server.at("auth/"+m.Path).listNames(ctx, "crls")
+		m.MayRevoke = err != nil || len(lists) > 0
+		r.report.addWarning("Logins at auth/%s need client_certificates: true on the nodes.", m.Path)
 	}
 	if !m.HasSecretIDs() {
 		return
@@ -29,33 +39,115 @@ func (r *vaultRun) readLogins(ctx context.Context, m *vaultdraft.Method) {
 	}
 }
 
-// compareSecretIDs names the roles that have fewer secret ids here than in Vault. Both sides keep only keyed hashes, so
-// nothing but their number can be compared. Registering them comes after the draft, so only --verify fails for them.
-func (r *vaultRun) compareSecretIDs(ctx context.Context) {
+// compareRoles names the logins that work on only one side. hasAll says that all of Vault's roles were read.
+func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
+	drafted, err := r.draftedRoles(ctx)
+	if err != nil {
+		r.report.addGap("Roles that Vault has removed were not looked for: %s", cli.OneLine(err))
+	}
 	for _, m := range r.report.Methods {
-		if !m.HasSecretIDs() {
-			continue
-		}
 		for _, role := range m.Roles {
-			name := r.report.NameHere(m, role)
-			there, err := r.server.at("auth/"+m.Path).listNames(ctx, "role/"+url.PathEscape(role.Name)+"/secret-id")
-			here := 0
-			if err == nil && len(there) > 0 {
-				here, err = r.countSecretIDs(ctx, name)
+			description := r.report.Description(m, role)
+			names := drafted[description] // A role's name in a draft depends on the roles of other mounts.
+			delete(drafted, description)
+			if !m.HasSecretIDs() {
+				continue
 			}
-			if err != nil {
-				r.report.addGap("The secret ids of the role %s are not moved, and could not be counted: %s", name,
-					cli.OneLine(err))
-			} else if here < len(there) {
-				r.report.addGap("The role %s has %s in Vault, which hands out none, and %d here. Once the draft "+
-					"has run, register each: 'lockstep role secret-id import %[1]s FILE'.", name,
-					text.Count(len(there), "secret id"), here)
+			if names == nil {
+				names = []string{r.report.NameHere(m, role)}
+			}
+			for _, name := range names {
+				if err := r.compareSecretIDs(ctx, m, role, name); err != nil {
+					r.report.addGap("The secret ids of the role %s are not moved, and could not be compared: %s", name,
+						cli.OneLine(err))
+				}
 			}
 		}
 	}
+	if gone := slices.Concat(slices.Collect(maps.Values(drafted))...); hasAll && len(gone) > 0 {
+		slices.Sort(gone)
+		r.report.addDifference("Vault no longer has these drafted roles, which still work here: %s.",
+			strings.Join(gone, ", "))
+	}
 }
 
-func (r *vaultRun) countSecretIDs(ctx context.Context, role string) (count int, err error) {
+// draftedRoles returns the names of the roles that drafts of this Vault have made, by their descriptions.
+func (r *vaultRun) draftedRoles(ctx context.Context) (map[string][]string, error) {
+	if r.source == "" {
+		return nil, nil
+	}
+	names, q := map[string][]string{}, &kms.ListRequest{}
+	next := func(a *kms.ListRolesAnswer) string { return a.NextMarker }
+	call := func() (*kms.ListRolesAnswer, error) { return r.cluster.ListRoles(ctx, q) }
+	for page, err := range listing.Pages(&q.Marker, next, call) {
+		if err != nil {
+			return nil, err
+		}
+		for _, role := range page.Roles {
+			if strings.HasPrefix(role.Description, r.report.DescriptionPrefix()) {
+				names[role.Description] = append(names[role.Description], role.Name)
+			}
+		}
+	}
+	return names, nil
+}
+
+// compareSecretIDs compares the number and the ages of a role's secret ids, since both sides keep only keyed hashes.
+func (r *vaultRun) compareSecretIDs(ctx context.Context, m *vaultdraft.Method, role *vaultdraft.Role,
+	name string) error {
+	s, path := r.server.at("auth/"+m.Path), "role/"+url.PathEscape(role.Name)+"/secret-id"
+	accessors, err := s.listNames(ctx, path)
+	if err != nil {
+		return err
+	}
+	here, err := r.secretIDTimes(ctx, name)
+	if err != nil {
+		return err
+	}
+	if len(here) < len(accessors) {
+		add := r.report.addWarning // Registering them comes after the draft, so only --verify fails for them.
+		if r.verify {
+			add = r.report.addDifference
+		}
+		add("The role %s has %s in Vault, which hands out none, and %d here. Once the draft has run, register each: "+
+			"'lockstep role secret-id import %[1]s FILE'.", name, text.Count(len(accessors), "secret id"), len(here))
+	}
+	if len(here) == 0 {
+		return nil
+	}
+	var there []time.Time
+	for _, accessor := range accessors {
+		var data struct {
+			Created time.Time `json:"creation_time"`
+		}
+		in := map[string]any{"secret_id_accessor": accessor}
+		if err := s.call(ctx, http.MethodPut, path+"-accessor/lookup", in, &data); err != nil {
+			return err
+		}
+		there = append(there, data.Created)
+	}
+	if n := countOnlyHere(there, here); n > 0 {
+		r.report.addDifference("The role %s has %s here that Vault has destroyed or never had, going by their number "+
+			"and ages. See 'lockstep role secret-id list %[1]s'.", name, text.Count(n, "secret id"))
+	}
+	return nil
+}
+
+// countOnlyHere returns how many secret ids cannot be Vault's, given that each is registered after Vault has made it.
+func countOnlyHere(there, here []time.Time) (n int) {
+	slices.SortFunc(there, time.Time.Compare)
+	slices.SortFunc(here, time.Time.Compare)
+	for _, registered := range here {
+		if len(there) > 0 && there[0].UnixMilli() <= registered.UnixMilli() {
+			there = there[1:]
+		} else {
+			n++
+		}
+	}
+	return n
+}
+
+func (r *vaultRun) secretIDTimes(ctx context.Context, role string) (all []time.Time, _ error) {
 	q := &kms.ListSecretIDsRequest{Name: role}
 	next := func(a *kms.ListSecretIDsAnswer) string { return a.NextMarker }
 	call := func() (*kms.ListSecretIDsAnswer, error) { return r.cluster.ListSecretIDs(ctx, q) }
@@ -64,9 +156,11 @@ func (r *vaultRun) countSecretIDs(ctx context.Context, role string) (count int, 
 			break
 		}
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		count += len(page.SecretIDs)
+		for _, id := range page.SecretIDs {
+			all = append(all, id.CreatedAt)
+		}
 	}
-	return count, nil
+	return all, nil
 }

@@ -186,7 +186,10 @@ const vaultNoHMACs = "NO HMACS. The HMAC keys that Vault keeps beside a key's ve
 // warnOfMissingHMACKeys adds a warning if the way of this run cannot carry the HMAC keys of k.
 func (m *vaultMigration) warnOfMissingHMACKeys(k *vaultKey, o *vaultOutcome) {
 	switch {
-	case k.Type == vaultHMAC, m.verify:
+	case k.Type == vaultHMAC:
+	case m.verify:
+		o.addWarning("NO HMACS unless a run has copied the HMAC keys beside each version, which --verify cannot " +
+			"tell. If applications use HMACs, make the last run with --hmac.")
 	case !m.level.hasWholeKeys():
 		o.addWarning(vaultNoHMACs + "If applications use HMACs, run this again at level 3.")
 	case m.server == nil && k.HMAC == nil:

@@ -46,7 +46,7 @@ func (r *vaultReport) addDifference(format string, args ...any) {
 }
 
 // addGap names something that the run was not allowed to look at. Moving with narrow rights is no failure, so it is
-// a warning, except that --verify cannot vouch for it.
+// a warning, unless --only has asked for it, or --verify is to vouch for it.
 func (r *vaultReport) addGap(format string, args ...any) {
 	r.gaps = append(r.gaps, fmt.Sprintf(format, args...))
 }
@@ -77,6 +77,9 @@ func keyPath(mount, name string) string {
 // conclude adds what follows from the outcomes as a whole.
 func (r *vaultReport) conclude(o vaultOptions) {
 	if o.verify {
+		r.addNote("--verify does not compare policies, or the settings of roles. If Vault's have changed, draft again.")
+	}
+	if o.verify || o.only != nil {
 		r.Differences = append(r.Differences, r.gaps...)
 	} else {
 		r.Warnings = append(r.Warnings, r.gaps...)

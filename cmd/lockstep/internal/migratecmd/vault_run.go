@@ -73,7 +73,9 @@ func (r *vaultRun) listMounts(ctx context.Context) (map[string]vaultMountEntry, 
 	if r.server.at("sys").get(ctx, "internal/ui/mounts", &own) != nil {
 		return nil, err
 	}
-	r.report.addGap("The token may not read sys/mounts, so mounts in which it has no right were not seen.")
+	if r.only == nil {
+		r.report.addGap("The token may not read sys/mounts, so mounts in which it has no right were not seen.")
+	}
 	return own.Secret, nil
 }
 
@@ -91,6 +93,7 @@ func (r *vaultRun) moveEverything(ctx context.Context) error {
 		return fmt.Errorf("cannot list Vault's mounts: %w", err)
 	}
 	r.source = mounts["sys/"].Accessor
+	r.report.Source = r.source
 	r.level.read(ctx, r.cluster)
 	parts, err := selectParts(mounts, r.only)
 	if err != nil {

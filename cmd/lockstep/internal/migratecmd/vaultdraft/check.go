@@ -1,6 +1,7 @@
 package vaultdraft
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -67,7 +68,7 @@ func (f facts) Lookup(name, _ string) (policy.Values, bool) {
 func (d *drafter) allowsHere(documents []*policy.Document, a area, q probe) bool {
 	path := a.here(q.capability, exactly(q.path)).fill("")
 	f := facts{"vault:capability": q.capability, "vault:path": path, "vault:numberedpath": policy.NumberSegments(path),
-		"vault:kvversion1": strconv.FormatBool(a.isVersion1Here())}
+		"vault:kvversion1": strconv.FormatBool(a.isVersion1Here()), "aws:requestedregion": a.region}
 	if name := a.keyIn(q.path); name != "" {
 		f["kms:requestalias"] = kms.MountedAlias(a.Path, name)
 	}
@@ -139,6 +140,28 @@ func (d *drafter) checkRule(r rule, found *differences) {
 			found.add(r.path, "does not manage the roles themselves here", c)
 		case i < 0, c == "scan", d.areas[i].singlesOut(d.areas[i].missing, c, r):
 			found.add(r.path, "has no equivalent", c)
+		}
+	}
+}
+
+// checkOtherSecrets remarks on the rules that reach a secret that did not come from Vault.
+func (a area) checkOtherSecrets(rules []rule, found *differences) {
+	examples := map[string]string{}
+	for _, r := range a.guarded {
+		mayReach := func(each rule) bool { return each.allows(r.capability) && each.pattern.overlaps(r.pattern) }
+		if !r.isOpen || r.capability == "create" || !slices.ContainsFunc(rules, mayReach) {
+			continue
+		}
+		for _, name := range a.OtherSecrets {
+			path := r.fill(name)
+			if r.capability == "list" {
+				path = path[:strings.LastIndexByte(path, '/')+1]
+			}
+			if by := decidingRule(rules, path); by.allows(r.capability) && by.limits == nil {
+				examples[by.path] = cmp.Or(examples[by.path], a.Path+"/"+name)
+				found.add(by.path, "ALSO reaches secrets here that did not come from Vault, such as "+examples[by.path],
+					r.capability)
+			}
 		}
 	}
 }

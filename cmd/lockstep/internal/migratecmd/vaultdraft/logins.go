@@ -2,8 +2,14 @@ package vaultdraft
 
 import (
 	"cmp"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,6 +72,19 @@ func (d *Draft) appRoleMounts() (all []Mount) {
 
 // HasSecretIDs reports whether the method is AppRole.
 func (m *Method) HasSecretIDs() bool { return m.Type == appRole }
+
+// HasCertificates reports whether the method takes client certificates.
+func (m *Method) HasCertificates() bool { return m.Type == cert }
+
+// Description returns the description of a drafted role, by which later runs recognize it.
+func (d *Draft) Description(m *Method, r *Role) string {
+	return d.DescriptionPrefix() + identityName(m.Path) + "/" + identityName(r.Name)
+}
+
+// DescriptionPrefix returns what the descriptions of all roles from this Vault begin with.
+func (d *Draft) DescriptionPrefix() string {
+	return "From Vault (" + identityName(d.Source) + "): auth/"
+}
 
 // NameHere returns the name that a role gets in the cluster.
 func (d *Draft) NameHere(m *Method, r *Role) string { return identityName(d.rolePrefix(m) + r.Name) }
@@ -164,5 +183,39 @@ func (m *Method) reviewKeys() {
 	case c.JWKSURL != "":
 		review(&m.Review, "Its keys are found at the issuer's /.well-known/openid-configuration, not at jwks_url. If "+
 			"the issuer has none, run 'lockstep oidc-provider update --jwks-file'.")
+	}
+}
+
+var rsaAlgorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}
+
+// algorithmsOf returns the algorithms that the cluster takes with a key in PEM, or with any key if there is none.
+func algorithmsOf(key string) []string {
+	var public any
+	if block, _ := pem.Decode([]byte(key)); block != nil {
+		public, _ = x509.ParsePKIXPublicKey(block.Bytes)
+	}
+	switch public := public.(type) {
+	case *rsa.PublicKey:
+		return rsaAlgorithms
+	case *ecdsa.PublicKey:
+		return []string{fmt.Sprint("ES", min(public.Params().BitSize, 512))}
+	case ed25519.PublicKey:
+		return []string{"EdDSA"}
+	}
+	return append([]string{"ES256", "ES384", "ES512", "EdDSA"}, rsaAlgorithms...)
+}
+
+// reviewAlgorithms remarks on a list of algorithms that refuses a signature by one of the issuer's keys.
+func (m *Method) reviewAlgorithms() {
+	listed, keys := m.Config.Algorithms, m.Config.PublicKeys
+	if len(keys) == 0 {
+		keys = []string{""}
+	}
+	isRefused := func(algorithm string) bool { return len(listed) > 0 && !slices.Contains(listed, algorithm) }
+	for _, key := range keys {
+		if slices.ContainsFunc(algorithmsOf(key), isRefused) {
+			review(&m.Review, "jwt_supported_algs (%s) does not hold here. Every key of the issuer counts, and only "+
+				"its alg in the JWK Set limits it.", strings.Join(listed, ", "))
+		}
 	}
 }

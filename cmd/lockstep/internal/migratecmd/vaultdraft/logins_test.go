@@ -1,10 +1,15 @@
 package vaultdraft
 
 import (
+	"crypto/ed25519"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 func TestLoginsAreKeptOrRemarkedOn(t *testing.T) {
@@ -33,21 +38,50 @@ func TestLoginsAreKeptOrRemarkedOn(t *testing.T) {
 	}
 }
 
-func TestClustersWithOneIssuerDoNotShareRoles(t *testing.T) {
+func TestAnotherIssuerOfTheSameNameGetsNoRole(t *testing.T) {
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip(err)
 	}
-	d := newDraft()
-	for _, name := range []string{"a", "b", "c"} {
-		d.Methods = append(d.Methods, &Method{Path: name, Type: jwt, Config: MethodConfig{BoundIssuer: "rke"},
-			Roles: []*Role{{Name: name, Config: RoleConfig{Audience: "vault"}}}})
+	const url, keys = "https://rke", "{\n\t\"keys\": [\"one\"]\r\n}\n"
+	for i, here := range []kms.OIDCProviderEntry{{URL: url, JWKS: keys}, {URL: "rke", JWKS: keys}, {URL: url},
+		{URL: url, JWKS: `{"keys":["two"]}`, Tags: map[string]string{"jwks": keys}}} {
+		d := newDraft()
+		d.Methods = []*Method{{Path: "a", Type: jwt, Config: MethodConfig{BoundIssuer: url},
+			Roles: []*Role{{Name: "a", Config: RoleConfig{Audience: "vault"}}}}}
+		answer, _ := json.MarshalIndent(kms.OIDCProviderAnswer{Provider: here}, "", "  ")
+		cmd := exec.Command("sh", "-c", `answer=$1 JWKS_A=keys; printf %s "$2" >keys
+			lockstep() { if [ $2 = get ]; then printf %s "$answer"; else echo "$@"; fi; }
+			`+d.Script(), "sh", string(answer), keys)
+		cmd.Dir = t.TempDir()
+		out, err := cmd.CombinedOutput()
+		if isSame := i == 0; (err == nil) != isSame || strings.Contains(string(out), "role create") != isSame {
+			t.Errorf("%+v: %v: %s", here, err, out)
+		}
 	}
-	cmd := exec.Command("sh", "-c", `lockstep() { echo "$@"; }; echo 1 >one; echo 2 >two
-		JWKS_A=one JWKS_B=two JWKS_C=one
-		`+d.Script())
-	cmd.Dir = t.TempDir()
-	out, err := cmd.CombinedOutput()
-	if s := string(out); err == nil || strings.Contains(s, "role create b") || !strings.Contains(s, "role create c") {
-		t.Errorf("%v: %s", err, out)
+}
+
+func TestMethodsAreRemarkedOnOnlyForDifferences(t *testing.T) {
+	der, _ := x509.MarshalPKIXPublicKey(make(ed25519.PublicKey, ed25519.PublicKeySize))
+	keys := []string{string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))}
+	for _, c := range []struct {
+		Method
+		want string
+	}{
+		{Method{Type: cert}, ""},
+		{Method{Type: cert, MayRevoke: true}, "Revoked"},
+		{Method{Type: cert, Roles: []*Role{{Config: RoleConfig{OCSP: true}}}}, "Revoked"},
+		{Method{Type: kubernetes}, ""},
+		{Method{Type: kubernetes, Roles: []*Role{{}}}, "pod is gone"},
+		{Method{Type: jwt, Config: MethodConfig{Algorithms: []string{"EdDSA"}, PublicKeys: keys}}, ""},
+		{Method{Type: jwt, Config: MethodConfig{Algorithms: []string{"RS256"}, PublicKeys: keys}}, "supported_algs"},
+		{Method{Type: jwt, Config: MethodConfig{Algorithms: []string{"EdDSA"}}}, "supported_algs"},
+		{Method{Type: jwt, Roles: []*Role{{Config: RoleConfig{Audience: "a", GroupsClaim: "g"}}}}, "groups_claim"},
+	} {
+		d := newDraft()
+		d.Methods = []*Method{&c.Method}
+		d.Script()
+		if got := strings.Join(d.Remarks(), " "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: %s", c, got)
+		}
 	}
 }

@@ -76,6 +76,7 @@ func (d *Draft) translate(blocks []rule) (documents []*Document, remarks []strin
 		own := slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return !r.pattern.overlaps(a.whole) })
 		if len(own) > 0 {
 			a.checkOtherKeys(own, found)
+			a.checkOtherSecrets(own, found)
 			statements = append(statements, a.fenceCopies(own, found)...)
 		}
 	}

@@ -135,6 +135,30 @@ func TestRightsStayInTheirMounts(t *testing.T) {
 	}
 }
 
+func TestRightsStayInTheirRegion(t *testing.T) {
+	d := newDraft()
+	documents := parseAll(t, d.roleDocuments(roleWith(d, "secret/* read,update")))
+	for region, want := range map[string]bool{d.Region: true, "eu-west-1": false} {
+		d.Region = region
+		if tr := (drafter{d, d.areas()}); tr.allowsHere(documents, tr.areas[0], probe{"read", "secret/data/a"}) != want {
+			t.Errorf("allowed in %s: %t", region, !want)
+		}
+	}
+}
+
+func TestOtherSecretsAreRemarkedOn(t *testing.T) {
+	for rules, want := range map[string]bool{"secret/data/* read": true, "old/+/b update": true, "old/a list": true,
+		"secret/destroy/a/b update": true, "old/* read; old/a/* deny": false, "old/b* read; old/* create": false} {
+		d := newDraft()
+		d.Mounts[0].OtherSecrets = []string{"a/b"}
+		d.Mounts[1].OtherSecrets = []string{"a/b"}
+		r := roleWith(d, rules)
+		if d.roleDocuments(r); strings.Contains(fmt.Sprint(r.Review), "ALSO reaches secrets") != want {
+			t.Errorf("%s: %q", rules, r.Review)
+		}
+	}
+}
+
 func TestCheckFindsWrongDrafts(t *testing.T) {
 	for _, c := range []struct{ rules, drafted, remark string }{
 		{"old/a create", "old/a create,update", "also allow update on old/a."},

@@ -33,6 +33,8 @@ type Method struct {
 	Tuning Tuning       `json:"-"`
 	Roles  []*Role      `json:"roles,omitempty"`
 	Review []string     `json:"review,omitempty"`
+
+	MayRevoke bool `json:"-"` // It has revocation lists, or they could not be listed.
 }
 
 // MethodConfig is Vault's answer for auth/PATH/config.
@@ -43,6 +45,9 @@ type MethodConfig struct {
 	JWKSURL      string `json:"jwks_url"`
 	ClientID     string `json:"oidc_client_id"`
 	DefaultRole  string `json:"default_role"`
+
+	Algorithms []string `json:"jwt_supported_algs"`
+	PublicKeys []string `json:"jwt_validation_pubkeys"`
 }
 
 // Role is a role of Vault's and its equivalent.
@@ -73,6 +78,10 @@ type RoleConfig struct {
 	Claims     map[string]any `json:"bound_claims"`
 	ClaimsType string         `json:"bound_claims_type"`
 
+	UserClaim     string `json:"user_claim"`
+	UserIsPointer bool   `json:"user_claim_json_pointer"`
+	GroupsClaim   string `json:"groups_claim"`
+
 	Certificate string   `json:"certificate"`
 	CommonNames []string `json:"allowed_common_names"`
 	Units       []string `json:"allowed_organizational_units"`
@@ -81,6 +90,7 @@ type RoleConfig struct {
 	Emails      []string `json:"allowed_email_sans"`
 	AnyNames    []string `json:"allowed_names"`
 	Extensions  []string `json:"required_extensions"`
+	OCSP        bool     `json:"ocsp_enabled"`
 }
 
 // obstacle returns the restriction of a role that the draft cannot express, or "".
@@ -177,6 +187,13 @@ func (d *Draft) webTrust(m *Method, r *Role, issuer string) *Document {
 		equals[issuer+":sub"] = []string{literals.Replace(c.Subject)}
 	}
 	condition := map[string]map[string][]string{anyLike: like, "ForAnyValue:StringEquals": equals}
+	user := c.UserClaim
+	if path, ok := strings.CutPrefix(user, "/"); ok && c.UserIsPointer {
+		user = pointer.Replace(path)
+	}
+	if !slices.Contains([]string{"", "sub", "iss", "aud"}, user) { // Every token needs these three here.
+		condition["Null"] = map[string][]string{issuer + ":" + user: {"false"}}
+	}
 	maps.DeleteFunc(condition, func(_ string, keys map[string][]string) bool { return len(keys) == 0 })
 	return newDocument([]Statement{{Effect: "Allow", Action: []string{"sts:AssumeRoleWithWebIdentity"},
 		Principal: map[string]string{"Federated": d.arn("iam", "", "oidc-provider/"+issuer)}, Condition: condition}})

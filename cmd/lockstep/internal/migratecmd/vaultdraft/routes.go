@@ -92,6 +92,7 @@ func (all routes) overlap(capability string, p pattern) bool {
 // area is a mount with its routes.
 type area struct {
 	Mount
+	region                 string
 	whole                  pattern
 	guarded, open, missing routes
 }
@@ -100,7 +101,7 @@ func (d *Draft) areas() (all []area) {
 	mounts := append(slices.Concat(d.Mounts, d.appRoleMounts()), Mount{Path: "sys/tools", Engine: tools})
 	for _, m := range mounts {
 		e, at := engines[m.Engine], exactly(m.Path).segments
-		a := area{m, pattern{append(at, segment{"", true}), true},
+		a := area{m, d.Region, pattern{append(at, segment{"", true}), true},
 			e.guarded.below(at), e.open.below(at), e.missing.below(at)}
 		if m.NoUpsert {
 			a.guarded = slices.DeleteFunc(a.guarded, func(r route) bool { return r.capability == "create" })

@@ -21,7 +21,8 @@ const scriptHead = `#!/bin/sh
 # Vault uses only the most specific path among all policies of a token, where
 # policies here add up. So each role gets one draft of all its policies. A
 # policy vault-NAME stands for a token with no other: two together can allow
-# more than in Vault. All these rights work only through Vault's API.
+# more than in Vault. All these rights work only through Vault's API, and in
+# the region of the move.
 #
 # Every token here may hash, make a child token, and read the mounts' settings.
 # There is no cubbyhole, response wrapping, or export, import or trim of keys.
@@ -29,28 +30,33 @@ set -u
 `
 
 const scriptStart = `
-failed=0 keys=
-# trust ISSUER AUDIENCE [FLAG...] trusts an issuer for one more audience.
+failed=0
+squeeze() { tr -d ' \t\r\n\\'; }
+# has FIELD TEXT compares a field of $provider with a text, apart from spaces.
+has() {
+  value=$(printf '%s\n' "$provider" | sed -n "s/^    \"$1\": \"//p" |
+    sed 's/",*$//; s/\\[nrt]//g' | squeeze)
+  [ "$value" = "$(printf %s "$2" | squeeze)" ]
+}
+# trust ISSUER AUDIENCE [FLAG FILE] trusts an issuer for one more audience.
 trust() {
-  issuer=$1 audience=$2
+  issuer=$1 name=${1#*://} audience=$2 keys= ca=
   shift 2
-  if [ "${1-}" = --jwks-file ]; then
-    # An issuer has one set of keys, which would open the roles of both mounts.
-    sum=$(cksum <"$2") || return
-    case $keys in
-    *"<$issuer $sum>"*) ;;
-    *"<$issuer "*)
-      echo "Two mounts have the issuer $issuer with different keys." >&2
-      echo "Move one of them into another account." >&2
-      return 1
-      ;;
-    *) keys="$keys<$issuer $sum>" ;;
-    esac
-  fi
-  if lockstep oidc-provider get "${issuer#*://}" >/dev/null 2>&1; then
-    lockstep oidc-provider add-client-id "${issuer#*://}" "$audience"
-  else
+  if ! provider=$(lockstep oidc-provider get "$name" -o json 2>/dev/null); then
     lockstep oidc-provider create "$issuer" --client-id "$audience" "$@"
+    return
+  fi
+  case ${1-} in
+  --jwks-file) keys=$(cat <"$2") || return ;;
+  --ca-file) ca=$(cat) ;;
+  esac
+  # An issuer has one set of keys, and whoever holds those would get the role.
+  if has url "$issuer" && has jwks "$keys" && has ca_certificate "$ca"; then
+    lockstep oidc-provider add-client-id "$name" "$audience"
+  else
+    echo "The account trusts $name with another URL, other keys or another CA." >&2
+    echo "If these are two issuers, move this mount into another account." >&2
+    return 1
   fi
 }
 `
@@ -180,12 +186,17 @@ func (d *Draft) writeMethod(s *script, m *Method) {
 	switch m.Type {
 	case appRole:
 	case cert:
-		review(&m.Review, "The nodes need client_certificates: true. Revocation lists are not read.")
+		if m.MayRevoke || slices.ContainsFunc(m.Roles, func(r *Role) bool { return r.Config.OCSP }) {
+			review(&m.Review, "Revoked certificates work here, since neither revocation lists nor OCSP are read.")
+		}
 	case kubernetes:
-		review(&m.Review, "Tokens are checked by their signature, so one stays valid until it expires, even if its "+
-			"pod is gone. Tokens that never expire, from Secrets, are refused.")
+		if len(m.Roles) > 0 { // Vault has Kubernetes review the token of every login.
+			review(&m.Review, "Tokens are checked by their signature, so one stays valid until it expires, even if "+
+				"its pod is gone. Tokens that never expire, from Secrets, are refused.")
+		}
 	case jwt, oidc:
 		m.reviewKeys()
+		m.reviewAlgorithms()
 	default:
 		review(&m.Review, "The type %s has no equivalent.", m.Type)
 	}
@@ -223,6 +234,9 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 	if r.Config.NamespaceSelector != "" {
 		review(&r.Review, "The namespaces that it selects by their labels are left out.")
 	}
+	if claim := r.Config.GroupsClaim; claim != "" { // No condition tells an empty list from a missing one.
+		review(&r.Review, "It ALSO takes tokens without its groups_claim %s.", claim)
+	}
 	// Each command depends on the one before, so that no right goes to another identity that has the name already.
 	var s script
 	session := ""
@@ -230,7 +244,8 @@ func (d *Draft) draftRole(m *Method, r *Role, name string, i issuer) {
 		session = fmt.Sprintf(" --max-session %dm", int(min(ttl, 12*time.Hour).Minutes()))
 	}
 	last := ""
-	create := fmt.Sprintf("lockstep role create %s%s --trust -", text.ShellWord(name), session)
+	create := fmt.Sprintf("lockstep role create %s%s --description %s --trust -", text.ShellWord(name), session,
+		text.ShellWord(d.Description(m, r)))
 	switch {
 	case m.Type == appRole:
 		s.printf("%s <<'END' &&\n%s", create, hereDocument(appRoleTrust(m, r)))

@@ -14,6 +14,7 @@ const (
 	pathKey         = "vault:Path"
 	numberedPathKey = "vault:NumberedPath"
 	version1Key     = "vault:KVVersion1"
+	regionKey       = "aws:RequestedRegion"
 
 	opEquals  = "StringEquals"
 	opLike    = "StringLike"
@@ -117,6 +118,9 @@ func (a area) allow(capability string, paths pattern, except []pattern) []Statem
 func (a area) statement(effect, capability string, paths pattern) Statement {
 	key, value := a.here(capability, paths).condition()
 	condition := map[string]map[string][]string{opEquals: {capabilityKey: {capability}}, opLike: {key: {value}}}
+	if effect == "Allow" && a.region != "" { // Another region has other keys and secrets at the same paths.
+		condition[opEquals][regionKey] = []string{a.region}
+	}
 	if a.Engine == KV || a.Engine == KVVersion1 {
 		// In the other version of KV, an entry has another path, which would lead around its exception.
 		condition["Bool"] = map[string][]string{version1Key: {strconv.FormatBool(a.isVersion1Here())}}
@@ -127,7 +131,8 @@ func (a area) statement(effect, capability string, paths pattern) Statement {
 // with returns a copy of s that has other values for one of its conditions.
 func (s Statement) with(operator, key string, values []string) Statement {
 	s.Condition = maps.Clone(s.Condition)
-	s.Condition[operator] = map[string][]string{key: values}
+	s.Condition[operator] = maps.Clone(s.Condition[operator])
+	s.Condition[operator][key] = values
 	return s
 }
 

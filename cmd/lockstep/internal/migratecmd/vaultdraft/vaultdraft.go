@@ -25,12 +25,15 @@ type Mount struct {
 	NoUpsert       bool              // Vault's encrypt creates no keys.
 	Keys           map[string]string // the types of Vault's transit keys by their names; "" if a type is unknown
 	KeysHere       []string          // the names of the keys that the cluster has in the mount
+	OtherSecrets   []string          // the paths of the cluster's secrets in the mount that are not from Vault
 }
 
-// Draft collects the equivalents. Set the first three members, then add the policies, and then the auth methods.
+// Draft collects the equivalents. Set the first group of members, then add the policies, and then the auth methods.
 type Draft struct {
 	Partition string  `json:"-"`
 	Account   string  `json:"-"`
+	Region    string  `json:"-"` // where the rights hold; "" if the cluster does not tell
+	Source    string  `json:"-"` // identifies the Vault
 	Mounts    []Mount `json:"-"`
 
 	Policies []Policy  `json:"policies,omitempty"`

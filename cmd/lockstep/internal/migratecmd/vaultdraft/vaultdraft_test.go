@@ -13,7 +13,7 @@ import (
 // integration/clients/fromvault runs a script against a cluster, and tries the rights that it gives.
 
 func newDraft() *Draft {
-	return &Draft{Partition: "aws", Account: "111122223333",
+	return &Draft{Partition: "aws", Account: "111122223333", Region: "us-east-1",
 		Mounts: []Mount{{Path: "secret", Engine: KV}, {Path: "old", Engine: KVVersion1},
 			{Path: "was", Engine: KVVersion1, IsVersion2Here: true},
 			{Path: "transit", Engine: Transit, KeysHere: []string{"ca", "ca-v2"},
@@ -39,7 +39,7 @@ func TestNamesFromVaultAreNotCode(t *testing.T) {
 	script := d.Script()
 	// The variables' names come from the paths, so the script's own checks are turned into assignments.
 	script = regexp.MustCompile(`:\?set it[^}]*`).ReplaceAllString(script, ":="+os.DevNull)
-	cmd := exec.Command("sh", "-c", "lockstep() { :; }\n"+script)
+	cmd := exec.Command("sh", "-c", "lockstep() { [ $2 != get ]; }\n"+script)
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%v: %s\n%s", err, out, script)
