@@ -140,7 +140,8 @@ func TestRightsStayInTheirRegion(t *testing.T) {
 	documents := parseAll(t, d.roleDocuments(roleWith(d, "secret/* read,update")))
 	for region, want := range map[string]bool{d.Region: true, "eu-west-1": false} {
 		d.Region = region
-		if tr := (drafter{d, d.areas()}); tr.allowsHere(documents, tr.areas[0], probe{"read", "secret/data/a"}) != want {
+		tr := drafter{d, d.areas()}
+		if tr.allowsHere(documents, tr.areas[0], probe{"read", "secret/data/a"}) != want {
 			t.Errorf("allowed in %s: %t", region, !want)
 		}
 	}
