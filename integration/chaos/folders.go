@@ -94,7 +94,7 @@ func (f *folder) nextActions(rng *rand.Rand) [2]check.FolderAction {
 	switch {
 	case !f.moved.IsZero() && f.newest <= 1:
 		return [...]check.FolderAction{pick(rng, check.ImportFirst, check.ImportFirst, check.HideFirst),
-			pick(rng, check.HideFirst, check.HideFirst, move, move, write, check.DestroyVersion)}
+			pick(rng, check.HideFirst, check.HideFirst, check.UndeleteFirst, move, move, write, check.DestroyVersion)}
 	case !f.exists:
 		return [...]check.FolderAction{write, pick(rng, move, move, move, tune)}
 	case rng.IntN(8) == 0:
@@ -164,6 +164,8 @@ func (u *users) folderChange(f *folder, op *check.Op) change {
 		case check.HideFirst:
 			q := &kms.ImportSecretRequest{Name: f.secret, Follow: true, Source: "vault", Hide: []int{1}}
 			_, err = c.ImportSecret(ctx, q, o...)
+		case check.UndeleteFirst:
+			err = c.UndeleteSecretVersions(ctx, &kms.SecretVersionsRequest{Name: f.secret, Versions: []int{1}}, o...)
 		case check.TuneSecret:
 			err = c.UpdateSecret(ctx, &kms.UpdateSecretRequest{Name: f.secret, MaxVersions: &call.MaxVersions,
 				CASRequired: &call.CASRequired}, o...)

@@ -42,6 +42,8 @@ const (
 	// ImportFirst and HideFirst follow a source that has only version 1, and that deletes and undeletes it.
 	ImportFirst FolderAction = "import" // brings Op.Value, which is the same in every call
 	HideFirst   FolderAction = "import-deletion"
+	// UndeleteFirst undeletes version 1 by hand, after which no import hides it.
+	UndeleteFirst FolderAction = "undelete"
 )
 
 // The actions of the verb Read. A read of something that does not exist is Refused.
@@ -62,6 +64,7 @@ type folder struct {
 	Guessed       bool      // whether the last number is that of a write without a response, which may have left a gap
 	Written       bool      // whether the secret has a version that was not imported
 	Hidden        bool      // whether an import has hidden version 1
+	Undeleted     bool      // whether somebody has undone that
 }
 
 // minGap is the least by which a version number jumps after a restore, a recovery or a failover.
@@ -137,7 +140,9 @@ func (f *folder) accepts(c FolderCall) bool {
 	case ImportFirst:
 		return !f.mount().Transit && !f.Written
 	case HideFirst:
-		return !f.Written && len(f.Numbers) > 0
+		return !f.Written && len(f.Numbers) > 0 && (!f.Undeleted || f.Values[0] == "")
+	case UndeleteFirst:
+		return slices.Contains(f.Numbers, 1) && f.Values[0] != ""
 	case TuneInner:
 		return f.Inner != nil && (!f.Inner.Transit || c.Settings == Settings{}) &&
 			!(f.Inner.Version1 && c.CASRequired)
@@ -174,6 +179,7 @@ func (f *folder) apply(o Op) {
 		f.Numbers = nil
 		f.Guessed = false
 		f.Written = false
+		f.Undeleted = false
 		f.Hidden = false
 	case ImportFirst:
 		if f.Secret == nil {
@@ -186,6 +192,9 @@ func (f *folder) apply(o Op) {
 		f.Hidden = false
 	case HideFirst:
 		f.Hidden = true
+	case UndeleteFirst:
+		f.Undeleted = f.Undeleted || f.Hidden
+		f.Hidden = false
 	case TuneOuter:
 		f.Outer = c.Settings
 	case MountInner:
