@@ -59,6 +59,7 @@ func TestSecretIDsEnd(t *testing.T) {
 	twice, late, destroyed := l.secretID(`{"metadata":"host=a"}`), l.secretID(""), l.secretID("")
 	l.holding(l.logInWith(twice).is(200, `"host":"a"`, `"role_name":"ci"`)).lookup().is(200)
 	l.send("PUT", ciPath+"custom-secret-id", `{"secret_id":"`+twice+`"}`).is(400, "already")
+	l.send("PUT", ciPath+"custom-secret-id", `{"secret_id":"ci-id"}`).is(400, "role id")
 	l.logInWith(twice).is(200)
 	l.logInWith(twice).is(400, "invalid role or secret ID")
 	l.send("PUT", ciPath+"secret-id-accessor/destroy", `{"secret_id_accessor":"`+destroyed+`"}`).is(404)

@@ -21,7 +21,8 @@ func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 	now := time.Now()
 	m := node(State{AutoUnseal: ceremony.AutoUnsealReady, Queues: []Queue{{"q", 1, 2, 3}},
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},
-		Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
+		KMIPClients: []KMIPClient{{"1", "db", now}},
+		Scheduler:   []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
 	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
 	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")

@@ -70,6 +70,8 @@ func checkSecretID(q *kms.ImportSecretIDRequest, i *catalog.Identity) error {
 	case l.RoleID == "":
 		return kms.Errorf(kms.CodeNotFound, "The role has no role id yet: 'lockstep role update %s --role-id ID'.",
 			i.Name)
+	case secret == l.RoleID:
+		return kms.Errorf(kms.CodeValidation, "That is the role id, which is no secret: give a secret id.")
 	case exceeds(q.Lifetime, l.SecretIDTTL):
 		return kms.Errorf(kms.CodeValidation, "A secret id of this role lasts 1 to %d seconds.", l.SecretIDTTL)
 	case exceeds(q.Uses, l.SecretIDUses):

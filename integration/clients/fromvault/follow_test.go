@@ -183,3 +183,29 @@ func TestDryRunRefusesWhatARunWould(t *testing.T) {
 			"1 of 1 key and 2 of 3 secrets and 1 mount could not be moved")
 	}
 }
+
+func TestVerifyIsNotMisled(t *testing.T) {
+	bao, c := startBao(t), cluster.Start(t, cluster.Options{})
+	const role = "auth/approle/role/app"
+	allow := func(capability string) {
+		bao.do(t, "PUT", "sys/policies/acl/app",
+			object{"policy": `path "secret/*" {capabilities=["` + capability + `"]}`})
+	}
+	allow("read")
+	bao.do(t, "PUT", "sys/auth/approle", object{"type": "approle"})
+	bao.do(t, "PUT", role, object{"token_policies": "app"})
+	bao.do(t, "PUT", "secret/data/db", entryOf("first"))
+	bao.run(t, c, true, moveCommand+" --draft a.sh && sh a.sh && "+verifyCommand)
+	sideOf(c).run(t, c, false, verifyCommand+" --only secret", "is a Lockstep node")
+
+	allow("list")
+	bao.run(t, c, false, verifyCommand, "not as in the draft")
+	confirm := verifyCommand + ` -o json | jq -r '.differences[0]' | ` +
+		`grep -o 'lockstep role update.*"' >b.sh || :; sh b.sh`
+	bao.run(t, c, true, confirm+" && "+verifyCommand)
+
+	sideOf(c).do(t, "PUT", "secret/data/db", entryOf("second"))
+	if out := bao.run(t, c, false, verifyCommand, "is only here"); strings.Contains(out, "secret delete") {
+		t.Errorf("the advice would leave readers without a value:\n%s", out)
+	}
+}

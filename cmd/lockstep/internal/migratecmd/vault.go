@@ -182,6 +182,9 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	if draftErr != nil || ctx.Err() != nil {
 		o.draftFile = ""
 	}
+	if r.server != nil && r.server.isLockstep.Load() {
+		r.report.addGap("%s is a Lockstep node, not Vault: check VAULT_ADDR.", r.server.addr.Host)
+	}
 	r.report.conclude(o)
 	switch err := a.Print(&r.report, r.report.print); {
 	case err != nil:
@@ -189,7 +192,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, keysOnly boo
 	case ctx.Err() != nil:
 		return errors.New("interrupted: run the same command again to go on")
 	}
-	if err := cmp.Or(r.report.failure(), draftErr); err != nil {
+	if err := cmp.Or(r.report.failure(o), draftErr); err != nil {
 		return err
 	}
 	return r.report.draftFailure(o.draftFile)

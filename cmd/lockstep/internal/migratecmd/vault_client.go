@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -49,6 +50,7 @@ type vaultConnection struct {
 	namespace  string
 	firstPause time.Duration
 	answered   atomic.Bool // Vault has answered before, so its address is not mistyped.
+	isLockstep atomic.Bool // The variables of 'lockstep dev' lead to the cluster itself.
 }
 
 // at returns a client for another mount.
@@ -241,6 +243,9 @@ func (s *vaultServer) callOnce(ctx context.Context, method, path string, in map[
 	}
 	defer r.Body.Close()
 	s.answered.Store(true)
+	if r.Header.Get(wire.HeaderIndex) != "" {
+		s.isLockstep.Store(true)
+	}
 	raw, err := io.ReadAll(io.LimitReader(r.Body, vaultMaxResponseBytes+1))
 	defer clear(raw)
 	if err != nil {

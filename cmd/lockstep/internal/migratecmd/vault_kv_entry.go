@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -96,7 +97,7 @@ func (e *kvEntry) hide(ctx context.Context, unserved []int) error {
 	for _, v := range e.here.Versions {
 		switch {
 		case !slices.Contains(unserved, v.Version):
-		case e.verify || !e.follow || v.UndeletedHere:
+		case !e.follow || v.UndeletedHere:
 			kept = append(kept, v.Version)
 		default:
 			versions = append(versions, v.Version)
@@ -107,6 +108,10 @@ func (e *kvEntry) hide(ctx context.Context, unserved []int) error {
 			"'lockstep secret delete %s %s'", e.Name, spaced(kept))
 	}
 	if versions == nil {
+		return nil
+	}
+	if e.verify {
+		e.differs("Vault no longer serves these versions: %s. A run without --verify hides them.", spaced(versions))
 		return nil
 	}
 	if err := e.send(ctx, &kms.ImportSecretRequest{Hide: versions}); err != nil {
@@ -180,6 +185,8 @@ func (e *kvEntry) moveVersions(ctx context.Context) error {
 	}
 	if p.isAhead {
 		e.differs("Its newest version, %d, is only here.", newestOf(e.here).Version)
+		// Hiding that version would leave readers without a value, so it must not be advised.
+		p.hide = slices.DeleteFunc(p.hide, func(n int) bool { return n == newestOf(e.here).Version })
 	}
 	if p.offset > 0 {
 		e.differs("It was removed and written again in Vault, whose version 1 is version %d here. Programs that read "+
@@ -219,7 +226,7 @@ func (e *kvEntry) compareValues(ctx context.Context, p *kvPlan) error {
 	if e.settings(); e.isNew {
 		e.differs("It is only in Vault.")
 	} else if p.add != nil {
-		e.differs("These versions are only in Vault: %s.", spaced(p.add))
+		e.differs("It has %s only in Vault, which a run without --verify brings.", text.Count(len(p.add), "version"))
 	}
 	for _, n := range p.shared {
 		value, err := e.read(ctx, n-p.offset)

@@ -26,7 +26,8 @@ type kvPlan struct {
 	isAhead bool // whether the newest version is only here, and stays the newest
 }
 
-const kvConflict = "Nothing was changed: compare the values, and write the right one here"
+const kvConflict = "Nothing was changed: compare the values, and write the right one here. " +
+	"The histories then still differ, so every run names this entry"
 
 func isServed(v kms.SecretVersionEntry) bool { return !v.Destroyed && v.DeletedAt == nil }
 

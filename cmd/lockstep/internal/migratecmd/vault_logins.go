@@ -48,8 +48,15 @@ func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
 	for _, m := range r.report.Methods {
 		for _, role := range m.Roles {
 			description := r.report.Description(m, role)
-			names := drafted[description] // A role's name in a draft depends on the roles of other mounts.
-			delete(drafted, description)
+			origin, _, _ := strings.Cut(description, "#")
+			var names []string // A role's name in a draft depends on the roles of other mounts.
+			for _, then := range slices.Sorted(maps.Keys(drafted)) {
+				if strings.HasPrefix(then, origin+"#") {
+					names = append(names, drafted[then]...)
+					r.nameOutdated(drafted[then], then, description)
+					delete(drafted, then)
+				}
+			}
 			if !m.HasSecretIDs() {
 				continue
 			}
@@ -68,6 +75,18 @@ func (r *vaultRun) compareRoles(ctx context.Context, hasAll bool) {
 		slices.Sort(gone)
 		r.report.addDifference("Vault no longer has these drafted roles, which still work here: %s.",
 			strings.Join(gone, ", "))
+	}
+}
+
+// nameOutdated names roles whose description shows that they were drafted from another state of Vault.
+func (r *vaultRun) nameOutdated(names []string, then, now string) {
+	if then == now {
+		return
+	}
+	for _, name := range names {
+		r.report.addDifference("Vault's role or its policies are not as in the draft of the role %s, or can no longer "+
+			"be read. Give the role what a new draft has, and then confirm that: "+
+			"'lockstep role update %[1]s --description %q'.", name, now)
 	}
 }
 

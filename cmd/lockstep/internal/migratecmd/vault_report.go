@@ -77,7 +77,7 @@ func keyPath(mount, name string) string {
 // conclude adds what follows from the outcomes as a whole.
 func (r *vaultReport) conclude(o vaultOptions) {
 	if o.verify {
-		r.addNote("--verify does not compare policies, or the settings of roles. If Vault's have changed, draft again.")
+		r.addNote("--verify does not compare policies, but names the drafted roles that have changed in Vault.")
 	}
 	if o.verify || o.only != nil {
 		r.Differences = append(r.Differences, r.gaps...)
@@ -133,7 +133,7 @@ func someOf(names []string) string {
 }
 
 // failure returns an error that counts what could not be moved, or nil.
-func (r *vaultReport) failure() error {
+func (r *vaultReport) failure(o vaultOptions) error {
 	keys, secrets := 0, 0
 	for _, k := range r.Keys {
 		keys += min(len(k.Error), 1)
@@ -154,7 +154,16 @@ func (r *vaultReport) failure() error {
 	if parts == nil {
 		return r.difference()
 	}
-	return fmt.Errorf("%s could not be moved: keep Vault for those", strings.Join(parts, " and "))
+	failed := strings.Join(parts, " and ")
+	switch {
+	case o.verify && r.difference() != nil:
+		return fmt.Errorf("%s could not be verified, and %w", failed, r.difference())
+	case o.verify:
+		return fmt.Errorf("%s could not be verified", failed)
+	case o.dryRun:
+		return fmt.Errorf("%s could not be moved yet: the report says why", failed)
+	}
+	return fmt.Errorf("%s could not be moved: keep Vault for those", failed)
 }
 
 // print writes the report. Warnings come last, where they stay on the screen.

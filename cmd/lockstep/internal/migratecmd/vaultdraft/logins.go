@@ -5,7 +5,9 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rsa"
+	"crypto/sha256"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"math"
@@ -76,9 +78,18 @@ func (m *Method) HasSecretIDs() bool { return m.Type == appRole }
 // HasCertificates reports whether the method takes client certificates.
 func (m *Method) HasCertificates() bool { return m.Type == cert }
 
-// Description returns the description of a drafted role, by which later runs recognize it.
+// Description returns the description of a drafted role, by which later runs recognize it. It ends in '#' and a hash of
+// Vault's role and its policies, so that they also notice a change there.
 func (d *Draft) Description(m *Method, r *Role) string {
-	return d.DescriptionPrefix() + identityName(m.Path) + "/" + identityName(r.Name)
+	h := sha256.New()
+	_ = json.NewEncoder(h).Encode(r.Config) // The configuration was decoded from JSON.
+	for _, p := range d.Policies {
+		if slices.Contains(slices.Concat(r.Config.Policies, r.Config.OldPolicies), p.Name) ||
+			p.Name == "default" && !r.Config.NoDefault {
+			fmt.Fprintf(h, "%q %q", p.Name, p.source)
+		}
+	}
+	return fmt.Sprintf("%s%s/%s #%.6x", d.DescriptionPrefix(), identityName(m.Path), identityName(r.Name), h.Sum(nil))
 }
 
 // DescriptionPrefix returns what the descriptions of all roles from this Vault begin with.

@@ -15,8 +15,9 @@ type Policy struct {
 	More     []*Document `json:"draft_continued,omitempty"` // what does not fit into one managed policy
 	Review   []string    `json:"review,omitempty"`          // where the draft differs from the original
 
-	rules []rule
-	err   error // why the policy could not be read
+	source string
+	rules  []rule
+	err    error // why the policy could not be read
 }
 
 // Document is a policy in the cluster's language.
@@ -45,7 +46,7 @@ func review(list *[]string, format string, args ...any) {
 // AddPolicy adds a policy in Vault's language.
 func (d *Draft) AddPolicy(name, source string) {
 	rules, err := parseRules(source)
-	d.Policies = append(d.Policies, Policy{Name: name, rules: rules, err: err})
+	d.Policies = append(d.Policies, Policy{Name: name, source: source, rules: rules, err: err})
 }
 
 // AddUnreadablePolicy adds a policy that Vault did not hand out. It may narrow the others, so its roles get no rights.
