@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	maxReusedBatchBytes = 1 << 20 // bytes; the buffer of a larger batch is not reused
+	maxReusedBatchBytes = 8 << 20 // bytes; the buffer of a larger batch is not reused
 	maxFreeBatches      = 4
 )
 

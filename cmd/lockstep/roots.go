@@ -16,9 +16,11 @@ var systemBundles = []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls
 // hasSystemRoots reports whether the fallback roots would certainly go unused. Parsing them takes milliseconds, which
 // every command would pay.
 func hasSystemRoots(bundles []string) bool {
-	if runtime.GOOS != "linux" || os.Getenv("SSL_CERT_FILE") != "" ||
-		strings.Contains(os.Getenv("GODEBUG"), "x509usefallbackroots") {
+	if runtime.GOOS != "linux" || strings.Contains(os.Getenv("GODEBUG"), "x509usefallbackroots") {
 		return false
+	}
+	if file := os.Getenv("SSL_CERT_FILE"); file != "" {
+		bundles = []string{file}
 	}
 	for _, name := range bundles {
 		if f, err := os.Open(name); err == nil {

@@ -3,11 +3,11 @@ package archive
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // Name is the file name of a scheduled backup. The names of one cluster's backups sort by time.
@@ -25,7 +25,7 @@ const Suffix = ".backup"
 
 const nameTimeLayout = "20060102T150405Z"
 
-var namePattern = regexp.MustCompile(
+var namePattern = text.Pattern(
 	`^lockstep-([0-9a-f]{32})-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-([a-z0-9.-]{1,63})\.backup$`)
 
 func (n Name) String() string {
@@ -57,7 +57,7 @@ func (n Name) EpochStart() time.Time {
 
 // ParseName parses a file name. ok is false if it is not the name of a scheduled backup.
 func ParseName(file string) (n Name, ok bool) {
-	m := namePattern.FindStringSubmatch(file)
+	m := namePattern().FindStringSubmatch(file)
 	if m == nil {
 		return n, false
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"time"
 
@@ -77,13 +76,13 @@ everything written later.`,
 
 // ageFilePattern matches an ASCII-armored file of the age encryption tool. A share from a node's response is printed
 // without escaping only if it matches.
-var ageFilePattern = regexp.MustCompile(
+var ageFilePattern = text.Pattern(
 	`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
 
 // printShares prints the shares in a response, with the recipient of each encrypted share.
 func printShares(w io.Writer, shares []kms.SensitiveString, recipients []string) {
 	for i, s := range shares {
-		if i < len(recipients) && ageFilePattern.MatchString(string(s)) {
+		if i < len(recipients) && ageFilePattern().MatchString(string(s)) {
 			fmt.Fprintf(w, "SHARE %d, for %s\n%s\n", i+1, cli.Cell(recipients[i]), string(s))
 		} else {
 			cli.Row(w, fmt.Sprintf("SHARE %d", i+1), string(s))
@@ -135,7 +134,7 @@ With --share it prints one share again that was encrypted to a recipient.`,
 				return a.Print(s, func(w io.Writer) { printRekeyStatus(w, s) })
 			}
 			if s.Pending == nil || share < 1 || share > len(s.Pending.EncryptedShares) ||
-				!ageFilePattern.MatchString(s.Pending.EncryptedShares[share-1]) {
+				!ageFilePattern().MatchString(s.Pending.EncryptedShares[share-1]) {
 				return fmt.Errorf("no share %d is kept: only those of a rekey with --recipient are, until it is finished", share)
 			}
 			_, err = io.WriteString(a.Out, s.Pending.EncryptedShares[share-1])
