@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 )
 
-// treeDegree gives nodes of at most 15 pairs. A commit copies one node per level for every path that it touches, so
+// treeDegree gives nodes of at most 31 pairs. A commit copies one node per level for every path that it touches, so
 // small nodes mean less copying. Larger nodes would barely speed up lookups.
-const treeDegree = 8
+const treeDegree = 16
 
 // Tree is a persistent ordered map. Snapshot is O(1), and a later change copies only the path that it touches, in O(log
 // n).
