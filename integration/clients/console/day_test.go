@@ -192,7 +192,9 @@ func shareKey(w *walk) {
 	w.page("key-policy-people", "Administrators", "user/ann")
 	w.click("Who can")
 	w.sees("role/auditor")
-	w.lacks("user/ann")
+	if strings.Contains(w.text("main"), "user/ann") { // The form for allowing only suggests her.
+		w.Error("an administrator is listed among the key's users")
+	}
 
 	w.click("Keys")
 	w.click("alias/orders")

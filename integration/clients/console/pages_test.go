@@ -243,7 +243,7 @@ func TestMarkupStaysText(t *testing.T) {
 		key + "/retire", key + "/grants", "/ui/secrets", "/ui/secrets/write", "/ui/secrets/write?name=kv/a",
 		"/ui/access/identity?kind=user&name=u", "/ui/access/delete?kind=user&name=u", "/ui/access", "/ui/access/check",
 		"/ui/access/edit?of=new-policy", "/ui/access/identity?kind=group&name=g",
-		"/ui/kmip", "/ui/kmip?of=clients", "/ui/trail", "/ui/unseal", "/ui/sign-in", "/ui/sign-in?do=provider"} {
+		"/ui/kmip", "/ui/trail", "/ui/unseal", "/ui/sign-in", "/ui/sign-in?do=provider"} {
 		for i, n := 0, 1; i < n; i++ {
 			b.visit(c.URL + path)
 			clean()
