@@ -195,14 +195,15 @@ func TestVerifyIsNotMisled(t *testing.T) {
 	bao.do(t, "PUT", "sys/auth/approle", object{"type": "approle"})
 	bao.do(t, "PUT", role, object{"token_policies": "app"})
 	bao.do(t, "PUT", "secret/data/db", entryOf("first"))
-	bao.run(t, c, true, moveCommand+" --draft a.sh && sh a.sh && "+verifyCommand)
+	inScratch := "cd " + t.TempDir() + "; "
+	bao.run(t, c, true, inScratch+moveCommand+" --draft a.sh && (. ./a.sh) && "+verifyCommand)
 	sideOf(c).run(t, c, false, verifyCommand+" --only secret", "is a Lockstep node")
 
 	allow("list")
 	bao.run(t, c, false, verifyCommand, "not as in the draft")
 	confirm := verifyCommand + ` -o json | jq -r '.differences[0]' | ` +
-		`grep -o 'lockstep role update.*"' >b.sh || :; sh b.sh`
-	bao.run(t, c, true, confirm+" && "+verifyCommand)
+		`grep -o 'lockstep role update.*"' >b.sh || :; . ./b.sh`
+	bao.run(t, c, true, inScratch+confirm+" && "+verifyCommand)
 
 	sideOf(c).do(t, "PUT", "secret/data/db", entryOf("second"))
 	if out := bao.run(t, c, false, verifyCommand, "is only here"); strings.Contains(out, "secret delete") {
