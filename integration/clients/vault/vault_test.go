@@ -54,20 +54,18 @@ func client(t *testing.T, c *cluster.Cluster, node int, token string) *api.Clien
 	return v
 }
 
-// TestGoClient is an application with the policy of docs/operations/access.md, until its access key is deactivated.
+// TestGoClient is an application with the rights of docs/operations/access.md, until its access key is deactivated.
 func TestGoClient(t *testing.T) {
 	c, user := cluster.GetTLS(t), aws.String("shop")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	_, policy, _ := strings.Cut(string(must(os.ReadFile("../../../docs/operations/access.md"))(t)), "```json\n")
-	policy, _, _ = strings.Cut(policy, "```")
 	users := iam.NewFromConfig(c.Config(t))
 	must(users.CreateUser(ctx, &iam.CreateUserInput{UserName: user}))(t)
-	must(users.PutUserPolicy(ctx, &iam.PutUserPolicyInput{UserName: user, PolicyName: aws.String("use-app"), PolicyDocument: &policy}))(t)
 	key := must(users.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: user}))(t).AccessKey
 	root := client(t, c, 0, c.VaultToken())
 	must(root.Logical().Write("transit/keys/app", nil))(t)
 	must(root.Logical().Write("transit/keys/other", nil))(t)
+	c.Script(t, "lockstep key allow app --user shop")
 	if got := must(root.Logical().Read("transit/keys/none"))(t); got != nil {
 		t.Errorf("a missing key is %+v", got)
 	}
