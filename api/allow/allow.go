@@ -89,6 +89,10 @@ func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err
 		_, err = r.Do(c.operations().Delete, &kms.DeleteInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
 			Expected: &document})
 	}
+	if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), `unknown member "expected"`) {
+		err = kms.Errorf(kms.CodeUnsupported, "Nothing was changed, because the node is too old for this. Ask an "+
+			"upgraded one, or edit the policies with 'lockstep %s policy'.", c.Noun)
+	}
 	return had, rights, err
 }
 
