@@ -42,7 +42,7 @@ func (v *View) keepSecret(s *kms.Secret) {
 	if v.recentSecrets.Load() == nil {
 		v.recentSecrets.CompareAndSwap(nil, new(recentSecrets))
 	}
-	v.recentSecrets.Load().slot(s.Name).Store(&recentSecret{secret: cloneSecret(s)})
+	v.recentSecrets.Load().slot(s.Name).Store(&recentSecret{secret: CloneSecret(s)})
 }
 
 func (r *recentSecret) ciphertext(version int) []byte {
@@ -60,7 +60,8 @@ func (r *recentSecret) keepValue(value *kms.SecretValue) {
 	}
 }
 
-func cloneSecret(s *kms.Secret) *kms.Secret {
+// CloneSecret returns a copy that shares no memory with s.
+func CloneSecret(s *kms.Secret) *kms.Secret {
 	clone := *s
 	clone.Versions = slices.Clone(s.Versions)
 	clone.Gaps = slices.Clone(s.Gaps)

@@ -30,7 +30,7 @@ func TestRecentSecretsAreApart(t *testing.T) {
 
 func TestCloneOfASecretSharesNothing(t *testing.T) {
 	s := &kms.Secret{Versions: make([]kms.SecretVersion, 1), Gaps: make([]kms.Gap, 1), Metadata: map[string]string{}}
-	clone := reflect.ValueOf(*cloneSecret(s))
+	clone := reflect.ValueOf(*CloneSecret(s))
 	for field, value := range reflect.ValueOf(*s).Fields() {
 		if k := value.Kind(); (k == reflect.Slice || k == reflect.Map || k == reflect.Pointer) &&
 			value.Pointer() == clone.FieldByIndex(field.Index).Pointer() {

@@ -39,7 +39,7 @@ func (b *builder) dropSecret(record fsm.ID) {
 // record cannot be decrypted.
 func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
 	if recent := v.recentSecret(s, name); recent != nil {
-		return cloneSecret(recent.secret), nil
+		return CloneSecret(recent.secret), nil
 	}
 	ref := v.IDs().Secret(s, name)
 	if !v.Has(ref) {

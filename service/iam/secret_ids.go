@@ -3,7 +3,6 @@ package iam
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -33,9 +32,7 @@ func secretIDHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 // asUUID writes half of a hash in the form that Vault's ids have.
-func asUUID(h [32]byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", h[:4], h[4:6], h[6:8], h[8:10], h[10:16])
-}
+func asUUID(h [32]byte) string { return kms.UUID([16]byte(h[:16])) }
 
 func accessorOf(r *gate.Request, i *catalog.Identity, secret kms.SensitiveString) string {
 	return asUUID(r.View.IDs().Hash("accessor", i.Account, i.ID, string(secret)))

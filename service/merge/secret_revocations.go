@@ -44,7 +44,8 @@ func (m *merger) planDestroyedSecret(r *gate.Request, ref fsm.Ref, arn string) (
 	}
 	// The backup's tombstone is treated as an empty secret that has taken the name.
 	theirs := &kms.Secret{Scope: ours.Scope, Name: ours.Name, NameFreed: m.backup.DeletedAt(ref)}
-	s := &secretMerge{merger: m, r: r, p: p, ours: ours, theirs: theirs, arn: arn, before: cloneSecret(ours)}
+	s := &secretMerge{merger: m, r: r, p: p, ours: ours, theirs: theirs, arn: arn,
+		before: *catalog.CloneSecret(ours)}
 	inherited := func(v kms.SecretVersion) bool { return !isGone(v) && !s.isWrittenHere(v) }
 	if theirs.NameFreed != 0 {
 		s.findRevocations()

@@ -64,7 +64,7 @@ func (s *secretMerge) addVersions() error {
 
 // abandon takes back all that was planned for the secret.
 func (s *secretMerge) abandon(why string) {
-	*s.ours = cloneSecret(&s.before)
+	*s.ours = *catalog.CloneSecret(&s.before)
 	s.p.Writes = nil
 	s.p.added = nil
 	s.p.partial = false

@@ -73,7 +73,7 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 		s.ours.Versions = nil
 		s.ours.Gaps = nil
 	}
-	s.before = cloneSecret(s.ours)
+	s.before = *catalog.CloneSecret(s.ours)
 	if allowed {
 		if err := s.addVersions(); err != nil {
 			return nil, err
@@ -89,13 +89,6 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 		s.findRevocations()
 	}
 	return p, s.finish()
-}
-
-func cloneSecret(s *kms.Secret) kms.Secret {
-	clone := *s
-	clone.Versions = slices.Clone(s.Versions)
-	clone.Gaps = slices.Clone(s.Gaps)
-	return clone
 }
 
 // mayAdd reports whether the backup's secret may add versions. If not, it records the reason.
