@@ -40,3 +40,23 @@ func (t tree[T]) Cursor() Cursor[T] { return new(t.Iter()) }
 
 // Copy implements Set.
 func (t tree[T]) Copy() Set[T] { return tree[T]{t.BTreeG.Copy()} }
+
+// Map is the part of btree.Map that Lockstep uses. It is an interface for the same reason as Set.
+type Map[V any] interface {
+	Get(key string) (V, bool)
+	Len() int
+	Scan(visit func(string, V) bool)
+	Ascend(from string, visit func(string, V) bool)
+
+	Set(key string, value V) (old V, replaced bool)
+	Delete(key string) (old V, deleted bool)
+	Copy() Map[V] // takes constant time, and counts as a change of the original
+}
+
+// NewMap returns an empty map whose nodes have fewer than 2*degree items.
+func NewMap[V any](degree int) Map[V] { return treeMap[V]{btree.NewMap[string, V](degree)} }
+
+type treeMap[V any] struct{ *btree.Map[string, V] }
+
+// Copy implements Map.
+func (t treeMap[V]) Copy() Map[V] { return treeMap[V]{t.Map.Copy()} }

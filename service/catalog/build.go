@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -26,14 +24,14 @@ type builder struct {
 	keptHandles  map[*handles]struct{} // the keys' caches of decrypted material reused from previousView
 
 	accounts       map[string]*account
-	credentials    *btree.Map[string, *Credential]
-	tenants        *btree.Map[string, *tenant] // last published copy of each account, by account ID
-	settings       *btree.Map[string, *Setting]
-	secrets        *btree.Map[string, secretEntry]
-	mounts         *btree.Map[string, *mountEntry]
-	stores         *btree.Map[string, *storeEntry]
-	objects        *btree.Map[string, *kms.Object] // by objectKeys
-	unreadable     *btree.Map[string, struct{}]
+	credentials    ordered.Map[*Credential]
+	tenants        ordered.Map[*tenant] // last published copy of each account, by account ID
+	settings       ordered.Map[*Setting]
+	secrets        ordered.Map[secretEntry]
+	mounts         ordered.Map[*mountEntry]
+	stores         ordered.Map[*storeEntry]
+	objects        ordered.Map[*kms.Object] // by objectKeys
+	unreadable     ordered.Map[struct{}]
 	due            ordered.Set[dueItem]
 	waiting        ordered.Set[dueItem]
 	classes        map[keyClass]*keyClass
@@ -62,14 +60,14 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 	return &builder{
 		session: s, partition: partition, log: log, previousView: inherit, keptHandles: map[*handles]struct{}{},
 		accounts:    map[string]*account{},
-		credentials: btree.NewMap[string, *Credential](treeDegree),
-		tenants:     btree.NewMap[string, *tenant](treeDegree),
-		settings:    btree.NewMap[string, *Setting](treeDegree),
-		secrets:     btree.NewMap[string, secretEntry](treeDegree),
-		mounts:      btree.NewMap[string, *mountEntry](treeDegree),
-		stores:      btree.NewMap[string, *storeEntry](treeDegree),
-		objects:     btree.NewMap[string, *kms.Object](treeDegree),
-		unreadable:  btree.NewMap[string, struct{}](treeDegree),
+		credentials: ordered.NewMap[*Credential](treeDegree),
+		tenants:     ordered.NewMap[*tenant](treeDegree),
+		settings:    ordered.NewMap[*Setting](treeDegree),
+		secrets:     ordered.NewMap[secretEntry](treeDegree),
+		mounts:      ordered.NewMap[*mountEntry](treeDegree),
+		stores:      ordered.NewMap[*storeEntry](treeDegree),
+		objects:     ordered.NewMap[*kms.Object](treeDegree),
+		unreadable:  ordered.NewMap[struct{}](treeDegree),
 		due:         ordered.New(dueLess, treeDegree),
 		waiting:     ordered.New(dueLess, treeDegree),
 		classes:     map[keyClass]*keyClass{},

@@ -1,9 +1,8 @@
 package catalog
 
 import (
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 )
 
 // The functions in this file remove the entry of a record that can no longer be read, so that requests do not rely on
@@ -119,7 +118,7 @@ func (r *region) findKey(is func(*packedKey) bool) (found *Key) {
 	return found
 }
 
-func dropFrom[V any](all *btree.Map[string, V], is func(V) bool) bool {
+func dropFrom[V any](all ordered.Map[V], is func(V) bool) bool {
 	var key string
 	found := false
 	all.Scan(func(k string, v V) bool {

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -207,7 +205,7 @@ func (g *grants) delete(one *Grant) {
 type region struct {
 	scope    kms.Scope
 	keys     ordered.Set[keyItem]
-	aliases  *btree.Map[string, *Alias]
+	aliases  ordered.Map[*Alias]
 	byTarget ordered.Set[targetItem]
 	grants   *grants // nil until the first grant is added
 	keyBytes int64   // see View.KeyBytes
@@ -217,7 +215,7 @@ func newRegion(s kms.Scope) *region {
 	return &region{
 		scope:    s,
 		keys:     ordered.New(keyLess, treeDegree),
-		aliases:  btree.NewMap[string, *Alias](treeDegree),
+		aliases:  ordered.NewMap[*Alias](treeDegree),
 		byTarget: ordered.New(targetLess, treeDegree),
 	}
 }

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -96,18 +95,18 @@ type Provider struct {
 
 // iamEntries holds the identities, access keys, managed policies and identity providers of one account.
 type iamEntries struct {
-	identities  *btree.Map[string, *Identity]      // by kms.IdentityKey
-	credentials *btree.Map[string, *Credential]    // by identity id and access key id
-	policies    *btree.Map[string, *ManagedPolicy] // by lower-case name
-	providers   *btree.Map[string, *Provider]      // by type and name
+	identities  ordered.Map[*Identity]      // by kms.IdentityKey
+	credentials ordered.Map[*Credential]    // by identity id and access key id
+	policies    ordered.Map[*ManagedPolicy] // by lower-case name
+	providers   ordered.Map[*Provider]      // by type and name
 }
 
 func newIAMEntries() *iamEntries {
 	return &iamEntries{
-		identities:  btree.NewMap[string, *Identity](treeDegree),
-		credentials: btree.NewMap[string, *Credential](treeDegree),
-		policies:    btree.NewMap[string, *ManagedPolicy](treeDegree),
-		providers:   btree.NewMap[string, *Provider](treeDegree),
+		identities:  ordered.NewMap[*Identity](treeDegree),
+		credentials: ordered.NewMap[*Credential](treeDegree),
+		policies:    ordered.NewMap[*ManagedPolicy](treeDegree),
+		providers:   ordered.NewMap[*Provider](treeDegree),
 	}
 }
 

@@ -11,12 +11,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/builtin"
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -432,7 +431,7 @@ func (v *View) PrincipalIdentities(account, from string, limit int) (all []*Iden
 }
 
 // pageOf returns up to limit values whose keys have the prefix and are greater than the parameter after.
-func pageOf[V any](all *btree.Map[string, V], prefix, after string, limit int) (page []V) {
+func pageOf[V any](all ordered.Map[V], prefix, after string, limit int) (page []V) {
 	all.Ascend(max(prefix, after), func(key string, value V) bool {
 		if !strings.HasPrefix(key, prefix) || len(page) >= limit {
 			return false

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -32,18 +30,18 @@ type View struct {
 type snapshot struct {
 	session         *session
 	state           *fsm.View
-	tenants         *btree.Map[string, *tenant]
-	credentials     *btree.Map[string, *Credential]
-	settings        *btree.Map[string, *Setting]
-	mounts          *btree.Map[string, *mountEntry]
-	stores          *btree.Map[string, *storeEntry]
-	objects         *btree.Map[string, *kms.Object] // by objectKeys
-	secrets         *btree.Map[string, secretEntry] // record IDs, by secretIndexKey
-	unreadable      *btree.Map[string, struct{}]    // live records that cannot be decrypted, by refKey
-	due             ordered.Set[dueItem]            // keys on which the scheduler must act
-	waiting         ordered.Set[dueItem]            // keys with versions that wait for sites, all at time 0
-	kinds           map[countedKind]int             // number of keys of each kind
-	keyBytes        int64                           // see AllKeyBytes
+	tenants         ordered.Map[*tenant]
+	credentials     ordered.Map[*Credential]
+	settings        ordered.Map[*Setting]
+	mounts          ordered.Map[*mountEntry]
+	stores          ordered.Map[*storeEntry]
+	objects         ordered.Map[*kms.Object] // by objectKeys
+	secrets         ordered.Map[secretEntry] // record IDs, by secretIndexKey
+	unreadable      ordered.Map[struct{}]    // live records that cannot be decrypted, by refKey
+	due             ordered.Set[dueItem]     // keys on which the scheduler must act
+	waiting         ordered.Set[dueItem]     // keys with versions that wait for sites, all at time 0
+	kinds           map[countedKind]int      // number of keys of each kind
+	keyBytes        int64                    // see AllKeyBytes
 	revocationBound time.Duration
 
 	// recentKeys caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
