@@ -18,15 +18,18 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/bench/internal/trusted"
 	"github.com/lockstep-kms/lockstep/integration/chaos/plant"
 )
 
 const (
-	module = "github.com/lockstep-kms/lockstep/"
+	module = trusted.Module
 	// patience is how long tests may pass with a mutant before it counts as a survivor.
 	patience = time.Minute
 	// off is the number of no mutant.
 	off = -1
+	// untimed is the time that is assumed for a test before its first run.
+	untimed = 30 * time.Second
 )
 
 // judge runs tests against a build that contains all mutants.
@@ -88,7 +91,7 @@ func newJudge(ctx context.Context, out io.Writer, dir string, mutants []mutant) 
 	// GOFLAGS also reaches the programs that tests build. Failing tests must leave no files behind.
 	j.env = []string{"GOFLAGS=" + os.Getenv("GOFLAGS") + " -buildvcs=false -overlay=" + overlay, "TMPDIR=" + dir,
 		"RAPID_NOFAILFILE=true",
-		"RAPID_SHRINKTIME=0s"}
+		"RAPID_SHRINKTIME=0s", "RAPID_SEED=1"}
 	for _, line := range lines {
 		words := strings.Fields(line)
 		if pkg, ok := strings.CutSuffix(words[0], ".test"); ok && pkg+"/" != module {
@@ -129,20 +132,46 @@ func (j *judge) try(ctx context.Context, tr *trial, round string) error {
 			return fmt.Errorf("the tests of %s: %w", pkg, err)
 		}
 		for _, t := range j.tests[pkg] {
-			if !tr.open() || t.failure != "" || !slices.Contains(t.reached, strconv.Itoa(tr.id)) {
-				continue
+			if tr.open() && t.reaches(tr) {
+				j.ask(ctx, tr, t)
 			}
-			with := j.run(ctx, t, tr.id)
-			if with.failure != "" && j.confirm(ctx, t, tr.id) {
-				tr.caughtBy = &with
-				fmt.Fprintf(j.out, "%s\n    caught by %s %s\n    %.76s\n", tr.mutant, pkg, t.name, with.failure)
-				return nil
-			}
-			tr.passed++
-			tr.spent += with.took
 		}
 	}
 	return ctx.Err()
+}
+
+// replay runs the test that has caught a mutant before. It tries a few times, because some tests are concurrent.
+func (j *judge) replay(ctx context.Context, tr *trial, t test) error {
+	if j.links[t.pkg] == nil {
+		return nil
+	}
+	if err := j.build(ctx, t.pkg); err != nil {
+		return fmt.Errorf("the tests of %s: %w", t.pkg, err)
+	}
+	t.took = untimed
+	for i := 0; i < 3 && tr.caughtBy == nil; i++ {
+		if t = j.run(ctx, t, off); t.reaches(tr) {
+			j.ask(ctx, tr, t)
+		}
+	}
+	return ctx.Err()
+}
+
+// reaches reports whether a run without a mutant passed, and came to the mutant's condition.
+func (t test) reaches(tr *trial) bool {
+	return t.failure == "" && slices.Contains(t.reached, strconv.Itoa(tr.id))
+}
+
+// ask runs a passing test with a mutant, and records the outcome.
+func (j *judge) ask(ctx context.Context, tr *trial, t test) {
+	with := j.run(ctx, t, tr.id)
+	if with.failure != "" && j.confirm(ctx, t, tr.id) {
+		tr.caughtBy = &with
+		fmt.Fprintf(j.out, "%s\n    caught by %s %s\n    %.76s\n", tr.mutant, t.pkg, t.name, with.failure)
+		return
+	}
+	tr.passed++
+	tr.spent += with.took
 }
 
 // confirm reports whether a test passes without a mutant under the present load, and then fails with it.
@@ -153,9 +182,9 @@ func (j *judge) confirm(ctx context.Context, t test, id int) bool {
 
 func (j *judge) program(pkg string) string { return filepath.Join(j.dir, pkg, "test.exe") }
 
-// survey builds the tests of a package once, runs each without a mutant, and sorts them by their time.
-func (j *judge) survey(ctx context.Context, pkg string) error {
-	if j.tests[pkg] != nil {
+// build builds the tests of a package, once.
+func (j *judge) build(ctx context.Context, pkg string) error {
+	if _, err := os.Stat(j.program(pkg)); err == nil {
 		return nil
 	}
 	if slices.Contains(j.links[pkg], "integration/testcluster") { // Otherwise each test would link the product anew.
@@ -167,7 +196,15 @@ func (j *judge) survey(ctx context.Context, pkg string) error {
 		j.env = append(j.env, "LOCKSTEP_TEST_BINARY="+product)
 	}
 	_, err := command(ctx, pkg, j.env, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-o", j.program(pkg))
-	if err != nil {
+	return err
+}
+
+// survey runs each test of a package once without a mutant, and sorts the tests by their time.
+func (j *judge) survey(ctx context.Context, pkg string) error {
+	if j.tests[pkg] != nil {
+		return nil
+	}
+	if err := j.build(ctx, pkg); err != nil {
 		return err
 	}
 	list, err := command(ctx, pkg, j.env, j.program(pkg), "-test.list=^(Test|Fuzz|Example)")
@@ -181,7 +218,7 @@ func (j *judge) survey(ctx context.Context, pkg string) error {
 	for i, name := range names {
 		slots <- struct{}{}
 		running.Go(func() {
-			tests[i] = j.run(ctx, test{pkg: pkg, name: name, took: 30 * time.Second}, off)
+			tests[i] = j.run(ctx, test{pkg: pkg, name: name, took: untimed}, off)
 			<-slots
 		})
 	}

@@ -5,12 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/bench/internal/trusted"
 )
 
 // sample is a module whose tests miss the upper bound of Valid, and never reach Unused.
 var sample = map[string]string{
 	"go.mod":     "module " + strings.TrimSuffix(module, "/") + "\ngo 1.26\n",
-	securityPage: "| subject | packages |\n|---|---|\n| all | `core` |\n\nNot `this`.\n",
+	keptFile:     keptHeader,
+	trusted.Page: "| subject | packages |\n|---|---|\n| all | `core` |\n\nNot `this`.\n",
 	"core/a.go": `package core
 func Valid(n int) bool {
 	if n < 0 || n > 9 {
@@ -47,19 +50,51 @@ func TestFailsFromItsSecondRun(t *testing.T) {
 }`,
 }
 
-func TestOnlyAFailureThatTheChangeCausesIsACatch(t *testing.T) {
+func enterSample(t *testing.T) {
+	t.Helper()
 	if _, err := command(t.Context(), "", nil, isolated("true")...); err != nil {
 		t.Skipf("this machine cannot isolate tests: %v", err)
 	}
 	t.Chdir(t.TempDir())
 	for name, text := range sample {
-		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
+		write(t, name, text)
+	}
+}
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOnlyAKeptMutantFailsARun(t *testing.T) {
+	enterSample(t)
+	expect := func(seed uint64, passes bool, want string) {
+		t.Helper()
+		var out strings.Builder
+		if err := run(t.Context(), &out, seed, nil); (err == nil) != passes || !strings.Contains(out.String(), want) {
+			t.Fatalf("want passes=%v and %q, got %v:\n%s", passes, want, err, &out)
 		}
 	}
+	expect(0, false, "") // An empty list proves nothing.
+	expect(1, true, "SURVIVED")
+
+	// The list outlasts moved lines and renamed tests.
+	write(t, "core/a.go", "\n\n"+sample["core/a.go"])
+	write(t, "core/a_test.go", strings.Replace(sample["core/a_test.go"], "TestValid", "TestRenamed", 1))
+	expect(0, true, "negated: n == 3\n    caught by core TestRenamed")
+
+	write(t, "core/a.go", strings.Replace(sample["core/a.go"], "n == 3", "n == 1", 1))
+	write(t, "core/a_test.go", strings.Replace(sample["core/a_test.go"], `t.Error("wrong")`, "", 1))
+	expect(0, false, "SKIP: core.Valid negated: n == 3")
+}
+
+func TestOnlyAFailureThatTheChangeCausesIsACatch(t *testing.T) {
+	enterSample(t)
 	var out strings.Builder
 	if err := run(t.Context(), &out, 0, []string{"core/a.go"}); err == nil {
 		t.Error("survivors are no error")

@@ -11,13 +11,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-)
 
-const securityPage = "docs/design/security.md"
+	"github.com/lockstep-kms/lockstep/bench/internal/trusted"
+)
 
 type kind string
 
@@ -34,6 +33,7 @@ type mutant struct {
 	pkg, text  string
 	kind       kind
 	expression string // the replacement, in which OLD is the expression and ID the mutant's number
+	key        string // function, change and occurrence, which outlast edits elsewhere in the file
 }
 
 func (m mutant) String() string { return fmt.Sprintf("%s %s: %s", m.place, m.kind, m.text) }
@@ -71,42 +71,48 @@ func mutantReached(id int) bool {
 }
 `
 
-// coreConditions returns the conditions of the packages in the security page's table, except fakes for tests.
+// coreConditions returns the conditions of the trusted core.
 func coreConditions(ctx context.Context) ([]condition, error) {
-	page, err := os.ReadFile(securityPage)
-	if err != nil {
-		return nil, fmt.Errorf("run this in the root of the source: %w", err)
-	}
-	_, table, found := strings.Cut(string(page), "| subject | packages |\n")
-	if !found {
-		return nil, fmt.Errorf("%s has no table of subjects and packages", securityPage)
-	}
-	table, _, _ = strings.Cut(table, "\n\n")
-	var patterns []string
-	for _, name := range regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(table, -1) {
-		patterns = append(patterns, "./"+name[1])
-	}
-	files, err := goList(ctx, `{{range .GoFiles}}{{$.ImportPath}}/{{println .}}{{end}}`, patterns...)
+	files, err := trusted.Files(ctx)
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(files)
 	var all []condition
+	seen := map[string]int{}
 	for _, name := range files {
-		if strings.HasSuffix(path.Dir(name), "test") {
-			continue
-		}
 		positions := token.NewFileSet()
 		file, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, conditionsOf(positions, file)...)
+		for _, decl := range file.Decls {
+			for _, c := range conditionsOf(positions, file, decl) {
+				for i, m := range c {
+					change := fmt.Sprintf("%s.%s\t%s: %s", path.Dir(name), functionName(decl), m.kind,
+						strings.Join(strings.Fields(m.text), " "))
+					seen[change]++
+					c[i].key = fmt.Sprintf("%s\t%d", change, seen[change])
+				}
+				all = append(all, c)
+			}
+		}
 	}
 	return all, nil
 }
 
-func conditionsOf(positions *token.FileSet, file *ast.File) (all []condition) {
+// functionName returns NAME or TYPE.NAME, or "var" for a function in a variable's value.
+func functionName(decl ast.Decl) string {
+	f, ok := decl.(*ast.FuncDecl)
+	switch {
+	case !ok:
+		return "var"
+	case f.Recv == nil:
+		return f.Name.Name
+	}
+	return strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*") + "." + f.Name.Name
+}
+
+func conditionsOf(positions *token.FileSet, file *ast.File, decl ast.Decl) (all []condition) {
 	var changes func(e ast.Expr, k kind, expression string) condition
 	changes = func(e ast.Expr, k kind, expression string) condition {
 		if b, ok := ast.Unparen(e).(*ast.BinaryExpr); ok && (b.Op == token.LAND || b.Op == token.LOR) {
@@ -118,9 +124,9 @@ func conditionsOf(positions *token.FileSet, file *ast.File) (all []condition) {
 			k = negatedError
 		}
 		end := positions.Position(e.End()).Offset
-		return condition{{positions.Position(e.Pos()), end, file.Name.Name, text, k, expression}}
+		return condition{{positions.Position(e.Pos()), end, file.Name.Name, text, k, expression, ""}}
 	}
-	for node := range ast.Preorder(file) {
+	for node := range ast.Preorder(decl) {
 		if s, ok := node.(*ast.IfStmt); ok {
 			all = append(all, changes(s.Cond, negated, negation))
 		}
