@@ -65,7 +65,7 @@ def findings(command: list[str], paths: list[str]) -> list[str]:
 
 
 def is_script(path: str) -> bool:
-    return path.endswith(".sh") or bool(re.match(r"#!.*\b(ba)?sh\b", read(path)[0]))
+    return path.endswith(".sh") or bool(re.match(r"#(!| shellcheck ).*\b(ba)?sh\b", read(path)[0]))
 
 
 def main() -> int:

@@ -55,8 +55,11 @@ jobs:
       - run: git config --global --add safe.directory '*'
       - run: bash .ci/run
 
+  full:
+    uses: ./.github/workflows/full.yml
+
   publish:
-    needs: [build, checks]
+    needs: [build, checks, full]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     permissions:
