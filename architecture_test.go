@@ -44,7 +44,8 @@ var rules = []rule{
 	{
 		[]string{"api/..."},
 		[]string{"api/...", "service/gate", "service/validate", "service/paging", "service/crypto", "service/keys",
-			"service/iam", "service/secrets", "service/mounts", "auth/...", "internal/...", "kms/..."},
+			"service/iam", "service/secrets", "service/mounts", "service/vaultrules", "auth/...", "internal/...",
+			"kms/..."},
 		"doors reach the state and the key material only through the gate",
 	},
 	{

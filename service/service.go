@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/objects"
 	"github.com/lockstep-kms/lockstep/service/operator"
 	"github.com/lockstep-kms/lockstep/service/secrets"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // Service serves every operation. It is safe for concurrent use.
@@ -36,6 +37,7 @@ func New(c gate.Config) *Service {
 	operator.Bind(t)
 	secrets.Bind(t)
 	mounts.Bind(t)
+	vaultrules.Bind(t)
 	objects.Bind(t)
 	merge.Bind(t)
 	return &Service{Gate: gate.New(c, t)}

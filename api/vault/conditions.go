@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // capabilityOf returns the capability that Vault asks for a verb, if what the path names exists.
@@ -20,21 +20,30 @@ func capabilityOf(verb string) string {
 
 // policyView returns what policies see of a request. Routes match with and without a final slash, so the path gets one
 // spelling. Otherwise a slash would lead around a policy that excepts the path.
-func policyView(path, capability string) gate.VaultRequest {
+func policyView(path, capability string) vaultrules.PolicyView {
 	if path = strings.TrimSuffix(path, "/"); capability == "list" {
 		path += "/"
 	}
-	return gate.VaultRequest{Path: path, Capability: capability}
+	return vaultrules.PolicyView{Path: path, Capability: capability}
 }
 
-// viewFor returns what policies see of the request while it calls op.
-func (r *request) viewFor(op *kms.Operation) *gate.VaultRequest {
-	if (op == kms.OpPutSecret || op == kms.OpUpdateSecret) && r.view.Capability == "update" {
-		r.view.Secret = r.secretName()
+// rulesFor returns the rules that the gate applies to the request's next call, which is of op.
+func (r *request) rulesFor(op *kms.Operation) *vaultrules.Call {
+	c := &r.rules
+	if (op == kms.OpPutSecret || op == kms.OpUpdateSecret) && c.View.Capability == "update" {
+		c.View.Secret = r.secretName()
 	}
-	if r.path != nil && r.path.AsVersion1 {
-		r.view.KVVersion1 = true
-		r.view.Alias = "" // The path may have been tried as one of transit.
+	c.AuthMount = "" // see atMount
+	c.Mount = ""
+	c.AsVersion1 = nil
+	if op == kms.OpUseOwnSession { // Counting a use is the same on every route.
+		return c
 	}
-	return &r.view
+	if r.mountType != "" {
+		c.Mount, c.MountType = r.mount, r.mountType
+	}
+	if c.Version1Path != "" {
+		c.AsVersion1 = r.asVersion1
+	}
+	return c
 }

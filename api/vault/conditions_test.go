@@ -1,9 +1,11 @@
 package vault
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -76,6 +78,27 @@ func TestCreateInVersion1(t *testing.T) {
 		c.send("PUT", path, anyWrite).is(204)
 		if got := strings.Join(c.capabilities(path), " "); got != "create" {
 			t.Errorf("the capabilities on %s are %s", path, got)
+		}
+	}
+}
+
+// The claims of an issuer named vault have the same prefix as the condition keys of the Vault API.
+func TestClaimCannotSupplyAVaultConditionKey(t *testing.T) {
+	l := newLogins(t)
+	issuer := oidctest.New(t)
+	issuer.SetNow(l.now)
+	l.do(kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: "vault", ClientIDList: []string{"app"},
+		JWKS: issuer.Keys()})
+	provider := servicetest.IAMARN(servicetest.Operator, "oidc-provider/vault")
+	token := issuer.Token(object{"iss": "vault", "sub": "a", "path": "a", "aud": "app"})
+	for claim, want := range map[string]kms.Code{"sub": "", "path": kms.CodeAccessDenied} {
+		trust := fmt.Sprintf(trustMount, `,"Condition":{"StringEquals":{"vault:`+claim+`":"a"}}`)
+		l.do(kms.OpCreateRole, &kms.CreateRoleRequest{Name: claim,
+			AssumeRolePolicyDocument: kms.PolicyDocument(strings.Replace(trust, "auth/approle", provider, 1))})
+		q := &kms.AssumeRoleWithWebIdentityRequest{RoleARN: servicetest.IAMARN(servicetest.Operator, "role/"+claim),
+			RoleSessionName: "job", WebIdentityToken: kms.SensitiveString(token)}
+		if _, err := l.node.Do(servicetest.Credentials{}, kms.OpAssumeRoleWithWebIdentity, q); kms.CodeOf(err) != want {
+			t.Errorf("a condition on vault:%s: %v, want %q", claim, err, want)
 		}
 	}
 }

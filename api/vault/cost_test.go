@@ -35,7 +35,11 @@ func TestEveryRouteHasABoundedCost(t *testing.T) {
 	var routes []costtest.Route
 	// This path of an enabled mount can be read in two ways, so it takes the longest way through the routing.
 	ambiguous := route{"{mount}/a/keys/{key}/config", verbs{write: nil}}
-	for _, rt := range append(slices.Clone(d.routes), ambiguous, version1Route) {
+	version1 := route{version1Route.path, verbs{}}
+	for verb := range version1Verbs {
+		version1.verbs[verb] = nil
+	}
+	for _, rt := range append(slices.Clone(d.routes), ambiguous, version1) {
 		path := "/v1/" + strings.NewReplacer("?}", "}", "...}", "}").Replace(rt.path)
 		var fields []costtest.Field
 		for _, name := range regexp.MustCompile(`\{\w+\}`).FindAllString(path, -1) {

@@ -138,7 +138,7 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	case len(targets) == 0:
 		err = errUnsupportedPath()
 	case targets[0].mountType == "" && targets[0].verbs[verb] == nil:
-		err = targets[0].wrongVerb(w)
+		err = wrongVerb(w, targets[0].verbs)
 	}
 	if err != nil {
 		d.shared.Refused(doorName, kms.CodeOf(err))
@@ -152,7 +152,7 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	}
 	r := d.newRequest(w, q, in)
 	defer r.wipe()
-	r.view = policyView(path, capabilityOf(verb))
+	r.rules.View = policyView(path, capabilityOf(verb))
 	a, err := r.dispatch(path, verb, targets)
 	if err != nil {
 		d.fail(w, q, err)

@@ -133,15 +133,20 @@ func (r *request) putRequest() *kms.PutSecretRequest {
 
 func (r *request) addVersion(message any) (*response, error) {
 	a, err := call[kms.PutSecretAnswer](r, kms.OpPutSecret, message)
-	for _, inVaultsWords := range []error{kms.ErrCheckAndSet, kms.ErrCheckAndSetRequired} {
-		if errors.Is(err, inVaultsWords) {
-			return nil, kms.Errorf(kms.CodeOf(err), "%v", inVaultsWords)
-		}
-	}
 	if err != nil {
-		return nil, err
+		return nil, putError(err)
 	}
 	return &response{data: entryMetadata(a.Version, a.Metadata)}, nil
+}
+
+// putError gives check-and-set errors Vault's wording, and returns other errors unchanged.
+func putError(err error) error {
+	for _, inVaultsWords := range []error{kms.ErrCheckAndSet, kms.ErrCheckAndSetRequired} {
+		if errors.Is(err, inVaultsWords) {
+			return kms.Errorf(kms.CodeOf(err), "%v", inVaultsWords)
+		}
+	}
+	return err
 }
 
 func deleteNewest(r *request) (*response, error) {

@@ -3,6 +3,7 @@ package vault
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -10,13 +11,77 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/iam"
+	"github.com/lockstep-kms/lockstep/service/paging"
 	"github.com/lockstep-kms/lockstep/service/secrets"
 )
 
 // version1Route is the only route of KV version 1. The path is the secret's name, and the entry is its newest version.
 // A deletion only hides that version.
-var version1Route = route{"{mount}/{path...}",
-	verbs{read: readValue, write: writeValue, remove: deleteValue, list: listEntries}}
+var version1Route = route{path: "{mount}/{path...}"}
+
+// version1Verb serves one HTTP method of version1Route. Unlike a handler it does not call the gate itself, because its
+// message may be needed when a call is already under way.
+type version1Verb struct {
+	op      *kms.Operation
+	message func(*request) any
+	respond func(r *request, answer any, err error) (*response, error)
+}
+
+var version1Verbs = map[string]version1Verb{
+	read:   {kms.OpGetSecret, readValueRequest, readValueResponse},
+	write:  {kms.OpPutSecret, writeValueRequest, writeValueResponse},
+	remove: {kms.OpDeleteSecretVersions, deleteValueRequest, deleteValueResponse},
+	list:   {kms.OpListSecrets, listValuesRequest, listValuesResponse},
+}
+
+// version1Request holds the state of a request whose path may be in a KV version 1 mount.
+type version1Request struct {
+	path, verb string
+	malformed  error // the request's firstErr before any route read the body
+	// answer and err are the outcome of a call that began on another route.
+	answer any
+	err    error
+}
+
+// errServed stops the handler of a route whose call the gate has served as KV version 1. dispatch discards it.
+var errServed = errors.New("the request was served as KV version 1")
+
+// asVersion1 switches the request to KV version 1 and returns its operation. If the path also matches another route,
+// the gate calls it after finding the mount.
+func (r *request) asVersion1() *gate.Route {
+	q := &r.version1
+	t := version1Target(q.path)
+	r.vars, r.mount, r.mountType = t.vars, t.mount, t.mountType
+	r.firstErr = q.malformed // Errors that another route found in the body do not count.
+	if (q.verb == write || q.verb == patch) && strings.HasSuffix(q.path, "/") {
+		r.refuse("a path that ends in a slash is a folder, and holds no value")
+	}
+	// An unsupported method is reported only to an authenticated caller.
+	to := &gate.Route{Operation: kms.OpGetCallerIdentity, Request: &iam.TokenRequest{}, AllowStale: true}
+	if v, ok := version1Verbs[q.verb]; ok {
+		to = &gate.Route{Operation: v.op, Request: v.message(r)}
+	}
+	to.Malformed = r.firstErr
+	rules := r.rulesFor(to.Operation)
+	rules.View.KVVersion1 = true
+	rules.View.Alias = "" // The other route may be one of transit.
+	return to
+}
+
+// version1Response responds with the outcome of the operation that asVersion1 returned.
+func (r *request) version1Response(answer any, err error) (*response, error) {
+	switch v, ok := version1Verbs[r.version1.verb]; {
+	case r.noMount:
+		return nil, errUnsupportedPath()
+	case ok:
+		return v.respond(r, answer, err)
+	case err != nil:
+		return nil, err
+	}
+	return nil, wrongVerb(r.w, version1Verbs)
+}
 
 func mayBeVersion1(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
@@ -35,15 +100,17 @@ func (r *request) isAbsent(err error) bool {
 	return code == kms.CodeNotFound || code == kms.CodeValidation && !secrets.IsPath(r.secretName())
 }
 
-func readValue(r *request) (*response, error) {
-	a, err := call[kms.GetSecretAnswer](r, kms.OpGetSecret, &kms.GetSecretRequest{Name: r.secretName()})
+func readValueRequest(r *request) any { return &kms.GetSecretRequest{Name: r.secretName()} }
+
+func readValueResponse(r *request, answer any, err error) (*response, error) {
 	if r.isAbsent(err) {
 		return nil, errAbsent
 	} else if err != nil {
 		return nil, err
 	}
+	a := answer.(*kms.GetSecretAnswer)
 	return &response{data: jsontext.Value(a.Value),
-		topLevel: object{"lease_duration": refreshSeconds(a.Value, r.path.Mount)}}, nil
+		topLevel: object{"lease_duration": refreshSeconds(a.Value, r.rules.Version1Mount)}}, nil
 }
 
 // refreshSeconds returns the time after which clients such as Vault Agent read a value again.
@@ -62,20 +129,35 @@ func refreshSeconds(value []byte, m *kms.Mount) int {
 	return cmp.Or(tuned, int(vaultsDefault/time.Second))
 }
 
-func writeValue(r *request) (*response, error) {
+func writeValueRequest(r *request) any {
 	q := &kms.PutSecretRequest{Name: r.secretName()}
 	if len(r.members) == 0 {
 		r.refuse("missing data fields")
 	} else {
 		q.Value = bytes.TrimSpace(r.admission.Body)
 	}
-	_, err := r.addVersion(q)
+	return q
+}
+
+func writeValueResponse(_ *request, _ any, err error) (*response, error) { return nil, putError(err) }
+
+func deleteValueRequest(r *request) any { return &kms.SecretVersionsRequest{Name: r.secretName()} }
+
+func deleteValueResponse(r *request, _ any, err error) (*response, error) {
+	if r.isAbsent(err) {
+		return nil, nil
+	}
 	return nil, err
 }
 
-func deleteValue(r *request) (*response, error) {
-	if _, err := deleteNewest(r); !r.isAbsent(err) {
+func listValuesRequest(r *request) any {
+	r.listLimit() // An invalid limit must be refused before the call.
+	return r.folderRequest()
+}
+
+func listValuesResponse(r *request, answer any, err error) (*response, error) {
+	if err != nil {
 		return nil, err
 	}
-	return nil, nil
+	return namesResponse(answer.(*paging.Names), r.listLimit())
 }

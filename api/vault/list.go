@@ -21,21 +21,34 @@ func listKeys(r *request) (*response, error) {
 // listEntries lists a folder. It does not allow a stale read. Clients load their keys from this list, so a name that is
 // missing on a lagging node would look like a key that does not exist.
 func listEntries(r *request) (*response, error) {
-	return r.listing(kms.OpListSecrets, &paging.FolderRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/",
-		After: queryValue(r.http, "after")})
+	return r.listing(kms.OpListSecrets, r.folderRequest())
+}
+
+func (r *request) folderRequest() *paging.FolderRequest {
+	return &paging.FolderRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/",
+		After: queryValue(r.http, "after")}
 }
 
 // listing returns the response to a listing. Vault's listings have no pages, so it has all names, unless the request
 // has OpenBao's parameter limit.
 func (r *request) listing(op *kms.Operation, message any) (*response, error) {
-	limit := 0
-	if text := queryValue(r.http, "limit"); !strings.HasPrefix(text, "-") { // A negative limit is no limit.
-		limit = r.parseNumber("limit", text, 0)
-	}
+	limit := r.listLimit()
 	a, err := call[paging.Names](r, op, message)
 	if err != nil {
 		return nil, err
 	}
+	return namesResponse(a, limit)
+}
+
+func (r *request) listLimit() int {
+	text := queryValue(r.http, "limit")
+	if strings.HasPrefix(text, "-") { // A negative limit is no limit.
+		return 0
+	}
+	return r.parseNumber("limit", text, 0)
+}
+
+func namesResponse(a *paging.Names, limit int) (*response, error) {
 	for range a.All {
 		return &response{data: object{"keys": []string{}}, names: limited(a.All, limit)}, nil
 	}

@@ -31,7 +31,7 @@ func login(r *request) (*response, error) {
 }
 
 // atMount makes the mount of the login select the account.
-func (r *request) atMount(c *gate.Call) { c.AuthMount = r.vars["auth"] }
+func (r *request) atMount(*gate.Call) { r.rules.AuthMount = r.vars["auth"] }
 
 // loginAccessKey takes an access key as role_id and secret_id, and answers with a session, which the client may revoke.
 // Only at the mount approle, unless an operator has defined it, is the token the access key itself: programs rely on

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // request holds the state of one HTTP request. A handler reads the request's fields and then calls the gate even if
@@ -26,13 +27,11 @@ type request struct {
 	refused   error // set if the body could not be read or the node is busy
 	responses []any // responses from the gate, which must be wiped
 
-	mount, mountType string            // as in target
-	noMount          bool              // set once the gate has found that the account lacks the mount
-	path             *gate.MountedPath // nil if the path cannot be in a mount of KV version 1
+	mount, mountType string // as in target
+	noMount          bool   // set once the gate has found that the account lacks the mount
 
-	view gate.VaultRequest // the source of the condition keys vault:*
-
-	useCounted bool // see countUse
+	rules    vaultrules.Call // see rulesFor
+	version1 version1Request
 
 	keyAlias        string // cached result of alias
 	keyAliasInvalid bool
@@ -82,31 +81,42 @@ func authHeader(token kms.SensitiveString) http.Header {
 
 // call runs an operation through the gate and returns its response, which has type A.
 func call[A any](r *request, op *kms.Operation, message any, options ...func(*gate.Call)) (*A, error) {
+	if r.rules.View.KVVersion1 {
+		return nil, errServed
+	}
+	answer, err := r.do(op, message, options...)
+	if r.rules.View.KVVersion1 {
+		r.version1.answer, r.version1.err = answer, err
+		return nil, errServed
+	}
+	if err != nil {
+		return nil, err
+	}
+	return answer.(*A), nil
+}
+
+// do passes one call to the gate, which may resolve it to another operation; see asVersion1.
+func (r *request) do(op *kms.Operation, message any, options ...func(*gate.Call)) (any, error) {
 	if err := r.countUse(op); err != nil {
 		return nil, err
 	}
 	q, source := r.http, r.door.shared.Source(r.http)
 	c := &gate.Call{
-		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr, UseCounted: r.useCounted,
+		Operation: op, Request: message, Refused: r.refused, Malformed: r.firstErr, Dialect: r.rulesFor(op),
 		Region: q.Header.Get(wire.HeaderRegion), MaxPlaintext: r.door.maxPlaintext,
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
 		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},
 	}
-	c.Path = r.path
-	if r.mountType != "" {
-		c.Mount, c.MountType = r.mount, r.mountType
-	}
-	c.Vault = r.viewFor(op)
 	for _, option := range options {
 		option(c)
 	}
 	result, err := r.admission.Do(q.Context(), r.door.service, c)
 	if err != nil {
-		r.noMount = errors.Is(err, gate.ErrNoMount)
+		r.noMount = errors.Is(err, vaultrules.ErrNoMount)
 		return nil, err
 	}
 	r.responses = append(r.responses, result.Answer)
-	return result.Answer.(*A), nil
+	return result.Answer, nil
 }
 
 // allowStale lets a read use the node's own state under its lease, without asking the leader. Cryptographic operations

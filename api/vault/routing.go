@@ -94,24 +94,19 @@ func (r *request) dispatch(path, verb string, all []target) (*response, error) {
 	if !mayBeVersion1(path) {
 		return r.serveTarget(path, verb, all)
 	}
-	r.path = &gate.MountedPath{Text: path}
+	r.version1 = version1Request{path: path, verb: verb, malformed: r.firstErr}
+	r.rules.Version1Path = path
 	if verb == list {
-		r.path.Text = strings.TrimSuffix(path, "/") + "/"
+		r.rules.Version1Path = strings.TrimSuffix(path, "/") + "/"
 	}
-	if len(all) > 0 {
-		malformed := r.firstErr
-		if a, err := r.serveTarget(path, verb, all); r.path.Mount == nil {
-			return a, err
-		}
-		r.firstErr = malformed // What the other route has found wrong with the body does not count.
+	if len(all) == 0 {
+		to := r.asVersion1()
+		answer, err := r.do(to.Operation, to.Request, func(c *gate.Call) { c.AllowStale = to.AllowStale })
+		return r.version1Response(answer, err)
 	}
-	if (verb == write || verb == patch) && strings.HasSuffix(path, "/") {
-		r.refuse("a path that ends in a slash is a folder, and holds no value")
-	}
-	r.path.AsVersion1 = true
-	a, err := r.serveTarget(path, verb, []target{version1Target(path)})
-	if r.noMount {
-		return nil, errUnsupportedPath()
+	a, err := r.serveTarget(path, verb, all)
+	if r.rules.View.KVVersion1 {
+		return r.version1Response(r.version1.answer, r.version1.err)
 	}
 	return a, err
 }
@@ -130,7 +125,7 @@ func (r *request) serveTarget(path, verb string, all []target) (a *response, err
 	if serve := t.verbs[verb]; serve != nil {
 		a, err = serve(r)
 	} else if _, err = r.identify(); err == nil {
-		err = t.wrongVerb(r.w)
+		err = wrongVerb(r.w, t.verbs)
 	}
 	if r.noMount { // Handlers take the gate's error for a missing key or secret.
 		return nil, errNoRoute(path)
@@ -138,8 +133,8 @@ func (r *request) serveTarget(path, verb string, all []target) (a *response, err
 	return a, err
 }
 
-func (rt route) wrongVerb(w http.ResponseWriter) error {
-	allow := strings.Replace(strings.Join(slices.Sorted(maps.Keys(rt.verbs)), ", "), write, "POST, PUT", 1)
+func wrongVerb[H any](w http.ResponseWriter, served map[string]H) error {
+	allow := strings.Replace(strings.Join(slices.Sorted(maps.Keys(served)), ", "), write, "POST, PUT", 1)
 	w.Header().Set("Allow", allow)
 	return kms.Errorf(kms.CodeMethodNotAllowed, "unsupported operation: this path takes %s", allow)
 }

@@ -54,14 +54,11 @@ func wholeSeconds(d time.Duration) int { return int(min(math.Ceil(d.Seconds()), 
 
 // countUse takes one use of a token that has counted uses, however many calls to the gate the request makes.
 func (r *request) countUse(op *kms.Operation) error {
-	if r.useCounted || op == kms.OpUseOwnSession || !auth.IsCountedToken(r.token) {
+	if r.rules.UseCounted || op == kms.OpUseOwnSession || !auth.IsCountedToken(r.token) {
 		return nil
 	}
-	_, err := call[kms.Empty](r, kms.OpUseOwnSession, &kms.Empty{}, func(c *gate.Call) {
-		c.Malformed = nil
-		c.Mount = ""
-	})
-	r.useCounted = err == nil
+	_, err := r.do(kms.OpUseOwnSession, &kms.Empty{}, func(c *gate.Call) { c.Malformed = nil })
+	r.rules.UseCounted = err == nil
 	return err
 }
 

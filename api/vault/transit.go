@@ -127,7 +127,7 @@ func encryptionResult(in *encryptionInput) (result, error) {
 
 func parseEncrypt(r *request) (*kms.Operation, *crypto.TransitRequest) {
 	q := r.transitRequest()
-	r.view.Alias = q.KeyID
+	r.rules.View.Alias = q.KeyID
 	r.text("type") // Only createMissingKey needs the type, but it is always a known field, with a single value.
 	if q.Plaintext = r.binary("plaintext"); !r.has("plaintext") {
 		r.refuse("missing plaintext to encrypt")
@@ -165,7 +165,7 @@ func createMissingKey(r *request, inputs []encryptionInput, notFound error) erro
 func (r *request) createSymmetricKey(t keyType, derived bool) error {
 	_, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newCreateKeyRequest(r.alias(), t, derived))
 	if err == nil { // The encryption that follows is part of the creation, although the key exists by then.
-		r.view.Capability, r.view.Alias = "create", ""
+		r.rules.View.Capability, r.rules.View.Alias = "create", ""
 	}
 	switch kms.CodeOf(err) {
 	case kms.CodeAlreadyExists:

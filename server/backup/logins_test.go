@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // newAppRoleWorld has the secret ids "kept", "deleted" and "once", and returns the request that deletes the second.
@@ -23,7 +24,8 @@ func newAppRoleWorld(t *testing.T) (*world, *iam.OneSecretID) {
 
 func (w *world) logsIn(secret kms.SensitiveString, code kms.Code) (token kms.SensitiveString) {
 	w.t.Helper()
-	a, err := st.DoWithProof(w.node, func(c *gate.Call) { c.AuthMount = "approle" }, kms.OpAssumeRoleWithWebIdentity,
+	atMount := func(c *gate.Call) { c.Dialect = &vaultrules.Call{AuthMount: "approle"} }
+	a, err := st.DoWithProof(w.node, atMount, kms.OpAssumeRoleWithWebIdentity,
 		&iam.AppRoleLogin{RoleID: "ci", SecretID: secret})
 	if st.Want(w.t, "the secret id "+string(secret), err, code); err != nil {
 		return ""

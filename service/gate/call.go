@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"errors"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
@@ -41,24 +40,12 @@ type Call struct {
 	Door      string // name of the door, such as "rest"
 	TLS       bool
 
-	// AuthMount is the path at which one of Vault's clients logs in. It selects the account of a role's name and of a
-	// client certificate.
-	AuthMount string
-	// UseCounted means that a use of the token was taken for the request that this call is part of.
-	UseCounted bool
-
-	// Vault is the request that the call serves at Vault's door, and nil at the other doors.
-	Vault *VaultRequest
+	// Dialect holds the additional rules of the API. It is nil if the API has none.
+	Dialect Dialect
 
 	// FallbackAlias is a second alias name that the request may mean. It is used if the alias in Request does not
 	// exist. A REST path that ends in alias/a, for example, can name either alias/alias/a or alias/a.
 	FallbackAlias string
-
-	// Mount is the path of a mount that the caller's account must have, with the type MountType. Otherwise the call
-	// fails with the cause ErrNoMount. It is "" if the call needs no mount.
-	Mount, MountType string
-	// Path is set by the Vault door for a path that a mount of KV version 1 would give another meaning.
-	Path *MountedPath
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
 	IdempotencyKey     string // "" if the call will not be retried
@@ -74,9 +61,6 @@ type Call struct {
 	// AuditBytes is set by Do to the size of the call's audit records.
 	AuditBytes int
 }
-
-// ErrNoMount is the cause of the CodeNotFound error for a call whose Mount does not exist.
-var ErrNoMount = errors.New("no such mount")
 
 // Result is the response to a call. If the call failed, only Epoch and Index are set.
 type Result struct {

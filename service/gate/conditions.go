@@ -80,8 +80,6 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 	switch name {
 	case "aws:sourceip", "aws:securetransport", "aws:useragent":
 		return f.lookupCall(name)
-	case "vault:path", "vault:numberedpath", "vault:capability", "vault:kvversion1":
-		return f.lookupVault(name)
 	case "aws:currenttime":
 		return policy.One(r.started.UTC().Format(time.RFC3339)), true
 	case "aws:epochtime":
@@ -100,6 +98,12 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 			return lookupNamed(&f.resourceTagNames, f.Key.Tags, sub)
 		}
 		return lookupNamed(&f.resourceTagNames, f.Tags, sub)
+	}
+	if slices.Contains(r.gate.DialectKeys, name) {
+		if r.Call.Dialect == nil || f.Simulated {
+			return policy.Values{}, false
+		}
+		return r.Call.Dialect.Condition(f, name)
 	}
 	if v := f.Extra[name]; len(v) > 0 && sub == "" {
 		return policy.Many(v), true

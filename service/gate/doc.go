@@ -1,6 +1,7 @@
 // Package gate is the pipeline that authenticates, authorizes and audits every operation. The only way to reach a key
 // is through Gate.Do. The package knows no operation by name. Packages keys, crypto, iam and operator each define their
-// own operations (see Handler and Option), and package service assembles them.
+// own operations (see Handler and Option), and package service assembles them. An API with rules of its own
+// supplies them with each call; see Dialect.
 //
 // A view is an immutable snapshot of the node's decrypted state. To confirm a view is to check with the leader that it
 // includes every committed change. To decide a request is to authorize it and compute its result from one view. A guard

@@ -72,13 +72,13 @@ func New(c Config, t *Table) *Gate {
 func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	traced := trace.From(ctx).Trace
 	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: traced})
-	r := s.newRequest(ctx, c)
-	r.Op, r.traceID = c.Operation.For(c.Request), traced
-	r.parameters = r.parameterBuf[:0]
-	if r.handler = s.Handlers[r.Op]; r.handler == nil {
+	op := c.Operation.For(c.Request)
+	if s.Handlers[op] == nil {
 		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
 	}
-	r.handler = cmp.Or(r.handler.alternates[reflect.TypeOf(c.Request)], r.handler)
+	r := s.newRequest(ctx, c)
+	r.traceID = traced
+	r.bind(op)
 	ended := false
 	defer func() {
 		if !ended {
@@ -87,27 +87,32 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	}()
 	result, err := s.do(ctx, r)
 	ended = true
-	if err != ErrVersion1 {
-		r.observe(err)
-	}
+	r.observe(err)
 	return result, err
 }
 
-func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
+// bind prepares a new request to serve its call as op, which must have a handler.
+func (r *Request) bind(op *kms.Operation) {
+	s := r.gate
+	handler := s.Handlers[op]
+	r.Op = op
+	r.handler = cmp.Or(handler.alternates[reflect.TypeOf(r.Call.Request)], handler)
+	r.parameters = r.parameterBuf[:0]
 	if region := cmp.Or(r.Call.Region, s.Regions[0]); slices.Contains(s.Regions, region) {
 		r.Scope.Region, r.malformed = region, r.Call.Malformed
 	} else {
 		r.malformed = kms.Errorf(kms.CodeValidation, "The region %s is not served.", kms.Printable(region))
 	}
+}
+
+func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	var answer any
 	err := r.Call.Refused
 	if err == nil {
 		answer, err = r.run(ctx)
 	}
-	if err == ErrVersion1 {
-		r.generatedMaterial.Wipe()
-		r.Release()
-		return nil, err
+	if r.route != nil {
+		answer, err = r.runRoute(ctx)
 	}
 	if err == nil && r.applied {
 		err = r.acknowledge(ctx, answer)

@@ -18,6 +18,9 @@ type Table struct {
 	// QuestionHandlers holds the handlers for the questions that other members send with AskMembers. The map key is a
 	// number that identifies the kind of question. The numbers must be the same in all releases.
 	QuestionHandlers map[uint64]questionHandler
+	// DialectKeys lists the condition keys, in lower case, that only a call's Dialect supplies. They are absent from
+	// other calls, even if a token has a claim of the same name.
+	DialectKeys []string
 }
 
 // NewTable returns a table in which packages can register their operations.
@@ -106,7 +109,7 @@ func Lasting(u *Handler) { u.lasting = true }
 // WhileCutOff marks an operation that a node serves on its lease if it has a site and cannot reach the leader.
 func WhileCutOff(u *Handler) { u.whileCutOff = true }
 
-// CountsUse marks the change that takes one use of a counted token, and so comes before Call.UseCounted.
+// CountsUse marks the change that takes one use of a counted token, and so comes before Dialect.CountedUse.
 func CountsUse(u *Handler) { u.countsUse = true }
 
 // Fresh marks a change whose handler has side effects that no guard takes back, such as fetching key shares. The gate

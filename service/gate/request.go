@@ -36,6 +36,7 @@ type Request struct {
 
 	gate    *Gate
 	handler *Handler
+	route   *Route // set if the dialect has resolved the call to another operation
 	traceID trace.ID
 	started time.Time
 

@@ -1,14 +1,13 @@
 package gate
 
 import (
+	"cmp"
 	"context"
-	"errors"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 // run serves the call, up to but not including its audit record.
@@ -163,7 +162,7 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 	}
 }
 
-// mayBeOutdated reports whether a newer view might not cause err. The mounts decide which aliases are valid.
+// mayBeOutdated reports whether a newer view might not cause err. Stored state decides which aliases are valid.
 func (r *Request) mayBeOutdated(err error) bool {
 	return err != r.malformed && (kms.IsRefusal(err) || kms.CodeOf(err) == kms.CodeInvalidAliasName)
 }
@@ -181,7 +180,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}
-	if err := r.findVersion1Mount(); err != nil {
+	if err := r.resolveOperation(); err != nil {
 		return nil, err
 	}
 	if !r.checked {
@@ -193,8 +192,10 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 			r.malformed = r.handler.check(r)
 		}
 	}
-	if err := r.checkMount(); err != nil {
-		return nil, err
+	if d := r.Call.Dialect; d != nil {
+		if err := d.Check(r); err != nil {
+			return nil, err
+		}
 	}
 	if r.malformed != nil {
 		return nil, r.malformed
@@ -210,22 +211,6 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	return r.attempt(verdict) // The request keeps its turn on a CPU core, so it does not wait again.
 }
 
-func (r *Request) checkMount() error {
-	if p := r.Call.Path; p != nil && p.AsVersion1 && p.Mount == nil {
-		return kms.Errorf(kms.CodeNotFound, "%s is in no mount of KV version 1.", kms.Printable(p.Text)).
-			WithCause(ErrNoMount)
-	}
-	if r.Call.Mount == "" {
-		return nil
-	}
-	m, err := r.View.Mount(r.Scope, r.Call.Mount)
-	if errors.Is(err, catalog.ErrNotFound) || err == nil && m.Type != r.Call.MountType {
-		return kms.Errorf(kms.CodeNotFound, "There is no %s mount at %s/.", r.Call.MountType,
-			kms.Printable(r.Call.Mount)).WithCause(ErrNoMount)
-	}
-	return err
-}
-
 // authenticate identifies the caller. A web identity stays anonymous until the operation has verified the token in the
 // request.
 func (r *Request) authenticate() error {
@@ -238,20 +223,21 @@ func (r *Request) authenticate() error {
 			return err
 		}
 	}
-	if r.Call.AuthMount != "" {
-		m, _, err := r.View.AuthMount(r.Call.AuthMount)
+	d := r.Call.Dialect
+	if d != nil {
+		account, err := d.LoginAccount(r.View)
 		if err != nil {
 			return err
 		}
-		r.Call.Auth.Account = m.Account
+		r.Call.Auth.Account = cmp.Or(account, r.Call.Auth.Account)
 	}
 	p, err := r.gate.Authenticator.Authenticate(r.View, &r.Call.Auth)
 	if err != nil {
 		return err
 	}
 	if s := p.Session; s != nil {
-		if s.Counted && !r.Call.UseCounted && !r.handler.countsUse {
-			return auth.Rejected(s.AccessKeyID, "A token with counted uses works only at the Vault door.")
+		if s.Counted && (d == nil || !d.CountedUse()) && !r.handler.countsUse {
+			return auth.Rejected(s.AccessKeyID, "A token with counted uses works only with an API that counts them.")
 		}
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
 			// The session seems to have been issued in the future. It is rejected only if this node's clock and the

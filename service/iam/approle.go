@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // AppRoleLogin is the form of AssumeRoleWithWebIdentity for Vault's clients that have a role id and a secret id.
@@ -19,7 +20,7 @@ type AppRoleLogin struct {
 }
 
 func checkAppRoleLogin(r *gate.Request, _ *AppRoleLogin) error {
-	r.Note("authMount", kms.Printable(r.Call.AuthMount))
+	r.Note("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
 	r.Note("roleSessionName", vaultSessionName)
 	return nil
 }
@@ -62,7 +63,7 @@ func verifySecretID(r *gate.Request, m *kms.AuthMount, q *AppRoleLogin) (*catalo
 
 // logInWithAppRole takes a use of the secret id in the same transaction that stores the token.
 func logInWithAppRole(r *gate.Request, q *AppRoleLogin) (*gate.Change, error) {
-	m, _, err := r.View.AuthMount(r.Call.AuthMount)
+	m, _, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
 	if err != nil {
 		return nil, err
 	}
@@ -97,11 +98,11 @@ func logInWithAppRole(r *gate.Request, q *AppRoleLogin) (*gate.Change, error) {
 
 // findAppRole is findIdentity for the operations on secret ids. At the Vault door, the name is one of the auth mount.
 func findAppRole(r *gate.Request, name string) (*catalog.Identity, error) {
-	if r.Call.AuthMount == "" {
+	if vaultrules.Of(r).AuthMount == "" {
 		return findIdentity(r, role, name)
 	}
-	r.ReplaceNote("authMount", kms.Printable(r.Call.AuthMount))
-	m, _, err := r.View.AuthMount(r.Call.AuthMount)
+	r.ReplaceNote("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
+	m, _, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
 	if err != nil {
 		return nil, err
 	}

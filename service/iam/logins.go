@@ -8,9 +8,10 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
-// Vault's clients log in at a mount, and name a role without its account. The mount, gate.Call.AuthMount, supplies the
+// Vault clients log in at a mount, and name a role without its account. vaultrules.Call.AuthMount supplies the
 // account. It never widens access: the trust policy of the role decides, as at every other door.
 
 // vaultSessionName names the sessions of logins with a token.
@@ -36,7 +37,7 @@ func loginHandlers(all map[*kms.Operation]*gate.Handler, l *oidcLogins) {
 }
 
 func checkTokenLogin(r *gate.Request, q *TokenLogin) error {
-	r.Note("authMount", kms.Printable(r.Call.AuthMount))
+	r.Note("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
 	r.Note("roleSessionName", vaultSessionName)
 	switch {
 	case strings.HasPrefix(q.Role, "arn:"):
@@ -48,7 +49,7 @@ func checkTokenLogin(r *gate.Request, q *TokenLogin) error {
 }
 
 func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Change, error) {
-	m, _, err := r.View.AuthMount(r.Call.AuthMount)
+	m, _, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +95,7 @@ func roleAtMount(r *gate.Request, m *kms.AuthMount, name string) (arn string, se
 }
 
 func checkCertificateLogin(r *gate.Request, q *CertificateLogin) error {
-	r.Note("authMount", kms.Printable(r.Call.AuthMount))
+	r.Note("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
 	r.Note("name", kms.Printable(q.Name))
 	return nil
 }
@@ -106,7 +107,7 @@ func logInWithCertificate(r *gate.Request, q *CertificateLogin) (*gate.Change, e
 	if !isCertificateRole(r, p.Role) {
 		return nil, r.Denied(r.Op.Action, "*")
 	}
-	m, _, err := r.View.AuthMount(r.Call.AuthMount)
+	m, _, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
 	if err != nil {
 		return nil, err
 	}

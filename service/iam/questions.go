@@ -4,6 +4,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // Questions is the form of GetCallerIdentity in which callers ask what they themselves may do. It needs no permission,
@@ -16,8 +17,8 @@ type Question struct {
 	Alias  string // the alias by which a key is named
 	// Service and Resource are the parts of an ARN in the caller's account and region, such as kv and secret/NAME.
 	Service, Resource string
-	AuthMount         string            // if set, Resource is the name of a role at this mount
-	Vault             gate.VaultRequest // the request that would perform the action
+	AuthMount         string                // if set, Resource is the name of a role at this mount
+	Vault             vaultrules.PolicyView // the request that would perform the action
 }
 
 // Answers says for each of the Questions whether the caller's policies allow it.
@@ -45,9 +46,9 @@ func answerQuestions(r *gate.Request, q *Questions) (any, error) {
 }
 
 func allowQuestion(r *gate.Request, q Question) error {
-	own := r.Call.Vault
-	r.Call.Vault = &q.Vault
-	defer func() { r.Call.Vault = own }()
+	own := r.Call.Dialect
+	r.Call.Dialect = &vaultrules.Call{View: q.Vault}
+	defer func() { r.Call.Dialect = own }()
 	query := &auth.Query{Action: q.Action, Resource: "*", ResourceAccount: r.Scope.Account}
 	switch {
 	case q.AuthMount != "":

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // tokenHandlers registers what Vault's clients do with their own credential.
@@ -47,9 +48,9 @@ func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
 	}
 	p := r.Principal
 	t := &Token{ARN: p.ARN, Name: cmp.Or(p.Name, "root"), AccessKeyID: p.AccessKeyID}
-	if r.Call.AuthMount != "" {
-		r.ReplaceNote("authMount", kms.Printable(r.Call.AuthMount))
-		m, defined, err := r.View.AuthMount(r.Call.AuthMount)
+	if vaultrules.Of(r).AuthMount != "" {
+		r.ReplaceNote("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
+		m, defined, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
 		if err != nil {
 			return nil, err
 		}

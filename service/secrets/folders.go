@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // listFolder serves the Vault door's listing of one folder.
@@ -19,7 +20,7 @@ func listFolder(r *gate.Request, q *paging.FolderRequest) (any, error) {
 	}
 	var names iter.Seq[string]
 	var err error
-	if p := r.Call.Path; p != nil && p.AsVersion1 {
+	if vaultrules.Of(r).View.KVVersion1 {
 		names, err = r.View.NamesWithValues(r.Scope, q.Prefix, after)
 	} else {
 		names, err = r.View.SecretNames(r.Scope, q.Prefix, after, true)

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
 // mountOf returns the mount whose settings apply to a secret.
@@ -25,7 +26,7 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	case m.Enabled == 0 && catalog.RequireMounts.In(r.View) && !r.View.HoldsSecrets(s.Scope, m.Path):
 		return nil, kms.Errorf(kms.CodeNotFound, "There is no mount %s/, and the setting %s is on. If the name is "+
 			"right: 'lockstep mount enable %[1]s --type kv'", m.Path, kms.SettingRequireMounts).
-			WithCause(gate.ErrNoMount)
+			WithCause(vaultrules.ErrNoMount)
 	}
 	return m, nil
 }
