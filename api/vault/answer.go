@@ -32,9 +32,25 @@ type response struct {
 	names iter.Seq[string]
 }
 
+const (
+	headerWarning    = "Lockstep-Warning" // carries one warning of a response that has no body
+	maxWarningHeader = 1024               // Proxies such as nginx accept only 4 KiB of response headers by default.
+)
+
+// noContent returns a 204 response that sends its warnings as headers. A warning must not change the status, because
+// clients such as hvac return another type for 200.
+func noContent() *response { return &response{status: http.StatusNoContent} }
+
 func (r *request) respond(a *response) {
 	if a == nil {
 		r.w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	if a.status == http.StatusNoContent && !a.noEnvelope {
+		for _, warning := range append(a.warnings, r.unknownFieldWarnings()...) {
+			r.w.Header().Add(headerWarning, kms.PrintableTo(warning, maxWarningHeader))
+		}
+		r.w.WriteHeader(a.status)
 		return
 	}
 	body := a.topLevel

@@ -34,6 +34,7 @@ func (r *request) rulesFor(op *kms.Operation) *vaultrules.Call {
 		c.View.Secret = r.secretName()
 	}
 	c.AuthMount = "" // see atMount
+	c.Warning = ""   // see auditUnknownFields
 	c.Mount = ""
 	c.AsVersion1 = nil
 	if op == kms.OpUseOwnSession { // Counting a use is the same on every route.

@@ -3,7 +3,6 @@ package vault
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -214,12 +213,9 @@ func (r *request) updateRequest() (q *kms.UpdateSecretRequest, nulls []string) {
 	return q, nulls
 }
 
-// settingsResponse answers a change of settings. Status 204 has no body, and would hide that a setting was misspelled.
-func (r *request) settingsResponse() *response {
-	if r.unknownFieldWarnings() == nil {
-		return nil
-	}
-	return &response{}
+// auditUnknownFields is a call option that adds the warning about unknown fields to the audit record.
+func (r *request) auditUnknownFields(*gate.Call) {
+	r.rules.Warning = strings.Join(r.unknownFieldWarnings(), "; ")
 }
 
 func writeEntryMetadata(r *request) (*response, error) {
@@ -227,15 +223,15 @@ func writeEntryMetadata(r *request) (*response, error) {
 	for _, name := range nulls {
 		q.Metadata[name] = ""
 	}
-	_, err := call[kms.Empty](r, kms.OpUpdateSecret, q)
-	return r.settingsResponse(), err
+	_, err := call[kms.Empty](r, kms.OpUpdateSecret, q, r.auditUnknownFields)
+	return noContent(), err
 }
 
 func patchEntryMetadata(r *request) (*response, error) {
 	q, nulls := r.updateRequest()
 	_, err := call[kms.Empty](r, kms.OpUpdateSecret,
-		&secrets.PatchSettingsRequest{UpdateSecretRequest: *q, Remove: nulls})
-	return r.settingsResponse(), replaceNotFound(err, errAbsent)
+		&secrets.PatchSettingsRequest{UpdateSecretRequest: *q, Remove: nulls}, r.auditUnknownFields)
+	return noContent(), replaceNotFound(err, errAbsent)
 }
 
 // kvMount returns the request's mount. It needs no permission beyond authentication, because Percona Server would take
@@ -261,15 +257,18 @@ func readKVConfig(r *request) (*response, error) {
 func writeKVConfig(r *request) (*response, error) {
 	q := &kms.UpdateMountRequest{Path: r.mount}
 	q.MaxVersions, q.CASRequired = r.retention()
-	m, err := r.kvMount() // A stale read could show the defaults, and the change would be left out.
-	retuned := err == nil && differs(q.MaxVersions, m.MaxVersions)
+	// A stale read could show the defaults, and the change would be left out.
+	m, err := r.kvMount(r.auditUnknownFields)
 	if err == nil && (m.MaxVersions != 0 || m.CASRequired ||
 		differs(q.MaxVersions, 0) || differs(q.CASRequired, false)) {
-		m, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q)
+		m, err = call[kms.MountAnswer](r, kms.OpUpdateMount, q, r.auditUnknownFields)
 	}
-	if err == nil && retuned && m.VersionsAtRisk > 0 {
-		return &response{warnings: []string{fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; "+
-			"a higher max_versions in a secret's metadata keeps them", m.Path, m.VersionsAtRisk)}}, nil
+	if err != nil {
+		return nil, err
 	}
-	return r.settingsResponse(), err
+	a := noContent()
+	if warning := mounts.RiskWarning(m); warning != "" {
+		a.warnings = []string{warning}
+	}
+	return a, nil
 }

@@ -191,8 +191,9 @@ func TestVersionsThatAMountKeeps(t *testing.T) {
 		PUT jobs/data/full {"data":{}} => 200 "version":251
 		PUT jobs/data/full {"data":{}} => 200 "version":252
 		GET jobs/data/full?version=2 => 404
-		GET jobs/data/full?version=3 => 200
-		PUT kv/config {"max_versions":"2"} => 200 destroy 249
+		GET jobs/data/full?version=3 => 200`)
+	c.warns("PUT", "kv/config", `{"max_versions":"2"}`, "destroy 249")
+	c.play(`
 		PUT kv/config {"max_versions":"2"} => 204
 		GET kv/config => 200 "max_versions":2
 		GET kv/data/full?version=1 => 200

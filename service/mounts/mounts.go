@@ -6,6 +6,7 @@ package mounts
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 	"unicode/utf8"
@@ -25,7 +26,8 @@ import (
 func Bind(t *gate.Table) {
 	t.Parsers["MountPath"] = gate.StringParser(parsePath)
 	t.Handlers[kms.OpCreateMount] = gate.Write(checkCreate, create, gate.Replay(replayed, replayAnswer), gate.Grows)
-	t.Handlers[kms.OpUpdateMount] = gate.Write(checkUpdate, update, gate.Replay(replayed, replayAnswer))
+	t.Handlers[kms.OpUpdateMount] = gate.Write(checkUpdate, update, gate.Replay(replayed, replayAnswer),
+		gate.AuditResponse(updateAudit))
 	t.Handlers[kms.OpDeleteMount] = gate.Write(nil, remove, replayRemoval)
 	t.Handlers[kms.OpDescribeMount] = gate.Read(nil, describe)
 	t.Handlers[kms.OpDescribeMount].AddAlternate(gate.Read(nil, find))
@@ -66,6 +68,19 @@ func answerWithRisk(r *gate.Request, m *kms.Mount) (a *kms.MountAnswer, err erro
 		a.VersionsAtRisk, a.SecretsAtRisk, err = secrets.VersionsAtRisk(r, m)
 	}
 	return a, err
+}
+
+// RiskWarning returns a warning if the next writes under the updated settings destroy versions, and otherwise "".
+func RiskWarning(a *kms.MountAnswer) string {
+	if a.VersionsAtRisk == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; "+
+		"a higher max_versions in a secret's metadata keeps them", a.Path, a.VersionsAtRisk)
+}
+
+func updateAudit(_ *gate.Request, a *kms.MountAnswer) []audit.Pair {
+	return audit.Texts("warning", RiskWarning(a))
 }
 
 func replayAnswer(r *gate.Request, m *kms.Mount) *kms.MountAnswer {

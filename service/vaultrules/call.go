@@ -27,6 +27,8 @@ type Call struct {
 	UseCounted bool
 	// Mount is the path of a mount that the caller's account must have, with the type MountType, or "".
 	Mount, MountType string
+	// Warning is added to the parameters of the audit record. It must not contain secrets.
+	Warning string
 
 	// Version1Path is the request's path if a KV version 1 mount could contain it. In such a mount every path names a
 	// secret, even one that looks like another route. If View.KVVersion1 is set, the call needs that mount.
@@ -80,8 +82,9 @@ func (c *Call) Resolve(r *gate.Request) (_ *gate.Route, err error) {
 	return nil, err
 }
 
-// Check refuses the call if the caller's account lacks the mount that it needs.
+// Check records the warning, and refuses the call if the caller's account lacks the mount that it needs.
 func (c *Call) Check(r *gate.Request) error {
+	r.Note("warning", c.Warning)
 	if c.View.KVVersion1 && c.Version1Mount == nil {
 		return kms.Errorf(kms.CodeNotFound, "%s is in no mount of KV version 1.", kms.Printable(c.Version1Path)).
 			WithCause(ErrNoMount)

@@ -1,4 +1,4 @@
-"""Logs in with hvac, and takes transit keys through their life."""
+"""Logs in with hvac, takes transit keys through their lifecycle, and changes KV settings."""
 import os
 
 import hvac
@@ -54,3 +54,13 @@ mac = transit.generate_hmac("hvac-mac", hello)["data"]["hmac"]
 for message, valid in (hello, True), (context, False):
     assert transit.verify_signed_data("hvac-signer", message, signature=signature)["data"]["valid"] is valid
     assert transit.verify_signed_data("hvac-mac", message, hmac=mac)["data"]["valid"] is valid
+
+# hvac returns a Response for status 204 but a dict for 200, so a warning must not change the status.
+kv = client.secrets.kv.v2
+for n in range(5):
+    kv.create_or_update_secret("a", {"n": n}, mount_point="hvac-jobs")
+response = kv.configure(max_versions=3, mount_point="hvac-jobs")
+assert response.status_code == 204 and "destroy 3 " in response.headers["Lockstep-Warning"]
+metadata = kv.read_secret_metadata("a", mount_point="hvac-jobs")["data"]
+response = client.write("hvac-jobs/metadata/a", **metadata)
+assert response.status_code == 204 and "created_time" in response.headers["Lockstep-Warning"]
