@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -89,7 +90,7 @@ func TestAliasNames(t *testing.T) {
 // TestOperationsAreDeclaredOnce checks the invariants that the users of the operation table rely on.
 func TestOperationsAreDeclaredOnce(t *testing.T) {
 	names, actions := map[string]bool{}, map[string]bool{}
-	for _, o := range slices.Concat(Operations, KMIPOperations) {
+	for _, o := range OperationsWithAction(AnyAPI &^ APIConsole) {
 		// SearchKeys shares its action with ListKeys, and Release shares its action with ReleaseRestored.
 		if names[o.Name] || actions[o.Action] && o != OpSearchKeys && o != OpRelease {
 			t.Errorf("%s or %s is declared twice", o.Name, o.Action)
@@ -111,20 +112,36 @@ func TestOperationsAreDeclaredOnce(t *testing.T) {
 			t.Errorf("%s: its types do not fit", o.Name)
 		}
 	}
-	declared := regexp.MustCompile(`(?m)^\t(Op[A-Z]\w+) +=`)
-	for _, file := range []string{"operations.go", "operations_iam.go", "operations_aws.go"} {
+	if _, ok := OperationByName("encrypt"); ok {
+		t.Error("names are case-sensitive")
+	}
+}
+
+func TestEveryOperationIsListedOnce(t *testing.T) {
+	files, _ := filepath.Glob("*.go")
+	table, err := os.ReadFile("operations_list.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared := 0
+	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, match := range declared.FindAllSubmatch(source, -1) {
-			if !regexp.MustCompile(`\b` + string(match[1]) + `,`).Match(source) {
-				t.Errorf("%s is in no list of operations at the end of %s", match[1], file)
+		for _, match := range regexp.MustCompile(`(?m)^(?:\t|var )(Op[A-Z]\w+) +=`).FindAllSubmatch(source, -1) {
+			declared++
+			if n := len(regexp.MustCompile(string(match[1])+`[,}]`).FindAll(table, -1)); n != 1 {
+				t.Errorf("%s is in operationTable %d times, want once", match[1], n)
 			}
 		}
 	}
-	if _, ok := OperationByName("encrypt"); ok {
-		t.Error("names are case-sensitive")
+	names := map[string]bool{}
+	for _, o := range AllOperations() {
+		names[o.Name] = true
+	}
+	if len(names) != declared {
+		t.Errorf("%d operations are declared, but AllOperations has %d distinct names", declared, len(names))
 	}
 }
 

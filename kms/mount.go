@@ -88,5 +88,3 @@ var (
 	OpDescribeMount = mountOp[MountRequest, MountAnswer]("DescribeMount", Operation{})
 	OpListMounts    = mountOp[ListMountsRequest, ListMountsAnswer]("ListMounts", Operation{})
 )
-
-var mountOperations = []*Operation{OpCreateMount, OpUpdateMount, OpDeleteMount, OpDescribeMount, OpListMounts}

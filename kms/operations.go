@@ -2,7 +2,6 @@ package kms
 
 import (
 	"reflect"
-	"slices"
 
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -321,41 +320,3 @@ var (
 	OpSeal = op[SealRequest, SealAnswer](Operation{
 		Name: "Seal", Action: "lockstep:Seal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 )
-
-// Operations lists the operations on keys, the cluster, identities and secrets.
-var Operations = slices.Concat(keyOperations, identityOperations, secretOperations, mountOperations,
-	kmipAdminOperations)
-
-var keyOperations = []*Operation{
-	OpCreateKey, OpListKeys, OpDescribeKey, OpGetKeyLastUsage, OpGetKeyPolicy, OpListKeyPolicies, OpListResourceTags,
-	OpGetKeyRotationStatus, OpListKeyRotations, OpListGrants,
-	OpEnableKey, OpDisableKey, OpScheduleKeyDeletion, OpCancelKeyDeletion, OpUpdateKeyDescription, OpPutKeyPolicy, OpTagResource, OpUntagResource,
-	OpEnableKeyRotation, OpDisableKeyRotation, OpRotateKeyOnDemand,
-	OpGetParametersForImport, OpImportKeyMaterial, OpDeleteImportedKeyMaterial, OpReplicateKey, OpUpdatePrimaryRegion,
-	OpCreateGrant, OpRevokeGrant, OpRetireGrant, OpListRetirableGrants,
-	OpEncrypt, OpDecrypt, OpReEncrypt, OpGenerateDataKey, OpGenerateDataKeyWithoutPlaintext, OpGenerateDataKeyPair, OpGenerateDataKeyPairWithoutPlaintext,
-	OpSign, OpVerify, OpGenerateMac, OpVerifyMac, OpGetPublicKey, OpDeriveSharedSecret, OpEncapsulate, OpDecapsulate, OpGenerateRandom,
-	OpCreateAlias, OpUpdateAlias, OpDeleteAlias, OpListAliases,
-	OpCreateCustomKeyStore, OpUpdateCustomKeyStore, OpDeleteCustomKeyStore, OpDescribeCustomKeyStores, OpConnectCustomKeyStore, OpDisconnectCustomKeyStore,
-	OpSearchKeys, OpGetResources, OpGetCallerIdentity,
-	OpCreateAccount, OpListAccounts, OpDisableAccount,
-	OpPutAuthMount, OpListAuthMounts, OpDeleteAuthMount,
-	OpGetSetting, OpPutSetting, OpLookupEvents, OpGetAuditCheckpoint, OpReadMembers, OpAllowMember, OpRemoveMember,
-	OpPromoteMember, OpDemoteMember, OpTransferLeadership,
-	OpListSites, OpSetSiteBound, OpSwitchoverSite, OpRejoinSite,
-	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
-	OpResetKeyPolicy, OpListLockedKeys,
-	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,
-	OpMergeSnapshot,
-	OpRelease,
-}
-
-// OperationByName returns the operation with the given name.
-func OperationByName(name string) (*Operation, bool) {
-	for _, o := range Operations {
-		if o.Name == name {
-			return o, true
-		}
-	}
-	return nil, false
-}

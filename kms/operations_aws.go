@@ -25,10 +25,3 @@ func mutating(o *Operation) *Operation {
 	o.Mutates = true
 	return o
 }
-
-// AWSOperations lists the operations that exist only in the doors for AWS clients. They are not in Operations.
-var AWSOperations = []*Operation{
-	OpListUserTags, OpListRoleTags, OpListPolicyTags, OpListOIDCProviderTags, OpUpdateRoleDescription,
-	OpListInstanceProfilesForRole, OpListMFADevices, OpListSigningCertificates, OpListSSHPublicKeys, OpListServiceSpecificCredentials,
-	OpGetLoginProfile, OpDeleteLoginProfile, OpListVirtualMFADevices,
-}

@@ -158,26 +158,3 @@ var (
 	OpGetSessionToken = op[GetSessionTokenRequest, SessionTokenAnswer](Operation{
 		Name: "GetSessionToken", Action: "sts:GetSessionToken", Source: sourceSTS, Resource: ResourceNone})
 )
-
-// identityOperations lists the entries of Operations that this file declares.
-var identityOperations = []*Operation{
-	OpCreateUser, OpGetUser, OpListUsers, OpDeleteUser, OpTagUser, OpUntagUser,
-	OpCreateGroup, OpGetGroup, OpListGroups, OpDeleteGroup, OpAddUserToGroup, OpRemoveUserFromGroup, OpListGroupsForUser,
-	OpCreateRole, OpGetRole, OpListRoles, OpDeleteRole, OpUpdateRole, OpUpdateAssumeRolePolicy, OpTagRole, OpUntagRole, OpRevokeSessions,
-	OpCreateAccessKey, OpListAccessKeys, OpUpdateAccessKey, OpDeleteAccessKey, OpGetAccessKeyLastUsed,
-	OpCreateSecretID, OpImportSecretID, OpListSecretIDs, OpDeleteSecretID,
-	OpCreatePolicy, OpGetPolicy, OpListPolicies, OpDeletePolicy,
-	OpCreatePolicyVersion, OpGetPolicyVersion, OpListPolicyVersions, OpSetDefaultPolicyVersion, OpDeletePolicyVersion,
-	OpTagPolicy, OpUntagPolicy, OpListEntitiesForPolicy,
-	OpAttachUserPolicy, OpAttachGroupPolicy, OpAttachRolePolicy, OpDetachUserPolicy, OpDetachGroupPolicy, OpDetachRolePolicy,
-	OpListAttachedUserPolicies, OpListAttachedGroupPolicies, OpListAttachedRolePolicies,
-	OpPutUserPolicy, OpPutGroupPolicy, OpPutRolePolicy, OpGetUserPolicy, OpGetGroupPolicy, OpGetRolePolicy,
-	OpDeleteUserPolicy, OpDeleteGroupPolicy, OpDeleteRolePolicy, OpListUserPolicies, OpListGroupPolicies, OpListRolePolicies,
-	OpPutUserPermissionsBoundary, OpPutRolePermissionsBoundary, OpDeleteUserPermissionsBoundary, OpDeleteRolePermissionsBoundary,
-	OpCreateOIDCProvider, OpGetOIDCProvider, OpListOIDCProviders, OpUpdateOIDCProvider, OpDeleteOIDCProvider, OpAddClientIDToOIDCProvider, OpRemoveClientIDFromOIDCProvider,
-	OpUpdateOIDCThumbprint, OpTagOIDCProvider, OpUntagOIDCProvider,
-	OpCreateTrustAnchor, OpGetTrustAnchor, OpListTrustAnchors, OpUpdateTrustAnchor, OpDeleteTrustAnchor,
-	OpCreateAccountAlias, OpListAccountAliases, OpDeleteAccountAlias,
-	OpSimulatePrincipalPolicy, OpWhoCan,
-	OpAssumeRole, OpAssumeRoleWithWebIdentity, OpGetSessionToken,
-}

@@ -39,10 +39,6 @@ var (
 	OpDestroyObject      = editObjectOp[ObjectRequest, ObjectIDAnswer]("DestroyObject")
 )
 
-// KMIPOperations lists the operations that exist only at the KMIP door. They are not in Operations.
-var KMIPOperations = []*Operation{OpQueryKMIP, OpCreateObject, OpRegisterObject, OpLocateObjects, OpGetObject,
-	OpGetObjectAttributes, OpSetObjectAttribute, OpActivateObject, OpRevokeObject, OpRekeyObject, OpDestroyObject}
-
 // These operations administer KMIP's clients and objects. None of them returns a value.
 var (
 	OpListObjects   = kmipOp[ListObjectsRequest, ListObjectsAnswer]("ListObjects", Operation{})
@@ -57,6 +53,3 @@ var (
 		Operation{Resource: ResourceIdentity, Mutates: true, Revokes: true})
 	OpListKMIPClients = kmipOp[Empty, ListKMIPClientsAnswer]("ListKMIPClients", Operation{Resource: ResourceAccount})
 )
-
-var kmipAdminOperations = []*Operation{OpListObjects, OpRestoreObject, OpRenameObject, OpCreateKMIPClient,
-	OpRenewKMIPClient, OpRevokeKMIPClient, OpListKMIPClients}

@@ -166,6 +166,3 @@ var (
 	OpImportSecret          = secretOp[ImportSecretRequest, ImportSecretAnswer]("ImportSecret",
 		Operation{Mutates: true, Used: true})
 )
-
-var secretOperations = []*Operation{OpGetSecret, OpPutSecret, OpDescribeSecret, OpListSecrets, OpUpdateSecret,
-	OpDeleteSecretVersions, OpUndeleteSecretVersions, OpDestroySecretVersions, OpDestroySecret, OpImportSecret}

@@ -172,7 +172,7 @@ func TestRefusalsOfRequests(t *testing.T) {
 	all := servicetest.Requests(aKey, "alias/a", w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "p", nil))
 	w.CheckOnly()
 	var text strings.Builder
-	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) {
 		right := rightOf(t, all, op)
 		fixRequest(right)
 		who := w.Alice
@@ -263,7 +263,7 @@ func describe(text *strings.Builder, members []*fieldCase, ask func(a, b *fieldC
 
 func TestEveryOperationIsBound(t *testing.T) {
 	s := newWorld(t, servicetest.Options{}).Service
-	for _, op := range slices.Concat(servicetest.Operations, kms.AWSOperations) {
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS | kms.APIKMIP) {
 		if s.Handlers[op] == nil {
 			t.Errorf("%s does nothing yet: bind it in the package of its subject, such as service/keys", op.Name)
 		}
@@ -275,7 +275,7 @@ func TestEveryOperationIsBound(t *testing.T) {
 func TestFieldsOfChangesKeepTheirOrder(t *testing.T) {
 	s := newWorld(t, servicetest.Options{}).Service
 	var text strings.Builder
-	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) {
 		if u := s.Handlers[op]; u != nil && u.Change != nil {
 			fmt.Fprint(&text, op.Name, ":")
 			for _, field := range reflect.VisibleFields(op.RequestType()) {

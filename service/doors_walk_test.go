@@ -110,7 +110,7 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	const denied, nobody = `arn:aws:iam::` + servicetest.Operator + `:user/denied`, ""
 	root := "arn:aws:iam::" + servicetest.Operator + ":root"
 	doors := map[string]int{}
-	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) {
 		for _, w := range ways(op) {
 			doors[w.door]++
 			f := newFront(t)

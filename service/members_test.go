@@ -306,7 +306,7 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	all := servicetest.Requests(key, "alias/a", ciphertext)
 	used := map[string]bool{}
-	for _, op := range slices.Concat(servicetest.Operations, kms.AWSOperations) {
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS | kms.APIKMIP) {
 		right := rightOf(t, all, op)
 		of := op.RequestType()
 		for i := range of.NumField() {

@@ -196,7 +196,7 @@ func TestEveryIdentityOperationIsServed(t *testing.T) {
 			t.Errorf("%s is served as an operation of %s", o.op.Action, o.api.name)
 		}
 	}
-	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) {
 		ours := op.Source != "kms.amazonaws.com" && op.Source != "lockstep"
 		if want := ours && !slices.Contains(notAWS, op); served[op] != want {
 			t.Errorf("%s: served is %v", op.Name, served[op])

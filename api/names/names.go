@@ -36,7 +36,7 @@ func Alias(typed string) string {
 // Action returns the policy action for a spelling such as decrypt or generate-data-key, and whether there is one.
 func Action(typed string) (string, bool) {
 	typed = cmp.Or(map[string]string{"read": kms.OpGetSecret.Action, "write": kms.OpPutSecret.Action}[typed], typed)
-	for _, action := range append(vocabulary.Actions(), kms.ActionReadAudit) {
+	for _, action := range vocabulary.Actions() {
 		if _, name, _ := strings.Cut(action, ":"); Alike(typed, action) || Alike(typed, name) {
 			return action, true
 		}

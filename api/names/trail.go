@@ -18,7 +18,7 @@ import (
 const HeadEvent = "AuditHead"
 
 // Operations lists the operations that people may look for in the trail.
-var Operations = slices.Concat(kms.Operations, kms.KMIPOperations)
+var Operations = kms.AllOperations()
 
 // Trail resolves the names in a search of the audit trail. The trail itself tells what a deleted name stood for.
 func (r *Resolver) Trail(q *kms.LookupEventsRequest) (err error) {

@@ -83,7 +83,7 @@ func (p *Policy) Actions() []string {
 	}
 	actions := slices.Clone(p.also)
 	withheld := map[string]bool{}
-	for _, o := range slices.Concat(kms.Operations, kms.AWSOperations) {
+	for _, o := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) {
 		actions = append(actions, o.Action)
 		withheld[o.Action] = withheld[o.Action] || !p.covers(o)
 	}

@@ -34,7 +34,7 @@ func TestNobodyGainsTooMuch(t *testing.T) {
 	}
 	for _, p := range Policies[1:] {
 		actions := p.Actions()
-		for _, o := range slices.Concat(kms.Operations, kms.KMIPOperations) {
+		for _, o := range kms.OperationsWithAction(kms.AnyAPI) {
 			if !slices.Contains(actions, o.Action) {
 				continue
 			}

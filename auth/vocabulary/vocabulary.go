@@ -8,10 +8,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// All returns the full policy vocabulary. It includes two actions that have no operation of their own:
-// kms:ReEncryptFrom, the second action of ReEncrypt, and sts:TagSession.
+// All returns the full policy vocabulary.
 func All() *policy.Vocabulary {
-	v := &policy.Vocabulary{Actions: []policy.Action{{Name: "kms:ReEncryptFrom", On: []string{policy.OnKeys}}, {Name: "sts:TagSession"}},
+	v := &policy.Vocabulary{
+		// These actions have no operation of their own. Other operations check them as a second permission.
+		Actions: []policy.Action{
+			{Name: "kms:ReEncryptFrom", On: []string{policy.OnKeys}},
+			{Name: "sts:TagSession"},
+			{Name: kms.ActionReadAudit},
+		},
 		Words: map[string][]string{
 			"kms:keyspec": toStrings(kms.KeySpecs), "kms:customermasterkeyspec": toStrings(kms.KeySpecs),
 			"kms:datakeypairspec": toStrings(kms.DataKeyPairSpecs),
@@ -28,7 +33,7 @@ func All() *policy.Vocabulary {
 			"kms:wrappingkeyspec":       toStrings(kms.WrappingKeySpecs),
 			"vault:capability":          {"create", "read", "update", "patch", "delete", "list"},
 		}}
-	for _, op := range slices.Concat(kms.Operations, kms.KMIPOperations) {
+	for _, op := range kms.OperationsWithAction(kms.AnyAPI) {
 		action := policy.Action{Name: op.Action}
 		switch op.Resource {
 		case kms.ResourceKey:

@@ -69,7 +69,7 @@ func TestRequestLabels(t *testing.T) {
 	if len(want) != len(outcomes) || want[""] != 0 {
 		t.Errorf("outcomes %v, %d of them are named", want, len(outcomes))
 	}
-	for _, op := range append(append([]*kms.Operation{}, kms.Operations...), kms.AWSOperations...) {
+	for _, op := range kms.AllOperations() {
 		m.Request(op, "awskms", "", time.Second)
 	}
 	m.Request(&kms.Operation{Name: "Unheard"}, "a door", "", 0)
@@ -80,7 +80,7 @@ func TestRequestLabels(t *testing.T) {
 				t.Errorf("%s: %v of outcome %s, want %v", name, v, outcome, n)
 			}
 		}
-		for _, op := range kms.Operations {
+		for _, op := range kms.AllOperations() {
 			if v, _ := value(got[name], "operation="+op.Name, "door=awskms", "outcome=ok"); v != 1 {
 				t.Errorf("%s: %v of %s", name, v, op.Name)
 			}

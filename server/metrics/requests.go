@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -77,9 +76,7 @@ func newLabelIndex[T comparable](values []T, name func(T) string) labelIndex[T] 
 }
 
 func operations() labelIndex[*kms.Operation] {
-	all := slices.Concat(kms.Operations, kms.AWSOperations, kms.KMIPOperations)
-	all = append(all, kms.OpRevokeOwnSession)
-	return newLabelIndex(all, func(o *kms.Operation) string { return o.Name })
+	return newLabelIndex(kms.AllOperations(), func(o *kms.Operation) string { return o.Name })
 }
 
 func newRequests(doors []string) *requests {

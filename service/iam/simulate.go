@@ -178,12 +178,14 @@ func simulatedContext(given map[string][]string) map[string]string {
 	return context
 }
 
+var simulatedOperations = kms.OperationsWithAction(kms.AnyAPI)
+
 // operationOf returns the operation for a policy action, ignoring case. If there is none, it returns a placeholder
 // operation of the same service.
 func operationOf(action string) *kms.Operation {
 	service, _, _ := strings.Cut(action, ":")
 	resource := kms.ResourceKey
-	for _, o := range slices.Concat(kms.Operations, kms.KMIPOperations) {
+	for _, o := range simulatedOperations {
 		if strings.EqualFold(o.Action, action) {
 			return o
 		}

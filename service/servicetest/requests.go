@@ -84,7 +84,7 @@ func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
 var ValidRequests = merge(kmipRequests, merge(keyRequests, IdentityRequests()))
 
 // Operations lists the operations that ValidRequests must have.
-var Operations = slices.Concat(kms.Operations, kms.KMIPOperations)
+var Operations = kms.OperationsWithAction(kms.APIREST | kms.APIKMIP)
 
 func merge(a, b map[*kms.Operation]ValidRequest) map[*kms.Operation]ValidRequest {
 	maps.Copy(b, a)
