@@ -3,7 +3,6 @@ package server
 import (
 	"crypto/fips140"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -26,14 +25,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 	h := sys.Health{Name: n.cfg.Name, Version: n.version, Initialized: n.initialized(revision), Sealed: n.catalog.Sealed(),
 		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied,
 		LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()),
-		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(), AutoUnsealStopped: n.autoUnsealer.Stopped(),
-		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, st.Receiving, n.cutOffWarning(),
-			n.onHoldWarning(), n.peersWarning(), n.watch.text()},
-			func(s string) bool { return s == "" }), "; ")}
-	// The cluster has not formed yet, so report why it is waiting.
-	if !h.Initialized && h.Warning == "" && st.LeaderName == "" {
-		h.Warning = st.Reason
-	}
+		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(), AutoUnsealStopped: n.autoUnsealer.Stopped()}
+	h.Warning, h.Warnings = n.warnings(st, h.Initialized).fields()
 	if id := n.dir.ClusterID(); id != "" {
 		all := append([]string{id}, n.autoUnsealer.Clusters()...)
 		h.UnsealClusters = &all

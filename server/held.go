@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
@@ -24,33 +23,36 @@ func (n *node) countHeldDeletions() int {
 	return n.service.Held(heldScanLimit)
 }
 
-// onHoldWarning returns a warning if scheduled rotations or deletions are on hold, or if the cluster's time is ahead
-// of the nodes' clocks. The warning gives the cause and tells the operator to run releaseCommand. It is "" if there is
-// nothing to report.
+// onHoldWarning returns a warning if scheduled rotations or deletions are on hold, and otherwise "".
 func (n *node) onHoldWarning() string {
 	v := n.fsm.View()
-	var says []string
-	switch held := n.countHeldDeletions(); {
-	case v.Held():
-		says = append(says, "the cluster was restored from a backup, and no key is rotated or deleted by itself "+
-			"before "+releaseCommand)
-	case held > 0:
-		why := "the clocks jumped or the cluster was off or sealed during their waiting period"
-		if n.cluster.Seen(v).Recovered > 0 {
-			why = "the cluster was recovered and they may have been cancelled"
-		}
-		says = append(says, fmt.Sprintf("deletions of keys are held (%d), since %s: %s shows them and asks",
-			held, why, releaseCommand))
+	if v.Held() {
+		return "the cluster was restored from a backup, and no key is rotated or deleted by itself before " +
+			releaseCommand
 	}
-	if ahead := n.cluster.LogTimeAhead(); ahead > 0 {
-		when := "once the clocks are right"
-		if !level.Taken(v, level.SeenTime) {
-			when += " and level 3 is taken"
-		}
-		says = append(says, fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks, which were ahead or are "+
-			"behind: %s, %s sets it back", roughDuration(ahead), when, releaseCommand))
+	held := n.countHeldDeletions()
+	if held == 0 {
+		return ""
 	}
-	return strings.Join(says, "; ")
+	why := "the clocks jumped or the cluster was off or sealed during their waiting period"
+	if n.cluster.Seen(v).Recovered > 0 {
+		why = "the cluster was recovered and they may have been cancelled"
+	}
+	return fmt.Sprintf("deletions of keys are held (%d), since %s: %s shows them and asks", held, why, releaseCommand)
+}
+
+// timeAheadWarning returns a warning if the cluster's time is ahead of the nodes' clocks, and otherwise "".
+func (n *node) timeAheadWarning() string {
+	ahead := n.cluster.LogTimeAhead()
+	if ahead <= 0 {
+		return ""
+	}
+	when := "once the clocks are right"
+	if !level.Taken(n.fsm.View(), level.SeenTime) {
+		when += " and level 3 is taken"
+	}
+	return fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks, which were ahead or are behind: "+
+		"%s, %s sets it back", roughDuration(ahead), when, releaseCommand)
 }
 
 // roughDuration formats a duration of a minute or more as whole days, hours or minutes.

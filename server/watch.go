@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
 const (
@@ -19,8 +21,8 @@ const (
 // once and shows it in the health response for as long as it lasts.
 type problemWatcher struct {
 	node     *node
-	wakeUp   chan struct{}             // capacity 1
-	warnings atomic.Pointer[[]warning] // warnings from the last check
+	wakeUp   chan struct{}                  // capacity 1
+	warnings atomic.Pointer[[]codedWarning] // warnings from the last check
 }
 
 // warning is one problem to report. A warning is logged if the previous check had no equal warning. Its fields must
@@ -38,9 +40,22 @@ func (n warning) line() string {
 	return n.text + ": " + n.detail
 }
 
+// codedWarning is a warning with the code of the check that found it. The watcher accepts no other kind.
+type codedWarning struct {
+	warning
+	code wire.WarningCode
+}
+
+func withCode(code wire.WarningCode, found []warning) (all []codedWarning) {
+	for _, w := range found {
+		all = append(all, codedWarning{w, code})
+	}
+	return all
+}
+
 func newProblemWatcher(n *node) *problemWatcher {
 	w := &problemWatcher{node: n, wakeUp: make(chan struct{}, 1)}
-	w.warnings.Store(&[]warning{})
+	w.warnings.Store(&[]codedWarning{})
 	return w
 }
 
@@ -95,8 +110,14 @@ func (w *problemWatcher) wake() {
 }
 
 func (w *problemWatcher) check(ctx context.Context, now time.Time) {
-	notes := slices.Concat(w.node.reloadTLSFiles(ctx, now), expiryWarnings(w.node.files.expiries(), now),
-		w.node.regionWarnings(), w.node.memoryWarnings(), w.node.accountWarnings(), w.node.kmipClientWarnings(now))
+	notes := slices.Concat(
+		withCode(wire.WarningTLSReload, w.node.reloadTLSFiles(ctx, now)),
+		withCode(wire.WarningCertificateExpiry, expiryWarnings(w.node.files.expiries(), now)),
+		withCode(wire.WarningRegionMissing, w.node.regionWarnings()),
+		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
+		withCode(wire.WarningAccountFull, w.node.accountWarnings()),
+		withCode(wire.WarningKMIPClientExpiry, w.node.kmipClientWarnings(now)),
+	)
 	for _, n := range notes {
 		if !slices.Contains(*w.warnings.Load(), n) {
 			level := slog.LevelWarn
@@ -109,15 +130,12 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 	w.warnings.Store(&notes)
 }
 
-// text returns the warnings for the health response.
-func (w *problemWatcher) text() string {
-	var all []string
+// current returns the warnings of the last check, without the details that only the log may have.
+func (w *problemWatcher) current() (all healthWarnings) {
 	for _, n := range *w.warnings.Load() {
-		if !slices.Contains(all, n.text) {
-			all = append(all, n.text)
-		}
+		all.add(n.code, n.text)
 	}
-	return strings.Join(all, "; ")
+	return all
 }
 
 // regionWarnings warns about regions that hold keys but that this node does not serve. A sealed node reports none.

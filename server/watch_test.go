@@ -68,7 +68,7 @@ func TestHealthNamesNoFiles(t *testing.T) {
 		}
 	}
 	w.check(t.Context(), time.Now())
-	said := w.text()
+	said, _ := w.current().fields()
 	for _, part := range []string{"api_tls: the files have changed", "peer_tls: the files have changed"} {
 		if !strings.Contains(said, part) {
 			t.Errorf("%q lacks %q", said, part)

@@ -196,7 +196,7 @@ func TestOpenAPISecurity(t *testing.T) {
 // Every enumerated type must have its values listed in the document.
 func TestOpenAPIListsEveryEnumeration(t *testing.T) {
 	plain := map[reflect.Type]bool{reflect.TypeFor[string](): true, reflect.TypeFor[kms.SensitiveString](): true, reflect.TypeFor[kms.Code](): true,
-		reflect.TypeFor[kms.PolicyDocument](): true}
+		reflect.TypeFor[kms.PolicyDocument](): true, reflect.TypeFor[wire.WarningCode](): true}
 	seen := map[reflect.Type]bool{}
 	var walk func(reflect.Type)
 	walk = func(typ reflect.Type) {

@@ -11,6 +11,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -39,6 +40,7 @@ func (r *Report) Judge(now time.Time) {
 			r.judgeUnreachable(n)
 			continue
 		}
+		r.judgeUnknownWarnings(h)
 		if IsQuarantinedAtSite(h) { // Whatever else it reports is about a state that the cluster has left.
 			if !r.isLeftBehind(h.Name) {
 				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
@@ -74,13 +76,7 @@ func (r *Report) Judge(now time.Time) {
 		case h.Reason != "":
 			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
 		}
-		if warning := otherWarnings(h); warning != "" {
-			r.Warn("told", "%s: %s", h.Name, warning)
-			if strings.Contains(h.Warning, "certificate has expired") ||
-				strings.Contains(h.Warning, "certificate ends") {
-				r.replaceLastAdvice("certificate")
-			}
-		}
+		r.judgeWarnings(h)
 		if h.AppliedIndex+maxLagEntries < newest && !h.CutOff {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
 		}
@@ -160,8 +156,9 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 		}
 	})
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
-		// Skip a node that has a health warning, because an expiring certificate is normally reported there.
-		if left := time.Unix(int64(Number(m)), 0).Sub(now); left < 30*day && n.Health.Warning == "" {
+		left := time.Unix(int64(Number(m)), 0).Sub(now)
+		// A node that warns of one expiring certificate warns of all of them.
+		if left < 30*day && !hasWarning(n.Health, wire.WarningCertificateExpiry) {
 			r.Warn("certificate", "%s: the %s certificate ends in %s", name, Label(m, "certificate"),
 				countOf(left.Hours()/24, "day"))
 		}

@@ -1,14 +1,12 @@
 package status
 
 import (
-	"strings"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
-)
 
-// toldKMIP begins the warnings in a node's health response that judgeKMIP reports.
-const toldKMIP = "a KMIP client's certificate"
+	"github.com/lockstep-kms/lockstep/api/wire"
+)
 
 // judgeKMIP warns of the end of a client's certificate. Only the metrics name the client.
 func (r *Report) judgeKMIP(n *Reported, now time.Time) {
@@ -22,9 +20,9 @@ func (r *Report) judgeKMIP(n *Reported, now time.Time) {
 				Label(m, "account")+verb+end.UTC().Format(time.DateOnly))
 		}
 	})
-	for warning := range strings.SplitSeq(n.Health.Warning, "; ") {
-		if n.Sample == nil && strings.HasPrefix(warning, toldKMIP) {
-			r.warnOnce("kmip_client", warning)
+	for _, w := range warningsOf(n.Health) {
+		if n.Sample == nil && w.Code == wire.WarningKMIPClientExpiry {
+			r.warnOnce("kmip_client", w.Text)
 		}
 	}
 }

@@ -90,15 +90,6 @@ func (r *Report) judgeCutOff() {
 
 func isCutOff(h *wire.HealthAnswer) bool { return h.CutOff && h.CanServeCrypto }
 
-// otherWarnings returns a node's warnings without those that judgeCutOff, judgeStorage and judgeKMIP repeat.
-func otherWarnings(h *wire.HealthAnswer) string {
-	return strings.Join(slices.DeleteFunc(strings.Split(h.Warning, "; "), func(warning string) bool {
-		return isCutOff(h) && strings.HasPrefix(warning, "this node is cut off") ||
-			strings.HasPrefix(warning, toldMemory) || strings.HasPrefix(warning, toldAccount) ||
-			strings.HasPrefix(warning, toldKMIP)
-	}), "; ")
-}
-
 // IsQuarantinedAtSite reports whether a node looks as it does after a failover has left it behind.
 func IsQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.Reason == "quarantined" }
 

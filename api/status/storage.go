@@ -2,15 +2,10 @@ package status
 
 import (
 	"slices"
-	"strings"
 
 	dto "github.com/prometheus/client_model/go"
-)
 
-// These begin the warnings in a node's health response that judgeStorage reports.
-const (
-	toldMemory  = "this node is short of memory"
-	toldAccount = "an account is full"
+	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
 // These are the shares of a limit at which the alerts LockstepMemoryLow and LockstepAccountFull fire.
@@ -23,7 +18,7 @@ const (
 func (r *Report) judgeStorage(n *Reported) {
 	s, h := n.Sample, n.Health
 	used, limit := s.Sum("lockstep_memory_used_bytes"), s.Sum("lockstep_memory_limit_bytes")
-	if strings.Contains(h.Warning, toldMemory) {
+	if hasWarning(h, wire.WarningMemoryLow) {
 		r.Warn("memory", "%s is short of memory, and refuses to store more", h.Name)
 	} else if limit > 0 && used > limit*lowMemoryShare {
 		r.Warn("memory", "%s is short of memory: %.0f of %.0f MB are in use", h.Name, used/1e6, limit/1e6)
@@ -34,7 +29,7 @@ func (r *Report) judgeStorage(n *Reported) {
 				"account "+Label(m, "account")+" is full or nearly so: limits."+Label(m, "limit"))
 		}
 	})
-	if s == nil && strings.Contains(h.Warning, toldAccount) {
+	if s == nil && hasWarning(h, wire.WarningAccountFull) {
 		r.warnOnce("account_full", "an account is full or nearly so: the log names it, and so does --metrics-token")
 	}
 }

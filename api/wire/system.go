@@ -41,6 +41,8 @@ type HealthAnswer struct {
 
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
+	// Warnings lists the same problems, each with a stable code. It is absent if there are none, and before release 5.
+	Warnings *[]NodeWarning `json:"warnings,omitempty"`
 
 	// Level is the cluster's format level and the progress of an upgrade, as far as this node knows. It is absent if
 	// the node runs release 1.
@@ -56,7 +58,7 @@ type HealthAnswer struct {
 	// AutoUnsealStopped is true if auto-unseal is failing and is not retried, because that could repeat a wrong PIN.
 	AutoUnsealStopped bool `json:"auto_unseal_stopped,omitzero"`
 
-	// UnsealClusters is a pointer so that HealthAnswer values can be compared with ==.
+	// Warnings and UnsealClusters are pointers so that HealthAnswer values can be compared with ==.
 
 	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its
 	// own cluster. The list lets two clusters detect that they depend on each other.

@@ -1,0 +1,58 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+)
+
+// knownWarnings lists the codes of this release. Any other code comes from a newer node.
+var knownWarnings = []wire.WarningCode{
+	wire.WarningQuarantined, wire.WarningDigestSplit, wire.WarningMembership, wire.WarningNotJoined,
+	wire.WarningReceivingSnapshot, wire.WarningCutOff, wire.WarningScheduleHeld, wire.WarningTimeAhead,
+	wire.WarningPeersIncomplete, wire.WarningTLSReload, wire.WarningCertificateExpiry, wire.WarningRegionMissing,
+	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry,
+}
+
+// warningsOf returns the warnings of a node of any release.
+func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
+	if h.Warnings == nil || len(*h.Warnings) == 0 {
+		return legacyWarnings(h.Warning)
+	}
+	return *h.Warnings
+}
+
+func hasWarning(h *wire.HealthAnswer, code wire.WarningCode) bool {
+	return slices.ContainsFunc(warningsOf(h), func(w wire.NodeWarning) bool { return w.Code == code })
+}
+
+func isUnknown(code wire.WarningCode) bool {
+	return code != "" && !slices.Contains(knownWarnings, code)
+}
+
+// judgeUnknownWarnings reports the warnings of a newer release. It applies even to a node that was left behind, because
+// this release cannot tell whether they matter.
+func (r *Report) judgeUnknownWarnings(h *wire.HealthAnswer) {
+	for _, w := range warningsOf(h) {
+		if isUnknown(w.Code) {
+			r.Warn("told", "%s: %s (%s)", h.Name, w.Text, w.Code)
+		}
+	}
+}
+
+// judgeWarnings adds a finding for each of a node's warnings that no other check reports.
+func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
+	for _, w := range warningsOf(h) {
+		switch {
+		case isUnknown(w.Code): // judgeUnknownWarnings reports it.
+		case w.Code == wire.WarningCutOff && isCutOff(h): // judgeCutOff reports it.
+		case w.Code == wire.WarningMemoryLow, w.Code == wire.WarningAccountFull: // judgeStorage reports them.
+		case w.Code == wire.WarningKMIPClientExpiry: // judgeKMIP reports it.
+		default:
+			r.Warn("told", "%s: %s", h.Name, w.Text)
+			if w.Code == wire.WarningCertificateExpiry {
+				r.replaceLastAdvice("certificate")
+			}
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package wire
+
+// NodeWarning is one problem that a node reports in its health response.
+type NodeWarning struct {
+	// Code identifies the kind of problem. Codes are never renamed, but a release may add new ones.
+	Code WarningCode `json:"code"`
+	// Text describes the problem to an operator. Its wording may change.
+	Text string `json:"text"`
+}
+
+// WarningCode identifies a kind of NodeWarning.
+type WarningCode string
+
+// The warning codes. docs/reference/warnings.md describes them.
+const (
+	WarningQuarantined       WarningCode = "quarantined"
+	WarningDigestSplit       WarningCode = "digest_split"
+	WarningMembership        WarningCode = "membership"
+	WarningNotJoined         WarningCode = "not_joined"
+	WarningReceivingSnapshot WarningCode = "receiving_snapshot"
+	WarningCutOff            WarningCode = "cut_off"
+	WarningScheduleHeld      WarningCode = "schedule_held"
+	WarningTimeAhead         WarningCode = "time_ahead"
+	WarningPeersIncomplete   WarningCode = "peers_incomplete"
+	WarningTLSReload         WarningCode = "tls_reload"
+	WarningCertificateExpiry WarningCode = "certificate_expiry"
+	WarningRegionMissing     WarningCode = "region_missing"
+	WarningMemoryLow         WarningCode = "memory_low"
+	WarningAccountFull       WarningCode = "account_full"
+	WarningKMIPClientExpiry  WarningCode = "kmip_client_expiry"
+)

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+)
+
+// healthWarnings is the source of both warning fields of a health response, so no text is reported without a code.
+//
+// Commands of releases 1 to 4 recognize some warnings by their text. Keep the phrases in api/status/legacy.go.
+type healthWarnings []wire.NodeWarning
+
+// add appends a warning, unless its text is empty or it is already listed.
+func (all *healthWarnings) add(code wire.WarningCode, text string) {
+	w := wire.NodeWarning{Code: code, Text: text}
+	if text != "" && !slices.Contains(*all, w) {
+		*all = append(*all, w)
+	}
+}
+
+// fields returns the values of HealthAnswer.Warning and HealthAnswer.Warnings.
+func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
+	if len(all) == 0 {
+		return "", nil
+	}
+	texts := make([]string, len(all))
+	for i, w := range all {
+		texts[i] = w.Text
+	}
+	return strings.Join(texts, "; "), (*[]wire.NodeWarning)(&all)
+}
+
+// warnings returns the node's current warnings.
+func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
+	all := clusterWarnings(st, initialized)
+	all.add(wire.WarningCutOff, n.cutOffWarning())
+	all.add(wire.WarningScheduleHeld, n.onHoldWarning())
+	all.add(wire.WarningTimeAhead, n.timeAheadWarning())
+	all.add(wire.WarningPeersIncomplete, n.peersWarning())
+	return append(all, n.watch.current()...)
+}
+
+// clusterWarnings returns the warnings about replication and membership.
+func clusterWarnings(st cluster.Status, initialized bool) (all healthWarnings) {
+	switch {
+	case st.Quarantined != "":
+		all.add(wire.WarningQuarantined, st.Advice)
+	case st.Split:
+		all.add(wire.WarningDigestSplit, st.Advice)
+	default:
+		all.add(wire.WarningMembership, st.Advice)
+	}
+	all.add(wire.WarningReceivingSnapshot, st.Receiving)
+	// The cluster has not formed yet, so report why it is waiting.
+	if !initialized && len(all) == 0 && st.LeaderName == "" {
+		all.add(wire.WarningNotJoined, st.Reason)
+	}
+	return all
+}
