@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -38,6 +39,17 @@ func TestKMIPPage(t *testing.T) {
 			t.Errorf("%s lacks %q, or does not escape a name: %s", query, want, w.Body)
 		}
 	}
+	// An object that a rejoin has hidden has no erasure date.
+	world := servicetest.World{Cluster: s.cluster, Node: s.Node}
+	world.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Object(s.account, id) },
+		func(body any) { body.(*kms.Object).Kept = true })
+	const button = `value="restore"`
+	if w := s.send(kmipPath, ""); !has(w, button) || !has(w, "Kept until restored") {
+		t.Errorf("a hidden object cannot be restored: %s", w.Body)
+	}
 	s.send(kmipPath, "do=restore&object="+id)
+	if w := s.send(kmipPath, ""); has(w, button) {
+		t.Errorf("a live object can be restored: %s", w.Body)
+	}
 	do(kms.OpGetObject, &kms.ObjectRequest{ObjectID: id})
 }

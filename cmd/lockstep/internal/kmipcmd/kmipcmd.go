@@ -96,7 +96,8 @@ func (a commands) restore() *cobra.Command {
 	r := &kms.RestoreObjectRequest{}
 	cmd := &cobra.Command{Use: "restore ID", Short: "Bring back an object that a client has destroyed",
 		Long: `Brings back an object within 30 days of its destruction, with its id, its name
-and the state that it had. After that, only a backup has it.`,
+and the state that it had. After that, only a backup has it. An object that a
+rejoin has hidden can be restored at any time.`,
 		Example: "  lockstep kmip restore " + exampleID}
 	cmd.Flags().BoolVar(&r.Active, "active", false, "also make it Active again, as MongoDB needs")
 	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRestoreObject, (*client.Client).RestoreObject), r,
