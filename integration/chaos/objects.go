@@ -152,7 +152,7 @@ func (u *users) readObjects(ctx context.Context) error {
 			return err
 		}
 		for _, o := range page.Objects {
-			if o.RestorableUntil == nil {
+			if o.State != kms.ObjectDestroyed.String() {
 				names[o.ID] = o.Name
 			}
 		}
