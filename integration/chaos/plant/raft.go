@@ -58,7 +58,7 @@ var raftBugs = ofConsensus([]Bug{
 		in("vote.go", "string(key) == voteTermKey", "!BUG && OLD"),
 		in("vote.go", "string(key) != voteCandidateKey", "BUG || OLD"),
 	}},
-	{Name: "install-looks-like-loss", Rules: []check.Rule{check.Linearizable}, TraceText: "this node has lost data",
+	{Name: "install-looks-like-loss", Test: Test{inConsensus, "TestStateAheadOfTheLogIsNoDataLoss"},
 		edits: []edit{
 			in("standing.go", "q.Last = max(n.LastIndex(), n.fsm.View().Index())",
 				"OLD; if BUG { q.Last = n.LastIndex() }"),
@@ -166,6 +166,17 @@ var raftBugs = ofConsensus([]Bug{
 	}},
 	{Name: "transfer-repeated", Rules: stuck, edits: []edit{
 		in("transfer.go", "last == term", "!BUG && OLD"),
+	}},
+	{Name: "shutdown-spins", Test: Test{inConsensus, "TestFailedCallTakesTimeDuringShutdown"}, edits: []edit{
+		in("returning.go", "time.Sleep(emptyRoundPause)", "if !BUG { OLD }"),
+	}},
+	{Name: "dropped-request-spins", Test: Test{inConsensus, "TestRepeatedlyDroppedRequestsTakeTime"}, edits: []edit{
+		in("pace.go", "time.Sleep(emptyRoundPause)", "if !BUG { OLD }"),
+	}},
+	{Name: "missing-snapshot-spins", Test: Test{inConsensus, "TestMissingSnapshotTakesTime"}, edits: []edit{
+		in("sending.go", "err != nil || len(all) == 0", "!BUG && (OLD)"),
+		in("sending.go", "time.Sleep(emptyRoundPause)\n\t}\n\treturn meta",
+			"if !BUG { time.Sleep(emptyRoundPause) } }; return meta"),
 	}},
 	{Name: "timeout-now-waits", Test: Test{inCluster, "TestFailedHandOversLeaveTheLeaderWorking"}, edits: []edit{
 		in("transfer.go", "\treturn rpc.Within(ctx, func() error {\n\t\treturn n.netTransport",

@@ -73,6 +73,7 @@ type pacedPipeline struct {
 	sendLock    chan struct{}             // capacity 1; lock held while sending, which may block on the network
 	lastRequest raft.AppendEntriesRequest // guarded by sendLock: an empty request that follows all entries sent so far
 	sent        uint64                    // guarded by sendLock: number of requests sent
+	dropped     bool                      // guarded by sendLock: the last request was not sent
 }
 
 func newPacedPipeline(p *pipeline, pace *pipelineSignals, onSend func(*raft.AppendEntriesRequest)) *pacedPipeline {
@@ -95,6 +96,10 @@ func (p *pacedPipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.Appe
 	p.sendLock <- struct{}{}
 	defer func() { <-p.sendLock }()
 	if p.isOvertaken(q) {
+		if p.dropped { // The entry is still being written, or came from a later leader.
+			time.Sleep(emptyRoundPause)
+		}
+		p.dropped = true
 		return nil, nil // Raft reads responses from Consumer, and ignores this future.
 	}
 	return p.send(q, a)
@@ -129,6 +134,7 @@ func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntries
 			q.Entries[n-1].Term, nil
 	}
 	p.sent++
+	p.dropped = false
 	p.onSend(q)
 	return p.pipeline.AppendEntries(q, a)
 }

@@ -112,3 +112,23 @@ func TestEmptyRequestIsDroppedOnlyAheadOfAnEntry(t *testing.T) {
 		})
 	}
 }
+
+// During a leadership transfer, Raft repeats its request without a pause until the follower has caught up.
+func TestRepeatedlyDroppedRequestsTakeTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _, _ := leading(t, true)
+		for last := uint64(5); last < 7; last++ {
+			p.signals.lastStoredIndex.Store(last + 1)
+			q := &raft.AppendEntriesRequest{Term: 7, PrevLogEntry: last, PrevLogTerm: 7}
+			for i := range 3 {
+				begun := time.Now()
+				p.AppendEntries(q, nil)
+				if took := time.Since(begun); (took > 0) != (i > 0) { // The first must not delay the entry.
+					t.Errorf("request %d after entry %d took %v", i, last, took)
+				}
+			}
+			q.Entries = []*raft.Log{{Index: last + 1, Term: 7}}
+			p.AppendEntries(q, nil)
+		}
+	})
+}

@@ -45,6 +45,9 @@ func (t *followerWaiter) append(id raft.ServerID, q *raft.AppendEntriesRequest, 
 func (t *followerWaiter) sendWhenReachable(id raft.ServerID, term uint64, call func() error) error {
 	t.await(id, term)
 	err := call()
+	if t.ctx.Err() != nil { // During shutdown, calls fail immediately and Raft skips its backoff.
+		time.Sleep(emptyRoundPause)
+	}
 	if err != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()

@@ -128,3 +128,19 @@ func returnsAfter(t *testing.T, away time.Duration, trailing uint64) {
 		}
 	}
 }
+
+// A leadership transfer retries until Raft's main loop ends, which can be in the middle of a write at shutdown.
+func TestFailedCallTakesTimeDuringShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		followers := newFollowerWaiter(ctx, func(raft.ServerID, uint64) bool { return false })
+		for range 2 {
+			begun := time.Now()
+			err := followers.sendWhenReachable("node2", 7, func() error { return raft.ErrTransportShutdown })
+			if err != raft.ErrTransportShutdown || time.Since(begun) == 0 {
+				t.Errorf("the call returned %v after %v", err, time.Since(begun))
+			}
+		}
+	})
+}

@@ -3,6 +3,7 @@ package consensus
 import (
 	"io"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -23,9 +24,13 @@ func (s inspectingStore) List() ([]*raft.SnapshotMeta, error) {
 	if newest.Index > 0 && (len(all) == 0 || all[0].Index < newest.Index) {
 		s.n.backlog.markSnapshotLost()
 	}
-	return slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool {
+	all = slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool {
 		return m.Index > newest.Index || m.Index < newest.Index && s.n.store.Peek(m.Index, new(raft.Log)) != nil
-	}), err
+	})
+	if err != nil || len(all) == 0 {
+		time.Sleep(emptyRoundPause)
+	}
+	return all, err
 }
 
 // Open implements raft.SnapshotStore.
@@ -33,6 +38,7 @@ func (s inspectingStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	meta, state, err := s.SnapshotStore.Open(id)
 	if err != nil && s.n.isRunning() {
 		s.n.backlog.markSnapshotLost()
+		time.Sleep(emptyRoundPause)
 	}
 	return meta, state, err
 }

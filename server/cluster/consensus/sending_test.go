@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -65,6 +67,23 @@ func TestSnapshotThatGoesBadIsWrittenAnew(t *testing.T) {
 			t.Errorf("%d intact snapshots are kept", len(kept))
 		}
 	}
+}
+
+// Raft does not back off if it has no snapshot to send, and a leadership transfer retries immediately.
+func TestMissingSnapshotTakesTime(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir())
+	store := inspectingStore{a.snapshots, a.Node}
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		if all, _ := store.List(); len(all) > 0 || time.Since(begun) == 0 {
+			t.Errorf("List returned %v after %v", all, time.Since(begun))
+		}
+		begun = time.Now()
+		if _, _, err := store.Open("missing"); err == nil || time.Since(begun) == 0 {
+			t.Errorf("Open returned %v after %v", err, time.Since(begun))
+		}
+	})
 }
 
 type termless struct{ storage.Store }

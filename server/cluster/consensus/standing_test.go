@@ -2,7 +2,11 @@ package consensus
 
 import (
 	"testing"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -55,6 +59,24 @@ func TestAPeersStartIsAcknowledgedOnlyOnceItIsSaved(t *testing.T) {
 		_, err := a.serveProgressReport(t.Context(), peer, progressReport{Starts: 2})
 		if rpc.KindOf(err) != rpc.KindDisk {
 			t.Errorf("a start that cannot be saved: %v", err)
+		}
+	}
+}
+
+// While a snapshot is being installed, the state is ahead of Raft's last index. A peer that knows the applied index
+// must not conclude that the log has shrunk.
+func TestStateAheadOfTheLogIsNoDataLoss(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir())
+	installed := a.write() + 10
+	a.fsm.ApplyBatch([]*raft.Log{{Index: installed, Term: a.CurrentTerm(),
+		Data: fsm.EncodeCheckpoint(time.Now().UnixMilli())}})
+	a.progress.noteApplied(installed)
+	var peer progressStore
+	for range 2 {
+		report, _, _ := a.reportProgressOnce(t.Context(), raft.Server{Address: "absent"})
+		if answer, _ := peer.checkPeerProgress("a", report); answer.Forgot {
+			t.Errorf("the report %+v counts as data loss", report)
 		}
 	}
 }

@@ -3,12 +3,17 @@ package consensus
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
+
+// emptyRoundPause is the duration of a replication round that sends nothing. Raft's transfer starts one round after
+// another until the follower has caught up, and relies on the network to pace them.
+const emptyRoundPause = time.Millisecond
 
 // Transfer transfers leadership to a voter.
 //
