@@ -22,10 +22,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
-// TestRelease3SavesThisRelease checks that the commands of releases 3 and 2 save a backup at the newest level, and that
-// this release can use their files.
-func TestRelease3SavesThisRelease(t *testing.T) {
-	t.Parallel()
+// startNewestWorld starts a node of this release that holds the data of every level.
+func startNewestWorld(t *testing.T) *testcluster.Cluster {
+	t.Helper()
 	proxy := startKeyStoreProxy(t)
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: func(i int, cfg *config.Node) {
 		configureForWorld(i, cfg)
@@ -38,6 +37,27 @@ func TestRelease3SavesThisRelease(t *testing.T) {
 		return nil
 	})
 	newWorld(t, c, oidctest.New(t)).addLevels(level.Newest, proxy)
+	return c
+}
+
+// TestRelease4SavesThisRelease checks that release 4's command saves a backup that this release can restore.
+func TestRelease4SavesThisRelease(t *testing.T) {
+	t.Parallel()
+	c := startNewestWorld(t)
+	file := filepath.Join(t.TempDir(), "backup")
+	for _, verb := range []string{"save", "verify", "inspect"} {
+		if said, err := snapshotOfRelease(t, 4, c, verb, file); err != nil {
+			t.Fatalf("%s: %v: %s", verb, err, said)
+		}
+	}
+	operator{t: t, c: c}.must(nil, "operator", "snapshot", "restore", file, "--drill")
+}
+
+// TestRelease3SavesThisRelease checks that the commands of releases 3 and 2 save a backup at the newest level, and that
+// this release can use their files.
+func TestRelease3SavesThisRelease(t *testing.T) {
+	t.Parallel()
+	c := startNewestWorld(t)
 	o := operator{t: t, c: c}
 	var file string
 	for _, release := range []int{2, 3} {

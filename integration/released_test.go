@@ -88,6 +88,7 @@ func restoreKept(t *testing.T, release int) {
 	config := func(i int, cfg *config.Node) {
 		configureForWorld(i, cfg)
 		cfg.VaultListen = freeport.Addr(t)
+		cfg.KMIPListen = freeport.Addr(t)
 	}
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: config, Uninitialized: true,
 		Hooks: hooks})
@@ -295,9 +296,9 @@ func openDirectory(t *testing.T, release int, archive string) {
 	verifyTrail(t, c, n)
 }
 
-// oneTimeEvents lists the events that have already happened in an archived directory, and an event that a timer
+// oneTimeEvents lists the events that have already happened in an archived directory, and events that a timer
 // triggers.
-var oneTimeEvents = []string{"InitializeCluster", "MemberJoined", "LevelTaken", "AuditHead"}
+var oneTimeEvents = []string{"InitializeCluster", "MemberJoined", "LevelTaken", "AuditHead", "UnauthenticatedRefusals"}
 
 // recordFields lists the fields of the audit records by event, starting at the given line of the node's file.
 func recordFields(t *testing.T, n *testcluster.Node, from int) (all []string) {

@@ -40,7 +40,7 @@ type caller struct {
 type question struct {
 	As     string          `json:"as"`
 	Region string          `json:"region,omitempty"`
-	Call   string          `json:"call"` // "POST /v1/decrypt"
+	Call   string          `json:"call"` // "POST /v1/decrypt", or "KMIP Get"
 	Body   json.RawMessage `json:"body,omitempty"`
 	Status int             `json:"status"`
 	Answer json.RawMessage `json:"answer,omitempty"`
@@ -94,6 +94,9 @@ func (s *transcript) sendOnce(t *testing.T, c *testcluster.Cluster, n *testclust
 	status int, answer any) {
 	t.Helper()
 	method, path, _ := strings.Cut(q.Call, " ")
+	if method == "KMIP" {
+		return http.StatusOK, s.sendKMIP(t, c, n, q)
+	}
 	as, door := s.Callers[q.As], n.APIAddr
 	if as.Vault {
 		door = "https://" + n.Config.VaultListen

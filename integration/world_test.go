@@ -50,6 +50,9 @@ func configureForRelease(t *testing.T, release int, proxy keyStoreProxy, cfg *co
 		cfg.VaultListen = freeport.Addr(t)
 		proxy.allow(cfg)
 	}
+	if release >= 4 {
+		cfg.KMIPListen = freeport.Addr(t)
+	}
 }
 
 // newWorld creates an account and everything in it. Every kind of record is written, most are changed, and some are
@@ -93,6 +96,9 @@ func (w *world) addLevels(release int, proxy keyStoreProxy) {
 	w.level2()
 	if release >= 3 {
 		w.level3(proxy)
+	}
+	if release >= 4 {
+		w.level4()
 	}
 }
 

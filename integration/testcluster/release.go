@@ -18,10 +18,11 @@ const (
 	Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
 	Release2 = "35f0dffa2f17c49c54e2611e2f4922d3cb75071c"
 	Release3 = "bbd71e2e8f08cff2c9eda473ef9059cf0eaaeea6"
+	Release4 = "24c612c133542276f1a92ed8705ea070aba895e3"
 )
 
 // Commits maps each release number to its commit.
-var Commits = map[int]string{1: Release1, 2: Release2, 3: Release3}
+var Commits = map[int]string{1: Release1, 2: Release2, 3: Release3, 4: Release4}
 
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")
