@@ -29,7 +29,7 @@ func (n *node) accountUses() (all []metrics.AccountUse) {
 	}
 	limits := n.cfg.Limits.OfAccounts()
 	for _, a := range view.Accounts("", math.MaxInt) {
-		add(a.ID, "max_key_bytes_per_account", view.KeyBytes(a.ID), limits.MaxKeyBytes)
+		add(a.ID, "max_key_bytes_per_account", limits.CountedKeyBytes(view, a.ID), limits.MaxKeyBytes)
 		add(a.ID, "max_secret_bytes_per_account", view.SecretBytes(a.ID), limits.MaxSecretBytes)
 	}
 	return all

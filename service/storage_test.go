@@ -27,7 +27,7 @@ func storedBytes(v *fsm.View, kinds ...fsm.Kind) (size int64) {
 
 func countedBytes(n *servicetest.Node) int64 {
 	v := n.Catalog.View()
-	return v.KeyBytes(servicetest.AliceID) + v.SecretBytes(servicetest.AliceID)
+	return v.KeyBytes(servicetest.AliceID).All + v.SecretBytes(servicetest.AliceID)
 }
 
 // longPolicy returns a request for a key policy that denies encryption and has more than size bytes.

@@ -12,8 +12,16 @@ func TestEveryLimitOfTheGateHasASetting(t *testing.T) {
 		field.SetInt(7)
 	}
 	for field, value := range reflect.ValueOf(set.OfAccounts()).Fields() {
-		if fmt.Sprint(value) != "7" {
+		if fmt.Sprint(value) != "7" && field.Name != "ExemptOldKeys" {
 			t.Errorf("OfAccounts passes no setting on to gate.Limits.%s", field.Name)
 		}
+	}
+}
+
+func TestOnlyTheDefaultLimitExemptsOldKeys(t *testing.T) {
+	automatic := Default().Limits.OfAccounts().WithDefaults()
+	explicit := Limits{MaxKeyBytes: automatic.MaxKeyBytes}.OfAccounts().WithDefaults()
+	if !automatic.ExemptOldKeys || explicit.ExemptOldKeys {
+		t.Errorf("default: %+v, explicit: %+v", automatic, explicit)
 	}
 }

@@ -38,6 +38,7 @@ type builder struct {
 	kinds          map[countedKind]int // number of keys of each kind
 	publishedKinds map[countedKind]int // the copy of kinds shared by views; nil once kinds has changed
 	keyBytes       int64               // see View.AllKeyBytes
+	cutoff         cutoff              // with which the sizes were counted
 	grants         map[fsm.ID]*Grant   // by record ID
 	dirty          map[string]*account // accounts that have changed since the last View
 
@@ -80,6 +81,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 // load reads every record of the state into the working trees.
 func (b *builder) load(state *fsm.View) error {
 	b.session.follow(state)
+	b.followCutoff(state)
 	return b.ingest(state, allRecords(state))
 }
 
@@ -87,6 +89,7 @@ func (b *builder) load(state *fsm.View) error {
 // read together with its key in the same batch.
 func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	b.session.follow(state)
+	b.followCutoff(state)
 	var refs []fsm.Ref
 	for _, c := range changes {
 		for _, r := range c.Refs {
@@ -219,7 +222,7 @@ func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 	}
 	p.class = b.classOf(body)
 	p.pack(body, raw)
-	b.charge(r, keySize(body)+p.policySize())
+	b.charge(r, b.cutoff.key(body, p.policySize()))
 	if at := body.Due(); at > 0 {
 		b.due.Set(dueItem{at, item})
 	}
@@ -258,7 +261,7 @@ func (b *builder) dropKey(r *region, raw [16]byte) {
 // unindexKey removes a key from the other indexes. It is called after the key has been removed from its region's tree.
 func (b *builder) unindexKey(r *region, old keyItem) {
 	k := old.key()
-	b.charge(r, -keySize(&k.Key)-old.packed.policySize())
+	b.charge(r, b.cutoff.key(&k.Key, old.packed.policySize()).negated())
 	if at := k.Due(); at > 0 {
 		b.due.Delete(dueItem{at, old})
 	}
@@ -332,7 +335,7 @@ func (b *builder) putGrant(f *loadedRecord, body *kms.Grant) {
 	g := &Grant{Grant: *body, KeyRaw: raw, Record: f.ref.ID, Revision: f.record.Revision}
 	g.Scope = r.scope
 	g.size = textSize(f.record.Body)
-	b.charge(r, g.size)
+	b.charge(r, b.cutoff.grant(g))
 	r.grants.set(g)
 	b.grants[g.Record] = g
 }
@@ -346,13 +349,13 @@ func (b *builder) dropGrant(record fsm.ID) {
 	delete(b.grants, record)
 	r := b.account(g.Scope.Account).region(g.Scope.Region)
 	r.grants.delete(g)
-	b.charge(r, -g.size)
+	b.charge(r, b.cutoff.grant(g).negated())
 }
 
 func (b *builder) dropAlias(r *region, a *Alias) {
 	r.byTarget.Delete(targetPivot(a.Target, a.Name))
 	r.aliases.Delete(a.Name)
-	b.charge(r, -textSize(a.Name))
+	b.charge(r, b.cutoff.alias(&a.Alias).negated())
 }
 
 func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
@@ -373,7 +376,7 @@ func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	body.Scope = r.scope
 	alias := &Alias{Alias: *body, Target: target, Record: f.ref.ID, Revision: f.record.Revision}
 	r.aliases.Set(body.Name, alias)
-	b.charge(r, textSize(body.Name))
+	b.charge(r, b.cutoff.alias(body))
 	item := targetPivot(target, body.Name)
 	item.alias = alias
 	r.byTarget.Set(item)

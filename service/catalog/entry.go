@@ -208,7 +208,7 @@ type region struct {
 	aliases  ordered.Map[*Alias]
 	byTarget ordered.Set[targetItem]
 	grants   *grants // nil until the first grant is added
-	keyBytes int64   // see View.KeyBytes
+	keyBytes Size    // see View.KeyBytes
 }
 
 func newRegion(s kms.Scope) *region {

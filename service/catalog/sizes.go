@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"iter"
+	"math"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -18,25 +19,73 @@ const (
 	otherKeySize = 512  // the largest material of other specs; that of a symmetric key fits into recordSize
 )
 
-// keySize returns the size of a key with all its versions. It ignores the key's state and schedules, and whether
-// imported material is present, so that changing those never needs room.
-func keySize(k *kms.Key) int64 {
-	size := recordSize + len(k.Description)
-	for name, value := range k.Tags {
-		size += tagSize + len(name) + len(value)
+// Size is a number of bytes of keys. It tells apart what predates level 4, which the default limit does not count.
+type Size struct {
+	All     int64
+	Old     int64 // keys, versions, aliases and grants that were created before level 4 was taken
+	OldText int64 // descriptions, tags and policies of old keys; they have no date, so they may have grown since
+}
+
+func (s Size) plus(o Size) Size { return Size{s.All + o.All, s.Old + o.Old, s.OldText + o.OldText} }
+func (s Size) negated() Size    { return Size{-s.All, -s.Old, -s.OldText} }
+
+// cutoff is the log time before which an object counts as old. It is compared with creation times, because rotations
+// and re-encryption change the stamps of records.
+type cutoff int64
+
+// cutoffOf returns when level 4 was taken. Until then, everything is old.
+func cutoffOf(state *fsm.View) cutoff {
+	if r, ok := state.Get(fsm.KindLevel, fsm.LevelID(fsm.StorageLevel)); ok {
+		return cutoff(r.Stamp)
 	}
-	version := recordSize
+	return math.MaxInt64
+}
+
+// dated returns the size of an object that does not grow after its creation.
+func (c cutoff) dated(created, size int64) Size {
+	if created < int64(c) {
+		return Size{All: size, Old: size}
+	}
+	return Size{All: size}
+}
+
+// text returns the size of a key's description, tags or policy.
+func (c cutoff) text(k *kms.Key, size int64) Size {
+	return Size{All: size, OldText: c.dated(k.Created, size).Old}
+}
+
+// key returns the size of a key with all its versions and a policy. It ignores the key's state and schedules, and
+// whether imported material is present, so that changing those never needs room.
+func (c cutoff) key(k *kms.Key, policySize int64) Size {
+	text := len(k.Description)
+	for name, value := range k.Tags {
+		text += tagSize + len(name) + len(value)
+	}
+	version := int64(recordSize)
 	if k.Spec.IsRSA() {
 		version += rsaKeySize
 	} else if k.Spec != kms.SymmetricDefault {
 		version += otherKeySize
 	}
-	versions := len(k.Materials) + len(k.Merged)
-	if k.Announced != nil {
-		versions++
+	var versions Size
+	add := func(created int64) { versions = versions.plus(c.dated(max(k.Created, created), version)) }
+	for i := range k.Materials {
+		add(k.Materials[i].Created)
 	}
-	return int64(size + max(versions, 1)*version)
+	for i := range k.Merged {
+		add(k.Merged[i].Created)
+	}
+	if k.Announced != nil {
+		add(k.Announced.Created)
+	}
+	if versions.All == 0 {
+		add(k.Created)
+	}
+	return versions.plus(c.dated(k.Created, recordSize)).plus(c.text(k, int64(text)+policySize))
 }
+
+func (c cutoff) alias(a *kms.Alias) Size { return c.dated(a.Created, textSize(a.Name)) }
+func (c cutoff) grant(g *Grant) Size     { return c.dated(g.Created, g.size) }
 
 // textSize returns the size of a record whose only long part is the text.
 func textSize[T string | []byte](text T) int64 { return int64(recordSize + len(text)) }
@@ -50,17 +99,41 @@ func (p *packedKey) policySize() int64 {
 }
 
 // charge adds to the bytes of an account's region.
-func (b *builder) charge(r *region, size int64) {
-	r.keyBytes += size
-	b.keyBytes += size
+func (b *builder) charge(r *region, size Size) {
+	r.keyBytes = r.keyBytes.plus(size)
+	b.keyBytes += size.All
+}
+
+// followCutoff counts everything again when level 4 is taken, so that the sums equal those of a restarted node.
+func (b *builder) followCutoff(state *fsm.View) {
+	c := cutoffOf(state)
+	if c == b.cutoff {
+		return
+	}
+	b.cutoff = c
+	for id, a := range b.accounts {
+		for _, r := range a.regions {
+			b.account(id).dirtyRegions[r] = struct{}{}
+			b.charge(r, r.keyBytes.negated())
+			for item := range r.keys.Scan {
+				b.charge(r, c.key(&item.key().Key, item.packed.policySize()))
+			}
+			for _, alias := range r.aliases.Scan {
+				b.charge(r, c.alias(&alias.Alias))
+			}
+		}
+	}
+	for _, g := range b.grants {
+		b.charge(b.account(g.Scope.Account).region(g.Scope.Region), c.grant(g))
+	}
 }
 
 // KeyBytes returns the size of an account's keys in all regions, with their versions, policies, aliases and grants.
-func (v *View) KeyBytes(account string) (size int64) {
+func (v *View) KeyBytes(account string) (size Size) {
 	v.ReadUnguarded("the bytes of keys")
 	if t, ok := v.tenants.Get(account); ok {
 		for _, r := range t.regions {
-			size += r.keyBytes
+			size = size.plus(r.keyBytes)
 		}
 	}
 	return size
@@ -75,7 +148,8 @@ func (v *View) AllKeyBytes() int64 {
 // Growth is a write that adds to an account's KeyBytes.
 type Growth struct {
 	Account string
-	Record  int // bytes of the record afterwards
+	Record  int  // bytes of the record afterwards
+	OldText bool // whether it adds to Size.OldText
 }
 
 // Growths yields those of the writes that add to an account's KeyBytes.
@@ -87,14 +161,14 @@ func (v *View) Growths(writes []fsm.Write) iter.Seq[Growth] {
 			}
 			ref := fsm.Ref{Kind: w.Kind, ID: w.ID}
 			account, size := v.measure(ref, fsm.Record{Revision: w.Revision, Body: w.Body})
-			if size == 0 {
+			if size.All == 0 {
 				continue
 			}
-			var before int64
+			var before Size
 			if old, ok := v.get(ref); ok {
 				_, before = v.measure(ref, old)
 			}
-			if size > before && !yield(Growth{account, len(w.Body)}) {
+			if size.All > before.All && !yield(Growth{account, len(w.Body), size.OldText > before.OldText}) {
 				return
 			}
 		}
@@ -103,27 +177,32 @@ func (v *View) Growths(writes []fsm.Write) iter.Seq[Growth] {
 
 // measure returns the account to whose KeyBytes a record belongs, and its size. Both are zero for other kinds, and for
 // a record that does not open.
-func (v *View) measure(ref fsm.Ref, r fsm.Record) (account string, size int64) {
+func (v *View) measure(ref fsm.Ref, r fsm.Record) (account string, size Size) {
 	switch ref.Kind {
 	case fsm.KindKey, fsm.KindPolicy, fsm.KindAlias, fsm.KindGrant:
 	default:
-		return "", 0
+		return "", Size{}
 	}
 	body, err := recordCodec.open(v.session.barrier, ref, r)
 	if err != nil {
-		return "", 0
+		return "", Size{}
 	}
+	c := cutoffOf(v.state)
 	switch body := body.(type) {
 	case *kms.Key:
-		return body.Scope.Account, keySize(body)
+		return body.Scope.Account, c.key(body, 0)
 	case *kms.Policy:
-		return body.Scope.Account, textSize(body.Document)
+		raw, _ := kms.KeyIDBytes(body.KeyID) // An invalid id finds no key.
+		if k, err := v.Peek("a key's creation time never changes").Key(body.Scope, raw); err == nil {
+			return body.Scope.Account, c.text(&k.Key, textSize(body.Document))
+		}
+		return body.Scope.Account, Size{All: textSize(body.Document)}
 	case *kms.Alias:
-		return body.Scope.Account, textSize(body.Name)
+		return body.Scope.Account, c.alias(body)
 	case *kms.Grant:
-		return body.Scope.Account, textSize(r.Body)
+		return body.Scope.Account, c.dated(body.Created, textSize(r.Body))
 	}
-	return "", 0
+	return "", Size{}
 }
 
 // NameOwner makes an account the owner of the tombstones among the writes, so that they displace only that account's

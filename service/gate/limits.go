@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 // Limits bounds what one account may store. A field that is zero has its default.
@@ -12,6 +13,10 @@ type Limits struct {
 	MaxKeyBytes    int64  // bytes of keys, with their versions, policies, aliases and grants
 	MaxSecretBytes int64  // bytes of secrets
 	MaxSecretValue int    // bytes of one secret's value
+
+	// ExemptOldKeys leaves what predates level 4 out of MaxKeyBytes. It comes with the default of that limit, which
+	// release 3 did not have, so that an upgrade fills no account.
+	ExemptOldKeys bool
 }
 
 const (
@@ -29,10 +34,22 @@ const (
 // WithDefaults returns the limits that apply.
 func (l Limits) WithDefaults() Limits {
 	l.MaxKeys = cmp.Or(l.MaxKeys, DefaultMaxKeys)
-	l.MaxKeyBytes = cmp.Or(l.MaxKeyBytes, max(minDefaultKeyBytes, int64(min(l.MaxKeys, 1<<40))*defaultBytesPerKey))
+	if l.MaxKeyBytes == 0 {
+		l.MaxKeyBytes = max(minDefaultKeyBytes, int64(min(l.MaxKeys, 1<<40))*defaultBytesPerKey)
+		l.ExemptOldKeys = true
+	}
 	l.MaxSecretBytes = cmp.Or(l.MaxSecretBytes, DefaultMaxSecretBytes)
 	l.MaxSecretValue = cmp.Or(l.MaxSecretValue, kms.DefaultMaxSecretValue)
 	return l
+}
+
+// CountedKeyBytes returns the bytes of an account that count toward MaxKeyBytes.
+func (l Limits) CountedKeyBytes(v *catalog.View, account string) int64 {
+	size := v.KeyBytes(account)
+	if l.ExemptOldKeys {
+		return size.All - size.Old - size.OldText
+	}
+	return size.All
 }
 
 // Limits returns this node's limits.

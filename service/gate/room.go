@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -26,11 +27,15 @@ func (r *Request) admit(c *Change) error {
 		return nil
 	}
 	for g := range r.View.Growths(c.Writes) {
+		used := r.gate.Limits.CountedKeyBytes(r.sizes(), g.Account)
+		if g.OldText && r.gate.Limits.ExemptOldKeys && r.View.Taken(level.BoundedStorage) {
+			used += r.sizes().KeyBytes(g.Account).OldText // Otherwise the exempt bytes could grow unchecked.
+		}
 		if r.Op == nil || !r.Op.Revokes {
-			if err := r.CheckRoom(g.Account); err != nil {
+			if err := r.checkKeyBytes(g.Account, used); err != nil {
 				return err
 			}
-		} else if g.Record > smallRecord && r.sizes().KeyBytes(g.Account) >= limit+limit/reserveDivisor {
+		} else if g.Record > smallRecord && used >= limit+limit/reserveDivisor {
 			return kms.Errorf(kms.CodeLimitExceeded, "The account %s is far above limits.max_key_bytes_per_account, "+
 				"so no key or key policy grows beyond %d bytes. To revoke access, put a policy that is no longer "+
 				"than the present one, put a Deny into an identity's policy, or disable the key.",
@@ -43,7 +48,11 @@ func (r *Request) admit(c *Change) error {
 // CheckRoom returns an error if the account's keys have reached their limit of bytes. The gate checks every change by
 // itself, so a handler needs CheckRoom only for a dry run, or to spare costly work.
 func (r *Request) CheckRoom(account string) error {
-	if r.sizes().KeyBytes(account) < r.gate.Limits.MaxKeyBytes {
+	return r.checkKeyBytes(account, r.gate.Limits.CountedKeyBytes(r.sizes(), account))
+}
+
+func (r *Request) checkKeyBytes(account string, used int64) error {
+	if used < r.gate.Limits.MaxKeyBytes {
 		return nil
 	}
 	return kms.Errorf(kms.CodeLimitExceeded, "The keys of account %s, with their versions, policies, aliases and "+

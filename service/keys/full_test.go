@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/keys/schedule"
@@ -38,4 +39,51 @@ func TestDryRunsInAFullAccount(t *testing.T) {
 	_, err = w.Do(w.Alice, kms.OpEncrypt,
 		&kms.EncryptRequest{KeyID: "alias/aws/s3", Plaintext: []byte("p"), DryRun: true})
 	servicetest.Want(t, "a managed key", err, kms.CodeLimitExceeded)
+}
+
+func TestDefaultLimitLeavesRoomAfterAnUpgrade(t *testing.T) {
+	const room = 8 // versions of 512 bytes
+	options := servicetest.Options{Limits: gate.Limits{MaxKeyBytes: room * 512, ExemptOldKeys: true}}
+	w := servicetest.NewWorld(t, options)
+	do := w.As(w.Alice)
+	describe := func(key string, size int) error {
+		_, err := w.Do(w.Alice, kms.OpUpdateKeyDescription,
+			&kms.UpdateKeyDescriptionRequest{KeyID: key, Description: strings.Repeat("x", size)})
+		return err
+	}
+	var key string
+	for range 3 {
+		key = w.CreateKey(w.Alice)
+		servicetest.Want(t, "a description before level 4", describe(key, 6000), "")
+		do.Must(t, kms.OpCreateGrant, servicetest.GrantRequest(key))
+		do.Must(t, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/of-" + key, TargetKeyID: key})
+		do.Must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key})
+	}
+	w.Advance(servicetest.Day)
+	for w.State().Level() < fsm.StorageLevel {
+		w.TakeLevel()
+	}
+	w.Advance(366 * servicetest.Day)
+	servicetest.Want(t, "three scheduled rotations", schedule.RunDue(t.Context(), w.Gate), "")
+
+	servicetest.Want(t, "a longer description of an old key", describe(key, 7000), kms.CodeLimitExceeded)
+	policy := `{"Version":"2012-10-17","Statement":{"Sid":"` + strings.Repeat("x", 5000) +
+		`","Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"}}`
+	_, err := w.Do(w.Alice, kms.OpPutKeyPolicy,
+		&kms.PutKeyPolicyRequest{KeyID: key, PolicyName: "default", Policy: kms.PolicyDocument(policy)})
+	servicetest.Want(t, "a long policy of an old key", err, kms.CodeLimitExceeded)
+
+	rotate := func(n *servicetest.Node) error {
+		_, err := n.Do(w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+		return err
+	}
+	explicit := w.Cluster.Node(servicetest.Options{Limits: gate.Limits{MaxKeyBytes: room * 512}})
+	servicetest.Want(t, "an explicit limit", rotate(explicit), kms.CodeLimitExceeded)
+	nodes := []*servicetest.Node{w.Node, w.Cluster.Node(options)}
+	for i := range room - 3 {
+		servicetest.Want(t, "a rotation within the room", rotate(nodes[i%2]), "")
+	}
+	for _, n := range append(nodes, w.Cluster.Node(options)) { // A restart gives no new room.
+		servicetest.Want(t, "a rotation beyond the room", rotate(n), kms.CodeLimitExceeded)
+	}
 }

@@ -40,7 +40,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
-	due := view.DueExcept(s.Node.Clock(), dueBatch, refusedRotations(view, s.Limits.MaxKeyBytes))
+	due := view.DueExcept(s.Node.Clock(), dueBatch, refusedRotations(view, s.Limits))
 	for k := range inTurn(due, s.Node.Clock) {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -64,10 +64,11 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 
 // refusedRotations returns a filter that selects the rotations of full accounts, which would otherwise crowd out all
 // later work. It lets each account's first one through, whose failure tells the operator.
-func refusedRotations(view *catalog.View, limit int64) func(*catalog.Key) bool {
+func refusedRotations(view *catalog.View, limits gate.Limits) func(*catalog.Key) bool {
 	refused := map[string]int{}
 	return func(k *catalog.Key) bool {
-		if k.Rotation == nil || k.State != kms.StateEnabled || view.KeyBytes(k.Scope.Account) < limit {
+		if k.Rotation == nil || k.State != kms.StateEnabled ||
+			limits.CountedKeyBytes(view, k.Scope.Account) < limits.MaxKeyBytes {
 			return false
 		}
 		refused[k.Scope.Account]++
