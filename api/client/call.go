@@ -424,6 +424,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 	var waiting struct {
 		Awaiting []string          `json:"awaiting"`
 		Sites    []kms.AwaitedSite `json:"awaiting_sites"`
+		Skipped  []int             `json:"skipped_versions"`
 	}
 	targets := []any{answer}
 	if status == http.StatusAccepted || o.idempotencyKey != "" { // Only changes have these fields.
@@ -435,6 +436,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 		}
 	}
 	o.meta.Awaiting, o.meta.AwaitingSites = waiting.Awaiting, waiting.Sites
+	o.meta.SkippedVersions = waiting.Skipped
 	return nil
 }
 

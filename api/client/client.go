@@ -211,6 +211,8 @@ type Meta struct {
 	// AwaitingSites lists the sites of the members in Awaiting, and for how long they may serve without the change.
 	// After a revocation without WaitAll, it lists the sites that are out of contact and may still serve.
 	AwaitingSites []kms.AwaitedSite
+	// SkippedVersions lists the versions of a secret that a delete, undelete or destroy named but that do not exist.
+	SkippedVersions []int
 }
 
 // options holds the options of one call.

@@ -21,7 +21,7 @@ type responseBuf [64 << 10]byte
 var responseBufPool = sync.Pool{New: func() any { return new(responseBuf) }}
 
 // encode renders a response as JSON. If members have not seen a change yet, it adds the fields "awaiting" and
-// "awaiting_sites". encode may append to buf, which must be empty.
+// "awaiting_sites". It also adds any "skipped_versions". encode may append to buf, which must be empty.
 func encode(buf []byte, result *gate.Result) ([]byte, error) {
 	answer, awaiting := result.Answer, result.Awaiting
 	if awaiting == nil {
@@ -34,13 +34,14 @@ func encode(buf []byte, result *gate.Result) ([]byte, error) {
 	}
 	// Audit records are passed on as they were written, and earlier releases wrote some with a name twice.
 	body, err := json.Marshal(answer, jsontext.AllowDuplicateNames(true))
-	if err != nil || awaiting == nil && len(result.AwaitingSites) == 0 {
+	if err != nil || awaiting == nil && len(result.AwaitingSites) == 0 && len(result.SkippedVersions) == 0 {
 		return body, err
 	}
 	extra, err := json.Marshal(struct {
-		Nodes []string          `json:"awaiting,omitzero"`
-		Sites []kms.AwaitedSite `json:"awaiting_sites,omitempty"`
-	}{awaiting, result.AwaitingSites})
+		Nodes   []string          `json:"awaiting,omitzero"`
+		Sites   []kms.AwaitedSite `json:"awaiting_sites,omitempty"`
+		Skipped []int             `json:"skipped_versions,omitempty"`
+	}{awaiting, result.AwaitingSites, result.SkippedVersions})
 	if err != nil {
 		return nil, err
 	}

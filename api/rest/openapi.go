@@ -154,6 +154,9 @@ func describePermissions(op *kms.Operation) string {
 			" If a site is out of contact and may still serve, the response has `awaiting_sites`, a list of " +
 			"AwaitedSite."
 	}
+	if _, ok := op.NewRequest().(*kms.SecretVersionsRequest); ok {
+		said += " Versions that do not exist are skipped, and the response lists them in `skipped_versions`."
+	}
 	return said
 }
 

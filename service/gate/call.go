@@ -75,4 +75,6 @@ type Result struct {
 	// AwaitingSites describes the sites of those members. After a revocation without WaitAll, it describes the sites
 	// that are out of contact and may still serve.
 	AwaitingSites []kms.AwaitedSite
+	// SkippedVersions lists the versions that a change named but that do not exist.
+	SkippedVersions []int
 }

@@ -28,6 +28,8 @@ type Request struct {
 	Key       kms.KeyRef    // the key that the request is about
 	DryRun    bool          // the caller only asks whether the request would succeed
 
+	SkippedVersions []int // set by the handler, for the Result
+
 	// These fields are copied from Config. Less common dependencies are available through methods.
 	Partition string
 	Node      NodeState

@@ -29,8 +29,8 @@ const VaultDoor = "vault"
 // versionFunc changes one version of a secret.
 type versionFunc func(*gate.Request, *gate.Change, *kms.Secret, *kms.SecretVersion) error
 
-// eachVersion returns a handler that calls the given function for each version that a request names. It fails if one
-// does not exist, except that Vault's clients expect such a version to be skipped.
+// eachVersion returns a handler that calls the given function for each version that a request names. It skips and
+// reports the versions that never existed, and fails if that leaves none.
 func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVersionsRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.SecretVersionsRequest) (*gate.Change, error) {
 		s, err := find(r, q.Name)
@@ -41,33 +41,49 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 		if len(numbers) == 0 {
 			numbers = []int{s.Current().Version}
 		}
-		c, some := beginChange(event), false
+		skipped := noteSkipped(r, s, numbers)
+		if len(skipped) == len(numbers) {
+			return nil, errNoVersion(s, numbers[0])
+		}
+		c := beginChange(event)
 		for _, n := range numbers {
+			if slices.Contains(skipped, n) {
+				continue
+			}
 			v := s.Version(n)
-			if v == nil && s.Had(n) { // Old destroyed versions are not listed.
+			if v == nil { // Old destroyed versions are not listed.
 				v = &kms.SecretVersion{Version: n, Destroyed: true}
 			}
-			if v == nil && r.Call.Door != VaultDoor {
-				return nil, kms.Errorf(kms.CodeNotFound, "%s Nothing was changed.",
-					kms.AsError(errNoVersion(s, n)).Message)
+			wasDeleted := v.Deleted != 0
+			if err := do(r, c, s, v); err != nil {
+				return nil, err
 			}
-			if v != nil {
-				wasDeleted := v.Deleted != 0
-				if err := do(r, c, s, v); err != nil {
-					return nil, err
-				}
-				v.DeletedAtSource = false // No import undoes what somebody has asked for here.
-				if wasDeleted && v.Deleted == 0 && v.Imported && r.View.Taken(level.FollowingImports) {
-					v.UndeletedHere = true
-				}
-				some = true
+			v.DeletedAtSource = false // No import undoes what somebody has asked for here.
+			if wasDeleted && v.Deleted == 0 && v.Imported && r.View.Taken(level.FollowingImports) {
+				v.UndeletedHere = true
 			}
-		}
-		if !some {
-			return nil, errNoVersion(s, numbers[0])
 		}
 		return finishChange(r, c, s)
 	}
+}
+
+// noteSkipped returns the numbers that the secret never had, and adds them to the result and the audit record.
+func noteSkipped(r *gate.Request, s *kms.Secret, numbers []int) []int {
+	r.SkippedVersions = slices.DeleteFunc(slices.Clone(numbers), func(n int) bool {
+		return s.Version(n) != nil || s.Had(n)
+	})
+	r.ReplaceNote("skippedVersions", "") // An earlier attempt may have seen other versions.
+	gate.NoteList(r, "skippedVersions", paging.Each(r.SkippedVersions, strconv.Itoa))
+	return r.SkippedVersions
+}
+
+// replayVersions responds to a retry. It reports the versions that are still missing.
+func replayVersions(r *gate.Request, records *gate.Records) (any, error) {
+	q := r.Call.Request.(*kms.SecretVersionsRequest)
+	if s, err := find(r, q.Name); err == nil {
+		noteSkipped(r, s, q.Versions)
+	}
+	return replayEmpty(r, records)
 }
 
 func errNoVersion(s *kms.Secret, n int) error {

@@ -78,8 +78,12 @@ func PrintJSON(w io.Writer, v any) error {
 // PrintChanged is like Print, for the result of a change. After printing, it returns an error if meta says that some
 // nodes have not confirmed the change. Those nodes may still serve from the old state.
 func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) error {
+	v = withList(v, "skipped_versions", meta.SkippedVersions)
 	if err := a.Print(WithAwaited(v, meta), table); err != nil {
 		return err
+	}
+	for _, n := range meta.SkippedVersions {
+		a.Say(fmt.Sprintf("Warning: version %d does not exist and was skipped.", n))
 	}
 	switch {
 	case len(meta.Awaiting) > 0:

@@ -61,7 +61,12 @@ func (a *App) SayAwaited(meta *client.Meta) {
 
 // WithAwaited returns a response with the field awaiting_sites, as the REST door has sent it.
 func WithAwaited(answer any, meta *client.Meta) any {
-	if len(meta.AwaitingSites) == 0 {
+	return withList(answer, "awaiting_sites", meta.AwaitingSites)
+}
+
+// withList adds a field to a response, unless the list is empty.
+func withList[T any](answer any, name string, list []T) any {
+	if len(list) == 0 {
 		return answer
 	}
 	var fields map[string]json.RawMessage
@@ -69,7 +74,7 @@ func WithAwaited(answer any, meta *client.Meta) any {
 	if err != nil || json.Unmarshal(body, &fields) != nil || fields == nil {
 		return answer
 	}
-	if fields["awaiting_sites"], err = json.Marshal(meta.AwaitingSites); err != nil {
+	if fields[name], err = json.Marshal(list); err != nil {
 		return answer
 	}
 	return fields
