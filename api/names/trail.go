@@ -127,9 +127,18 @@ func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
 	if found, err := r.occurs(*q); found || err != nil {
 		return err
 	}
-	return kms.Errorf(kms.CodeNotFound, "No user, role or caller %s was found. Name a user, a role, a "+
-		"person's mail address, an access key id or an ARN.", kms.Printable(typed))
+	q.Principal = typed
+	q.UserName = ""
+	return UnknownCallerError{kms.Errorf(kms.CodeNotFound, "No user, role or caller %s was found. Name a user, a "+
+		"role, a person's mail address, an access key id or an ARN.", kms.Printable(typed))}
 }
+
+// UnknownCallerError is returned by Trail for a principal that it cannot resolve. The search is still valid, and has
+// the principal as it was typed.
+type UnknownCallerError struct{ error }
+
+// Unwrap returns the *kms.Error.
+func (e UnknownCallerError) Unwrap() error { return e.error }
 
 // everNamed returns the ARNs of the users or roles that have or had a name.
 func (r *Resolver) everNamed(name string, nouns []string) ([]string, error) {

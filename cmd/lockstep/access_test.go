@@ -200,7 +200,7 @@ func TestNames(t *testing.T) {
 	}
 	root.gets(1, "user delete "+st.IAMARN("999999999999", "user/apps/shop"), "not a user of this account")
 	root.gets(1, "user get role/shop", "not a user")
-	root.gets(1, "audit search --principal shpo", "shpo was found")
+	root.gets(0, "audit search --principal shpo", "shpo was found")
 	root.gets(1, "grant create orders --operation Decrypt --grantee shpo", "no user or role")
 	root.gets(0, "audit search --event Encrpyt", "spelling")
 	root.gets(0, "who-can orders kms:Decrpyt", "no request has the action")

@@ -128,7 +128,12 @@ func (c commands) resolve(cmd *cobra.Command, f *filters) error {
 	if err := f.completeRequest(cmd); err != nil {
 		return err
 	}
-	return c.Resolver(cmd.Context()).Trail(&f.request)
+	err := c.Resolver(cmd.Context()).Trail(&f.request)
+	if errors.As(err, &names.UnknownCallerError{}) {
+		c.Say("Warning: " + kms.AsError(err).Message) // Not a remark, because 'audit tail' does not end.
+		return nil
+	}
+	return err
 }
 
 // hides reports whether a table leaves a record out. The trail's own signatures would crowd out everything else.

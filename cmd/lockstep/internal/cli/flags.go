@@ -16,21 +16,59 @@ var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary
 	"material-id", "only", "origin", "out", "policy", "policy-arn", "policy-file", "principal", "recipient", "resource",
 	"role", "secret", "source-key", "to", "user", "wait", "web-identity-token-file", "keep"}
 
+// notGuards lists, by command, the flags that have the name of a guard but accept an empty value.
+var notGuards = map[string][]string{
+	// Filters and other inputs of commands that only read.
+	"alias list":      {"key"},
+	"audit search":    {"key", "principal"},
+	"audit tail":      {"key", "principal"},
+	"grant list":      {"grantee"},
+	"policy explain":  {"principal", "resource"},
+	"policy simulate": {"principal", "resource"},
+	"secret list":     {"key"},
+
+	"operator auto-unseal":      {"addr", "profile"},
+	"operator fsck":             {"addr", "profile"},
+	"operator level":            {"addr", "profile"},
+	"operator locked-keys":      {"addr", "profile"},
+	"operator snapshot inspect": {"addr", "profile"},
+	"operator snapshot verify":  {"addr", "profile"},
+
+	// Without these, the command does no more and exposes no secret.
+	"grant retire":   {"key"},
+	"key public-key": {"out"},
+	"operator allow": {"key"},
+	"volume close":   {"credentials", "key"},
+
+	// An empty value removes a stored setting or leaves it unset.
+	"oidc-provider update": {"ca-file", "jwks-file"},
+	"profile add":          {"credentials", "from", "role"},
+	"profile set":          {"credentials", "from", "role"},
+	"trust-anchor update":  {"ca-file"},
+}
+
 // CheckEmptyFlags refuses an empty value that would turn a guard off, because it is what an unset variable gives. For a
 // grave command, the flags that choose the cluster are guards too.
 func CheckEmptyFlags(cmd *cobra.Command) (err error) {
+	path := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		guards := slices.Contains(guardFlags, f.Name) ||
-			IsGrave(cmd) && (f.Name == "profile" || f.Name == "addr" || f.Name == "region")
-		// These commands remove a stored setting for an empty value.
-		clears := strings.HasPrefix(cmd.CommandPath(), "lockstep profile ") ||
-			cmd.Name() == "update" && strings.HasSuffix(f.Name, "-file")
-		if guards && !clears && (slices.Contains(valuesOf(f), "") || f.Value.String() == "[]") {
+			IsGrave(cmd) && (f.Name == "profile" || f.Name == "addr" || f.Name == "region" && isRegional(path))
+		empty := slices.Contains(valuesOf(f), "") || f.Value.String() == "[]"
+		if guards && empty && !slices.Contains(notGuards[path], f.Name) {
 			err = UsageErrorf("--%s is empty, as from a variable that is not set: give it a value",
 				f.Name)
 		}
 	})
 	return err
+}
+
+// isRegional reports whether the region may decide what a command acts on. Identities and nodes have no region.
+func isRegional(path string) bool {
+	global := []string{"access-key", "account", "auth-mount", "group", "oidc-provider", "operator", "policy", "role",
+		"trust-anchor", "user"}
+	noun, _, _ := strings.Cut(path, " ")
+	return !slices.Contains(global, noun) || path == "operator reset-key-policy" || path == "operator snapshot merge"
 }
 
 // AcceptDays lets a command's durations and numbers of days be written as 90d.
