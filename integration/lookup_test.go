@@ -41,7 +41,7 @@ func lookUp(t *testing.T, n *testcluster.Node, q kms.LookupEventsRequest) (all [
 // returns, and also after external file rotation and node restarts. A node that is down is reported.
 func TestEventsFromEveryNode(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
 	// These events belong to no account, not even the operator's.
 	for _, name := range []string{"NodeStarted", "SubmitUnsealShare"} {
 		of := c.Nodes[0].Config.OperatorAccountID

@@ -36,12 +36,9 @@ func TestMain(m *testing.M) {
 		name, value, _ := strings.Cut(variable, "=")
 		os.Setenv(name, value)
 	}
-	flag.Parse()
-	// Clusters mostly wait, so many tests can run at once.
-	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue {
-		perProcessor := effort.Pick(4, 2) // With the build tag long, loads run at full speed.
-		_ = parallel.Value.Set(strconv.Itoa(min(perProcessor*runtime.GOMAXPROCS(0), 24)))
-	}
+	// Clusters mostly wait, so many tests can run at once. The -parallel flag overrides this value.
+	perProcessor := effort.Pick(4, 2) // With the build tag long, loads run at full speed.
+	_ = flag.Set("test.parallel", strconv.Itoa(min(perProcessor*runtime.GOMAXPROCS(0), 24)))
 	debug.SetGCPercent(400)
 	status := m.Run()
 	testcluster.RemoveBinary()
