@@ -44,7 +44,7 @@ func TestNothingSecretIsShown(t *testing.T) {
 		t.Skip("long, and nothing runs beside anything: the run without -short has it")
 	}
 	looked := 0
-	for _, op := range kms.Operations {
+	try := func(t *testing.T, op *kms.Operation) {
 		g := newFront(t)
 		typed := servicetest.ValidRequests[op].Request(g.NewSubject(t, g.Root, op, "alias/a"))
 		// Call the service directly to get the typed response that the doors encode.
@@ -89,6 +89,9 @@ func TestNothingSecretIsShown(t *testing.T) {
 				}
 			}
 		}
+	}
+	for _, op := range kms.Operations { // A subtest frees its nodes when it ends.
+		t.Run(op.Name, func(t *testing.T) { try(t, op) })
 	}
 	if looked < 1000 {
 		t.Errorf("looked for %d secrets only", looked)

@@ -110,7 +110,7 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	const denied, nobody = `arn:aws:iam::` + servicetest.Operator + `:user/denied`, ""
 	root := "arn:aws:iam::" + servicetest.Operator + ":root"
 	doors := map[string]int{}
-	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) {
+	try := func(t *testing.T, op *kms.Operation) {
 		for _, w := range ways(op) {
 			doors[w.door]++
 			f := newFront(t)
@@ -177,6 +177,9 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 				t.Errorf("%s: a record without a request id", op.Name)
 			}
 		}
+	}
+	for _, op := range kms.OperationsWithAction(kms.APIREST | kms.APIAWS) { // A subtest frees its nodes when it ends.
+		t.Run(op.Name, func(t *testing.T) { try(t, op) })
 	}
 	least := map[string]int{"rest": 130, "awskms": 50, "iam": 80, "sts": 4, "xks": 4, "vault": 9}
 	for _, name := range door.Names {

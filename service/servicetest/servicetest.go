@@ -21,6 +21,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -255,6 +256,7 @@ type Node struct {
 	faults Faults   // guarded by mu
 	counts Counts   // guarded by mu
 	lines  [][]byte // guarded by mu: audit records
+	text   []byte   // guarded by mu: the same records, joined by newlines
 }
 
 // Options configures a test node.
@@ -415,11 +417,11 @@ func (n *Node) RecordCount() int {
 	return len(n.lines)
 }
 
-// Lines returns the audit records so far, as one text.
+// Lines returns the audit records so far, as one text. The caller must not modify it.
 func (n *Node) Lines() []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return bytes.Join(n.lines, []byte("\n"))
+	return slices.Clip(n.text)
 }
 
 // Call returns a call as a door would build it. Zero Credentials make an anonymous call.
@@ -503,6 +505,10 @@ func (s sink) writeLine(line []byte) error {
 	s.node.mu.Lock()
 	defer s.node.mu.Unlock()
 	if !trailStatusRecord.Match(line) {
+		if len(s.node.text) > 0 {
+			s.node.text = append(s.node.text, '\n')
+		}
+		s.node.text = append(s.node.text, line...)
 		s.node.lines = append(s.node.lines, bytes.Clone(line))
 	}
 	return nil
