@@ -62,3 +62,16 @@ func TestWarningsKeepStatus204(t *testing.T) {
 	c.warns("POST", "old/config", `{"password":"a"}`)
 	c.warns("POST", "old/metadata/a", `{"password":"a"}`)
 }
+
+func TestSkippedVersionsAreNamedInAHeader(t *testing.T) {
+	c := newestCaller(t)
+	c.send("POST", "jobs/data/a", anyWrite).is(200)
+	for _, verb := range []string{"delete", "undelete", "destroy"} {
+		for versions, want := range map[string]string{"[1]": "", "[1,9]": "[9]", "[8,9]": "[8 9]"} {
+			r := c.send("POST", "jobs/"+verb+"/a", `{"versions":`+versions+`}`).is(204)
+			if _, got, _ := strings.Cut(r.Header().Get("Lockstep-Warning"), "skipped: "); got != want {
+				t.Errorf("%s %s: skipped %q, want %q", verb, versions, got, want)
+			}
+		}
+	}
+}

@@ -3,6 +3,7 @@ package vault
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -172,7 +173,16 @@ func changeVersions(op *kms.Operation) handler {
 			q.Versions = append(q.Versions, n)
 		}
 		_, err := call[kms.Empty](r, op, q)
-		return nil, replaceNotFound(err, nil)
+		if kms.CodeOf(err) == kms.CodeNotFound {
+			r.skipped = q.Versions
+		} else if err != nil {
+			return nil, err
+		}
+		a := noContent()
+		if len(r.skipped) > 0 {
+			a.warnings = []string{fmt.Sprintf("These versions do not exist and were skipped: %v", r.skipped)}
+		}
+		return a, nil
 	}
 }
 

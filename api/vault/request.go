@@ -26,6 +26,7 @@ type request struct {
 	token     kms.SensitiveString
 	refused   error // set if the body could not be read or the node is busy
 	responses []any // responses from the gate, which must be wiped
+	skipped   []int // the versions that the last call to the gate skipped
 
 	mount, mountType string // as in target
 	noMount          bool   // set once the gate has found that the account lacks the mount
@@ -116,6 +117,7 @@ func (r *request) do(op *kms.Operation, message any, options ...func(*gate.Call)
 		return nil, err
 	}
 	r.responses = append(r.responses, result.Answer)
+	r.skipped = result.SkippedVersions
 	return result.Answer, nil
 }
 

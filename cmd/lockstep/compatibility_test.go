@@ -104,7 +104,7 @@ func TestMissingVersionsAreSkipped(t *testing.T) {
 	}{{"delete", 1}, {"undelete", 0}, {"destroy --yes", 1}} {
 		root.gets(1, "secret "+step.verb+" kv/a 8 9", "no version 8")
 		line := "secret " + step.verb + " kv/a 1 9 --idempotency-key key-for-the-retry-of-" + step.verb
-		root.gets(0, line, "version 9 does not exist")
+		root.gets(0, line, "version 9 did not exist")
 		root.gets(step.get, "secret get kv/a", "")
 		retried := root.does(line + " -o json")
 		if strings.Join(strings.Fields(retried), "") != `{"skipped_versions":[9]}` {
@@ -112,4 +112,16 @@ func TestMissingVersionsAreSkipped(t *testing.T) {
 		}
 	}
 	root.gets(0, "audit search --event DestroySecretVersions --limit 1 -o json", "skippedVersions")
+}
+
+func TestRetryNamesASkippedVersionThatWasWrittenSince(t *testing.T) {
+	root := newRoot(t)
+	for name, verb := range map[string]string{"a": "delete", "b": "destroy --yes"} {
+		for range 2 {
+			root.does("secret put kv/" + name + " --random x")
+			root.gets(0, "secret "+verb+" kv/"+name+" 1 2 --idempotency-key key-for-the-retry-of-"+name,
+				"version 2 did not exist")
+		}
+		root.does("secret get kv/" + name)
+	}
 }

@@ -78,3 +78,6 @@ type Result struct {
 	// SkippedVersions lists the versions that a change named but that do not exist.
 	SkippedVersions []int
 }
+
+// ReportSkipped sets Result.SkippedVersions.
+func (r *Request) ReportSkipped(versions []int) { r.skipped = versions }

@@ -131,7 +131,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 		}
 		return &Result{Epoch: r.epoch, Index: r.index}, err
 	}
-	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index, SkippedVersions: r.SkippedVersions}
+	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index, SkippedVersions: r.skipped}
 	if r.Op.Mutates && !r.handler.urgent {
 		result.Awaiting, result.AwaitingSites = r.awaitMembers(ctx)
 	}

@@ -28,8 +28,6 @@ type Request struct {
 	Key       kms.KeyRef    // the key that the request is about
 	DryRun    bool          // the caller only asks whether the request would succeed
 
-	SkippedVersions []int // set by the handler, for the Result
-
 	// These fields are copied from Config. Less common dependencies are available through methods.
 	Partition string
 	Node      NodeState
@@ -39,6 +37,7 @@ type Request struct {
 	gate    *Gate
 	handler *Handler
 	route   *Route // set if the dialect has resolved the call to another operation
+	skipped []int  // see ReportSkipped
 	traceID trace.ID
 	started time.Time
 

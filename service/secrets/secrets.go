@@ -42,11 +42,11 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replayEmpty, gate.Grows)
 	t.Handlers[kms.OpUpdateSecret].AddAlternate(gate.Write(checkPatchSettings, patchSettings, replayEmpty, gate.Grows))
 	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", softDeleteVersion),
-		replayVersions)
+		replayVersions(everDeleted))
 	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", undeleteVersion),
-		replayVersions)
+		replayVersions(anyVersion))
 	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions,
-		eachVersion("secret.versions_destroyed", destroyValue), replayVersions)
+		eachVersion("secret.versions_destroyed", destroyValue), replayVersions(isDestroyed))
 	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replayEmpty)
 	t.Irreplaceable(nil, kms.OpPutSecret, kms.OpImportSecret)
 }

@@ -41,7 +41,7 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 		if len(numbers) == 0 {
 			numbers = []int{s.Current().Version}
 		}
-		skipped := noteSkipped(r, s, numbers)
+		skipped := noteSkipped(r, s, numbers, anyVersion)
 		if len(skipped) == len(numbers) {
 			return nil, errNoVersion(s, numbers[0])
 		}
@@ -67,23 +67,35 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 	}
 }
 
-// noteSkipped returns the numbers that the secret never had, and adds them to the result and the audit record.
-func noteSkipped(r *gate.Request, s *kms.Secret, numbers []int) []int {
-	r.SkippedVersions = slices.DeleteFunc(slices.Clone(numbers), func(n int) bool {
-		return s.Version(n) != nil || s.Had(n)
+// noteSkipped returns the numbers that the secret never had or that the change did not reach, and adds them to the
+// result and the audit record.
+func noteSkipped(r *gate.Request, s *kms.Secret, numbers []int, reached func(*kms.SecretVersion) bool) []int {
+	skipped := slices.DeleteFunc(slices.Clone(numbers), func(n int) bool {
+		if v := s.Version(n); v != nil {
+			return reached(v)
+		}
+		return s.Had(n)
 	})
+	r.ReportSkipped(skipped)
 	r.ReplaceNote("skippedVersions", "") // An earlier attempt may have seen other versions.
-	gate.NoteList(r, "skippedVersions", paging.Each(r.SkippedVersions, strconv.Itoa))
-	return r.SkippedVersions
+	gate.NoteList(r, "skippedVersions", paging.Each(skipped, strconv.Itoa))
+	return skipped
 }
 
-// replayVersions responds to a retry. It reports the versions that are still missing.
-func replayVersions(r *gate.Request, records *gate.Records) (any, error) {
-	q := r.Call.Request.(*kms.SecretVersionsRequest)
-	if s, err := find(r, q.Name); err == nil {
-		noteSkipped(r, s, q.Versions)
+func anyVersion(*kms.SecretVersion) bool    { return true }
+func everDeleted(v *kms.SecretVersion) bool { return v.Destroyed || v.Deleted != 0 || v.Undeleted != 0 }
+func isDestroyed(v *kms.SecretVersion) bool { return v.Destroyed }
+
+// replayVersions responds to a retry. A skipped version may have been written since the first request, so reached
+// reports whether a version shows that request's effect.
+func replayVersions(reached func(*kms.SecretVersion) bool) func(*gate.Request, *gate.Records) (any, error) {
+	return func(r *gate.Request, records *gate.Records) (any, error) {
+		q := r.Call.Request.(*kms.SecretVersionsRequest)
+		if s, err := find(r, q.Name); err == nil {
+			noteSkipped(r, s, q.Versions, reached)
+		}
+		return replayEmpty(r, records)
 	}
-	return replayEmpty(r, records)
 }
 
 func errNoVersion(s *kms.Secret, n int) error {

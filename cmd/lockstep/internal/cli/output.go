@@ -83,7 +83,7 @@ func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) er
 		return err
 	}
 	for _, n := range meta.SkippedVersions {
-		a.Say(fmt.Sprintf("Warning: version %d does not exist and was skipped.", n))
+		a.Say(fmt.Sprintf("Warning: version %d did not exist and was skipped.", n))
 	}
 	switch {
 	case len(meta.Awaiting) > 0:
