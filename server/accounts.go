@@ -14,6 +14,8 @@ const (
 	// fullShare is the share from which an account is called full. A secret that does not fit is refused before the
 	// account has reached its limit.
 	fullShare = 0.95
+
+	keyBytesSetting = "max_key_bytes_per_account"
 )
 
 // accountUses returns the accounts that use much of a limit of bytes. A sealed node knows none.
@@ -29,7 +31,7 @@ func (n *node) accountUses() (all []metrics.AccountUse) {
 	}
 	limits := n.cfg.Limits.OfAccounts()
 	for _, a := range view.Accounts("", math.MaxInt) {
-		add(a.ID, "max_key_bytes_per_account", limits.CountedKeyBytes(view, a.ID), limits.MaxKeyBytes)
+		add(a.ID, keyBytesSetting, limits.CountedKeyBytes(view, a.ID), limits.MaxKeyBytes)
 		add(a.ID, "max_secret_bytes_per_account", view.SecretBytes(a.ID), limits.MaxSecretBytes)
 	}
 	return all
@@ -38,10 +40,16 @@ func (n *node) accountUses() (all []metrics.AccountUse) {
 // accountWarnings warns about full accounts. Only the log names them, because anyone may read the health response.
 func (n *node) accountWarnings() (all []warning) {
 	for _, use := range n.accountUses() {
-		if use.Share >= fullShare {
-			all = append(all, warning{text: "an account is full or nearly so",
-				detail: use.Account + ", limits." + use.Limit})
+		if use.Share < fullShare {
+			continue
 		}
+		detail := use.Account + ", limits." + use.Limit
+		if view := n.catalog.View(); view != nil && use.Limit == keyBytesSetting {
+			if above := n.cfg.Limits.OfAccounts().RaiseAbove(view, use.Account); above != "" {
+				detail += "; raise it" + above
+			}
+		}
+		all = append(all, warning{text: "an account is full or nearly so", detail: detail})
 	}
 	return all
 }

@@ -25,8 +25,9 @@ var Advice = map[string]string{
 	"deletion":         "if the key is still needed: 'lockstep key cancel-deletion {}'",
 	"unreadable":       "keep every data directory, and look for the records in the node's log",
 
-	"memory":       "raise the memory limit of every node: MemoryMax=, --memory or GOMEMLIMIT",
-	"account_full": "raise that setting on every node, or ask the account's owner to make room",
+	"memory": "raise the memory limit of every node: MemoryMax=, --memory or GOMEMLIMIT",
+	"account_full": "raise that setting on every node (above the minimum in the node's log, if it gives one), " +
+		"or ask the account's owner to make room",
 
 	"no_leader": "bring the missing nodes or the network back. Only if most voters have lost their data for good: " +
 		"stop all nodes, keep every data directory, and follow docs/operations/recovery.md, beginning with " +

@@ -2,6 +2,7 @@ package gate
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -50,6 +51,17 @@ func (l Limits) CountedKeyBytes(v *catalog.View, account string) int64 {
 		return size.All - size.Old - size.OldText
 	}
 	return size.All
+}
+
+// RaiseAbove completes the advice to raise MaxKeyBytes. It returns "" if the account has no exempt bytes.
+// Setting the limit ends the exemption, so a value that is merely above the default could leave less room.
+func (l Limits) RaiseAbove(v *catalog.View, account string) string {
+	exempt := v.KeyBytes(account).All - l.CountedKeyBytes(v, account)
+	if exempt == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" above %d, because an explicit limit also counts data from before level 4",
+		l.MaxKeyBytes+exempt)
 }
 
 // Limits returns this node's limits.

@@ -57,5 +57,6 @@ func (r *Request) checkKeyBytes(account string, used int64) error {
 	}
 	return kms.Errorf(kms.CodeLimitExceeded, "The keys of account %s, with their versions, policies, aliases and "+
 		"grants, have reached the limit of %d bytes. Remove grants, aliases or tags that are no longer needed, or "+
-		"have an operator raise limits.max_key_bytes_per_account.", account, r.gate.Limits.MaxKeyBytes)
+		"have an operator raise limits.max_key_bytes_per_account%s.", account, r.gate.Limits.MaxKeyBytes,
+		r.gate.Limits.RaiseAbove(r.sizes(), account))
 }

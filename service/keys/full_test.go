@@ -2,6 +2,7 @@ package keys_test
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -86,4 +87,12 @@ func TestDefaultLimitLeavesRoomAfterAnUpgrade(t *testing.T) {
 	for _, n := range append(nodes, w.Cluster.Node(options)) { // A restart gives no new room.
 		servicetest.Want(t, "a rotation beyond the room", rotate(n), kms.CodeLimitExceeded)
 	}
+
+	var advised int64
+	_, advice, _ := strings.Cut(rotate(w.Node).Error(), " above ")
+	if _, err := fmt.Sscanf(advice, "%d,", &advised); err != nil {
+		t.Fatalf("the refusal advises no value: %v", rotate(w.Node))
+	}
+	raised := w.Cluster.Node(servicetest.Options{Limits: gate.Limits{MaxKeyBytes: advised + 1}})
+	servicetest.Want(t, "a rotation after following the advice", rotate(raised), "")
 }
