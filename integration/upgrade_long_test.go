@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
-	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -25,14 +24,14 @@ import (
 // TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
 // under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
 // Then the format level is raised, after which the old release can neither join nor return. The commands come from
-// docs/deploy/upgrades.md. The last release is also upgraded with the leader first, which that page does not advise.
+// docs/deploy/upgrades.md. Recent releases are also upgraded with the leader first, which that page does not advise.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
 		t.Run(fmt.Sprint("release", release), func(t *testing.T) {
 			t.Parallel()
 			t.Run("leader last", func(t *testing.T) { rollingUpgrade(t, release, false) })
-			if release == released.Last {
+			if release >= level.Newest-1 {
 				t.Run("leader first", func(t *testing.T) { rollingUpgrade(t, release, true) })
 			}
 		})

@@ -37,8 +37,9 @@ func readKept() (keptList, error) {
 	return kept, nil
 }
 
-// locate returns the kept mutants that are still in the source, and names the others.
-func (k keptList) locate(out io.Writer, conditions []condition) (mutants []mutant) {
+// locate returns the kept mutants that are in the source, and an error that names the others. A missing condition may
+// be a guard that was removed by mistake.
+func (k keptList) locate(conditions []condition) (mutants []mutant, err error) {
 	gone := maps.Clone(k)
 	for _, m := range slices.Concat(conditions...) {
 		if _, ok := k[m.key]; ok {
@@ -46,11 +47,11 @@ func (k keptList) locate(out io.Writer, conditions []condition) (mutants []mutan
 			delete(gone, m.key)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(gone)) {
-		fmt.Fprintf(out, "=== SKIP: %s\n    This condition is no longer in the source. Update or delete its line in\n"+
-			"    %s.\n", strings.ReplaceAll(key, "\t", " "), keptFile)
+	if len(gone) > 0 {
+		err = fmt.Errorf("these conditions are no longer in the source:\n%s\nif that is intended, update or delete "+
+			"their lines in %s", strings.Join(slices.Sorted(maps.Keys(gone)), "\n"), keptFile)
 	}
-	return mutants
+	return mutants, err
 }
 
 // add saves the list with the mutants that were caught. It never drops one, so it cannot hide a weakened test.

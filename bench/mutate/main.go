@@ -55,7 +55,7 @@ func run(ctx context.Context, out io.Writer, seed uint64, places []string) error
 	replay := seed == 0 && len(places) == 0
 	switch {
 	case replay:
-		mutants = kept.locate(out, conditions)
+		mutants, err = kept.locate(conditions)
 	case seed == 0:
 		mutants, err = find(conditions, places)
 	case len(places) == 0:
@@ -68,7 +68,7 @@ func run(ctx context.Context, out io.Writer, seed uint64, places []string) error
 		return err
 	}
 	if len(mutants) == 0 {
-		return errors.New("no kept mutant is in the source: draw some with -seed")
+		return errors.New("there are no kept mutants: draw some with -seed")
 	}
 	trials, err := measure(ctx, out, mutants, kept)
 	if err != nil {

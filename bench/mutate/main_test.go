@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -76,11 +77,12 @@ func TestOnlyAKeptMutantFailsARun(t *testing.T) {
 	expect := func(seed uint64, passes bool, want string) {
 		t.Helper()
 		var out strings.Builder
-		if err := run(t.Context(), &out, seed, nil); (err == nil) != passes || !strings.Contains(out.String(), want) {
+		err := run(t.Context(), &out, seed, nil)
+		if (err == nil) != passes || !strings.Contains(fmt.Sprint(&out, err), want) {
 			t.Fatalf("want passes=%v and %q, got %v:\n%s", passes, want, err, &out)
 		}
 	}
-	expect(0, false, "") // An empty list proves nothing.
+	expect(0, false, "no kept mutants")
 	expect(1, true, "SURVIVED")
 
 	// The list outlasts moved lines and renamed tests.
@@ -88,9 +90,27 @@ func TestOnlyAKeptMutantFailsARun(t *testing.T) {
 	write(t, "core/a_test.go", strings.Replace(sample["core/a_test.go"], "TestValid", "TestRenamed", 1))
 	expect(0, true, "negated: n == 3\n    caught by core TestRenamed")
 
-	write(t, "core/a.go", strings.Replace(sample["core/a.go"], "n == 3", "n == 1", 1))
 	write(t, "core/a_test.go", strings.Replace(sample["core/a_test.go"], `t.Error("wrong")`, "", 1))
-	expect(0, false, "SKIP: core.Valid negated: n == 3")
+	expect(0, false, "n == 3\n    SURVIVED")
+
+	write(t, "core/a.go", strings.Replace(sample["core/a.go"], "n == 3", "false", 1))
+	expect(0, false, "no longer in the source:\ncore.Valid\tnegated: n == 3")
+}
+
+// A change that outdates the list fails here, and not only in the next full run.
+func TestKeptMutantsAreInTheSource(t *testing.T) {
+	t.Chdir("../..")
+	conditions, err := coreConditions(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	kept, err := readKept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kept.locate(conditions); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestOnlyAFailureThatTheChangeCausesIsACatch(t *testing.T) {
