@@ -2,8 +2,10 @@ package rafttest
 
 import (
 	"context"
+	"io"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -99,4 +101,35 @@ func TestInvariants(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}
+}
+
+// Two nodes that each believe they are the only voter win the same term.
+func TestTwoLeadersOfATerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := NewMonitor(nil)
+		for _, name := range []string{"a", "b"} {
+			c := raft.DefaultConfig()
+			c.LocalID = raft.ServerID(name)
+			c.LogOutput = io.Discard
+			addr, wire := raft.NewInmemTransport(raft.ServerAddress(name))
+			disk := raft.NewInmemStore()
+			snapshots := raft.NewInmemSnapshotStore()
+			alone := raft.Configuration{Servers: []raft.Server{{ID: c.LocalID, Address: addr}}}
+			if err := raft.BootstrapCluster(c, disk, disk, snapshots, wire, alone); err != nil {
+				t.Fatal(err)
+			}
+			n := m.start(name, disk) // Nodes that start with data share a history.
+			r, err := raft.NewRaft(c, &raft.MockFSM{}, n.Store, n.Store, snapshots, wire)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Shutdown()
+			n.Started(r)
+			<-r.LeaderCh()
+			found := slices.ContainsFunc(m.TakeViolations(), func(v Violation) bool { return v.Invariant == OneLeader })
+			if found != (name == "b") {
+				t.Errorf("after the election of %s, two leaders are reported: %v", name, found)
+			}
+		}
+	})
 }
