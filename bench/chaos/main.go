@@ -58,7 +58,7 @@ func main() {
 	flag.BoolVar(&o.careless, "careless", false, "play only schedules in which the operator slips")
 	flag.BoolVar(&o.sites, "sites", false, "play only schedules of clusters that span sites")
 	flag.BoolVar(&o.consensus, "consensus", false, "play schedules of consensus alone, on nodes without an API")
-	flag.StringVar(&o.plant, "plant", "", "plant the bug of this `name`, or all in turn, and run until it is caught")
+	flag.StringVar(&o.plant, "plant", "", "check that planted bugs are caught: all, or comma-separated `names`")
 	flag.Parse()
 	if flag.NArg() > 0 || o.workers < 1 || o.schedules < 0 {
 		flag.Usage()

@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
@@ -60,7 +61,10 @@ var planted, plantedNow = os.Getenv(%q), time.Now
 `
 
 // Tree is the source tree with all bugs in it.
-type Tree struct{ root, dir, overlay string }
+type Tree struct {
+	root, dir, overlay string
+	building           *sync.Mutex
+}
 
 // Plant puts all bugs into the source tree that contains the working directory. It writes only into dir.
 func Plant(ctx context.Context, dir string) (Tree, error) {
@@ -68,13 +72,17 @@ func Plant(ctx context.Context, dir string) (Tree, error) {
 	if err != nil {
 		return Tree{}, fmt.Errorf("planting needs Go, and a working directory in Lockstep's source: %w", err)
 	}
-	t := Tree{root: strings.TrimSpace(string(module)), dir: dir, overlay: filepath.Join(dir, "overlay.json")}
+	t := Tree{root: strings.TrimSpace(string(module)), dir: dir, overlay: filepath.Join(dir, "overlay.json"),
+		building: new(sync.Mutex)}
 	files, err := sources(t.root, Bugs)
 	if err != nil {
 		return Tree{}, err
 	}
 	return t, WriteOverlay(t.overlay, files)
 }
+
+// ScheduleDir returns the directory of the schedules that expose the bugs.
+func (t Tree) ScheduleDir() string { return filepath.Join(t.root, bugTablePath, "testdata") }
 
 // Simulator builds bench/chaos, and returns the program's path.
 func (t Tree) Simulator(ctx context.Context) (string, error) {
@@ -83,6 +91,8 @@ func (t Tree) Simulator(ctx context.Context) (string, error) {
 
 // build runs a command of Go that builds a package into a program, unless that program exists.
 func (t Tree) build(ctx context.Context, pkg string, command ...string) (string, error) {
+	t.building.Lock()
+	defer t.building.Unlock()
 	program := filepath.Join(t.dir, filepath.Base(pkg)+".exe") // Windows needs the extension.
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
@@ -98,7 +108,7 @@ func (t Tree) build(ctx context.Context, pkg string, command ...string) (string,
 }
 
 // RunTest runs a directed test with the named bug enabled, or none. It returns what the test printed if it failed, and
-// otherwise "". It must not be called concurrently.
+// otherwise "".
 func (t Tree) RunTest(ctx context.Context, test Test, bug string) (failure string, err error) {
 	program, err := t.build(ctx, test.Package, "test", "-c", "-vet=off")
 	if err != nil {

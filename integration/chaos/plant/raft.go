@@ -44,8 +44,8 @@ var raftBugs = ofConsensus([]Bug{
 		in("heartbeat.go", "SetHeartbeatHandler(func(raft.RPC)) {\n\treceive := w.receiveHeartbeat",
 			"SetHeartbeatHandler(own func(raft.RPC)) {\nreceive := w.receiveHeartbeat\nif BUG { receive = own }"),
 	}},
-	// The same mistake must also show its worst result.
-	{Name: "two-leaders", Rules: invariants(rafttest.OneLeader), edits: []edit{
+	// The same mistake rarely gets as far as a second leader, so a test checks the step that allows one.
+	{Name: "two-leaders", Test: Test{inCluster, "TestHeartbeatChangesNoTermBesideTheMainLoop"}, edits: []edit{
 		in("heartbeat.go", "\tw.network.SetHeartbeatHandler(", "if BUG { receive = own }\nOLD"),
 	}},
 	{Name: "heartbeat-behind-disk", Rules: stuck, edits: []edit{
@@ -127,7 +127,7 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "superseded-log-kept", Rules: forked, edits: []edit{
 		off("superseded.go", "func (n *Node) dropSuperseded(snapshot logEnd) {", ""),
 	}},
-	{Name: "no-rebase-on-snapshot", Rules: stuck, edits: []edit{
+	{Name: "no-rebase-on-snapshot", Test: Test{inConsensus, "TestMeetAtSnapshot"}, edits: []edit{
 		off("meet.go", "func rebaseOnSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {", ""),
 	}},
 	{Name: "full-disk-is-mismatch", Test: Test{inConsensus, "TestOnlyAMismatchSendsTheLeaderBack"}, edits: []edit{
@@ -136,7 +136,7 @@ var raftBugs = ofConsensus([]Bug{
 	{Name: "no-probe-at-last-entry", Test: Test{inCluster, "TestAnswersLostBeforeASnapshot"}, edits: []edit{
 		in("meet.go", "last < index ||", "BUG || OLD"),
 	}},
-	{Name: "stale-snapshot-installed", Rules: stuck, TraceText: "quarantined", edits: []edit{
+	{Name: "stale-snapshot-installed", Test: Test{inConsensus, "TestSnapshotIsTakenAgain"}, edits: []edit{
 		off("install.go", "func (n *Node) checkSnapshotNotStale(end logEnd) error {", "nil"),
 	}},
 	{Name: "applied-entries-cut", Test: Test{inConsensus, "TestAppliedEntriesAreNotCutOff"}, edits: []edit{
