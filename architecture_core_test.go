@@ -205,6 +205,31 @@ func corePackages(t *testing.T) []string {
 	return slices.Concat(securityTable(t, "| subject | packages |")...)
 }
 
+func TestEveryPackageOfTheNodeIsTrustedOrExcused(t *testing.T) {
+	graph := importGraph(t)
+	node := []string{"server"}
+	for i := 0; i < len(node); i++ {
+		for _, target := range graph[node[i]] {
+			if !slices.Contains(node, target) {
+				node = append(node, target)
+			}
+		}
+	}
+	core := corePackages(t)
+	excused := slices.Concat(slices.Collect(maps.Values(outsideCore))...)
+	for _, pkg := range node {
+		if matches(pkg, core) == matches(pkg, excused) {
+			t.Errorf("list %s either in the trusted core in %s, or in 'outsideCore' in architecture_test.go",
+				pkg, securityPage)
+		}
+	}
+	for _, pattern := range excused {
+		if !slices.ContainsFunc(node, func(pkg string) bool { return matches(pkg, []string{pattern}) }) {
+			t.Errorf("a node no longer uses %s: take it out of 'outsideCore'", pattern)
+		}
+	}
+}
+
 func TestSecurityPageNamesWhatExists(t *testing.T) {
 	core := corePackages(t)
 	for _, pattern := range core {

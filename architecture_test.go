@@ -192,6 +192,28 @@ var privileges = []privilege{
 		[]string{"service/secrets/secrets.go:Bind", "service/secrets/versions.go:destroy",
 			"service/secrets/versions.go:makeRoom"},
 	},
+	{
+		"delete the state that a node had before it rejoined",
+		[]string{"storage.Dir.RemoveAside"},
+		[]string{"server/rejoin/former.go:RemoveExpired"},
+	},
+}
+
+// outsideCore lists, by reason, the packages of a node that the security page leaves out of the trusted core.
+var outsideCore = map[string][]string{
+	"they reach the state only through the core, which authenticates, authorizes and audits": {"api/..."},
+	"they define and check messages, on which the core decides": {
+		"kms", "kms/ceremony", "kms/redact", "service/validate", "service/paging", "server/kmserr"},
+	"they only delay or refuse work": {
+		"auth/limit", "service/fairqueue", "internal/connlimit", "server/disk", "server/memory"},
+	"they carry or search audit records that are already chained, so verification detects damage": {
+		"audit/index", "audit/seekgzip", "audit/sink"},
+	"it holds only encrypted backups, which the core verifies and selects for deletion": {"server/backup/store"},
+	"they read settings and text, which the core validates": {
+		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck"},
+	"they only report or advise": {
+		"server/logs", "server/metrics", "auth/vocabulary", "internal/nonblock", "internal/trace", "internal/version"},
+	"they are generic loops and timers": {"internal/listing", "internal/parallel", "internal/tick"},
 }
 
 func matches(pkg string, patterns []string) bool {
