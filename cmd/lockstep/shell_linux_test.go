@@ -27,7 +27,9 @@ func newShell(t *testing.T, addr, accessKeyID, secret string, programs ...string
 
 func (s *shell) try(script string) (string, error) {
 	cmd := exec.CommandContext(s.t.Context(), "bash", "-eo", "pipefail", "-c", script)
-	cmd.Dir, cmd.Env = s.dir, s.env
+	cmd.Dir = s.dir
+	// Under -cover, the command prints a warning unless it has this directory.
+	cmd.Env = append([]string{"GOCOVERDIR=" + os.Getenv("GOCOVERDIR")}, s.env...)
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
