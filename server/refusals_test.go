@@ -1,0 +1,139 @@
+package server
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal"
+	st "github.com/lockstep-kms/lockstep/service/servicetest"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+var localCaller = sys.Caller{Addr: "127.0.0.1", Loopback: true}
+
+// wantRefusal checks an error's code and a part of its message.
+func wantRefusal(t *testing.T, err error, code kms.Code, message string) {
+	t.Helper()
+	if kms.CodeOf(err) != code || !strings.Contains(err.Error(), message) {
+		t.Errorf("got %v, want %s with %q", err, code, message)
+	}
+}
+
+// startInitialized returns the sealed node of a new cluster, and its key shares.
+func startInitialized(t *testing.T) (*node, []string) {
+	t.Helper()
+	n := startAlone(t).node
+	a, err := n.Init(t.Context(), localCaller, &sys.InitRequest{Shares: 2, Threshold: 2})
+	st.Want(t, "init", err, "")
+	return n, []string{string(a.Shares[0]), string(a.Shares[1])}
+}
+
+func startUnsealed(t *testing.T) (*node, []string) {
+	t.Helper()
+	n, shares := startInitialized(t)
+	for _, share := range shares {
+		_, err := n.Unseal(t.Context(), localCaller, share, false, "")
+		st.Want(t, "unseal", err, "")
+	}
+	return n, shares
+}
+
+// A provider's response can arrive after a restore, a rekey or an operator's seal.
+func TestLateKeysDoNotUnseal(t *testing.T) {
+	t.Parallel()
+	n, shares := startInitialized(t)
+	auto := autoUnsealNode{n}
+	wait.Until(t, "the node is up to date", func() bool {
+		_, _, known := auto.SealConfig()
+		return known
+	})
+	c, epoch, _ := auto.SealConfig()
+	keys := func() *seal.Barrier {
+		b, err := c.Open(shares, true)
+		st.Want(t, "open", err, "")
+		return b
+	}
+	refused := func(message string, unseal func(*seal.Barrier) error) {
+		t.Helper()
+		b := keys()
+		wantRefusal(t, unseal(b), kms.CodeConflict, message)
+		if _, err := b.BackupMAC(c, nil); kms.CodeOf(err) != kms.CodeSealed || !n.catalog.Sealed() {
+			t.Error("the node kept the keys")
+		}
+	}
+	replaced := c
+	replaced.MAC[0] ^= 1
+	refused("were replaced", func(b *seal.Barrier) error { return auto.Open(t.Context(), replaced, epoch, b, "key") })
+	refused("were replaced", func(b *seal.Barrier) error { return auto.Open(t.Context(), c, epoch+1, b, "key") })
+	st.Want(t, "in time", auto.Open(t.Context(), c, epoch, keys(), "key"), "")
+
+	c, epoch, _ = auto.SealConfig()
+	n.sealOnPurpose(t.Context(), "test", false)
+	refused("sealed after", func(b *seal.Barrier) error { return n.completeUnseal(t.Context(), c, b, 0) })
+	refused("sealed after", func(b *seal.Barrier) error { return auto.Open(t.Context(), c, epoch, b, "key") })
+}
+
+func TestNodeCertificateAloneNeitherSealsNorQueries(t *testing.T) {
+	t.Parallel()
+	n, _ := startUnsealed(t)
+	ca, err := transport.LoadCA(filepath.Dir(n.cfg.PeerTLS.CAFile))
+	st.Want(t, "load the CA", err, "")
+	pair, err := ca.IssueNode("outsider", nil, transport.Validity{})
+	st.Want(t, "issue", err, "")
+	cert, err := pair.TLS()
+	st.Want(t, "parse", err, "")
+	hello := transport.Hello{NodeID: strings.Repeat("ab", 16), FeatureLevel: fsm.NewestLevel}
+	outsider, err := transport.New(transport.Config{
+		Listen: "127.0.0.1:0", Cert: cert, CA: ca.Pool(), Name: "outsider",
+		Local:   func() transport.Hello { return hello },
+		Check:   func(transport.Peer) error { return nil },
+		Resolve: func(string) (string, error) { return n.cfg.PeerAddr, nil },
+	})
+	st.Want(t, "listen", err, "")
+	defer outsider.Close()
+	for _, method := range []string{methodAsk, methodSeal} {
+		_, err := outsider.Call(t.Context(), n.cfg.Name, method, nil)
+		if err == nil || !strings.Contains(err.Error(), "outsider is no member of this cluster.") {
+			t.Errorf("%s: got %v", method, err)
+		}
+	}
+	if n.catalog.Sealed() {
+		t.Error("the node was sealed")
+	}
+}
+
+func TestSharesAreNotCollectedForAnInvalidRecovery(t *testing.T) {
+	t.Parallel()
+	n, shares := startUnsealed(t)
+	own, _ := n.fsm.View().Get(fsm.KindSealConfig, seal.RecordID)
+	other := st.New(t)
+	foreign, _ := other.State().Get(fsm.KindSealConfig, seal.RecordID)
+	ours := []kms.SensitiveString{kms.SensitiveString(shares[0])}
+	theirs := []kms.SensitiveString{other.KeyShare()}
+	type request = ceremony.CollectRequest
+	for _, tc := range []struct {
+		q       request
+		code    kms.Code
+		message string
+	}{
+		{request{Ceremony: ceremony.KindRestore, KeyShares: theirs, SealConfig: foreign.Body},
+			kms.CodeConflict, "of another cluster"},
+		{request{Ceremony: ceremony.KindRestore, KeyShares: ours, SealConfig: own.Body[1:]},
+			kms.CodeValidation, "seal configuration cannot be read"},
+		{request{Ceremony: ceremony.KindRestore, KeyShares: ours, SealConfig: own.Body, Proof: []byte("short")},
+			kms.CodeValidation, "manifest cannot be read"},
+		{request{Ceremony: ceremony.KindRejoin, KeyShares: ours, Site: "not a name"},
+			kms.CodeValidation, "Name the site"},
+		{request{Ceremony: ceremony.KindRejoin, KeyShares: theirs, Site: "not a name"},
+			kms.CodeShareOtherCluster, ""},
+	} {
+		_, err := n.Collect(t.Context(), localCaller, &tc.q)
+		wantRefusal(t, err, tc.code, tc.message)
+	}
+}
