@@ -87,6 +87,10 @@ func TestEmptyFiltersMatchEverything(t *testing.T) {
 	root.gets(0, "audit search --principal= --key=", "CreateKey")
 }
 
+func TestIgnoredEmptyFlagIsNamed(t *testing.T) {
+	newRoot(t).gets(0, "secret put kv/a x=1 --random=", "--random is empty")
+}
+
 func TestUnknownPrincipalMatchesNothing(t *testing.T) {
 	root := newRoot(t)
 	out := root.gets(0, "audit search --principal nobody -o json", "Warning: No user")

@@ -47,6 +47,10 @@ var notGuards = map[string][]string{
 	"trust-anchor update":  {"ca-file"},
 }
 
+// warnIfEmpty lists, by command, flags whose empty value silently changes what the command does. Earlier releases
+// accept that value, so it cannot be refused.
+var warnIfEmpty = map[string][]string{"doctor": {"config", "data-dir"}, "secret put": {"random"}}
+
 // CheckEmptyFlags refuses an empty value that would turn a guard off, because it is what an unset variable gives. For a
 // grave command, the flags that choose the cluster are guards too.
 func CheckEmptyFlags(cmd *cobra.Command) (err error) {
@@ -58,6 +62,8 @@ func CheckEmptyFlags(cmd *cobra.Command) (err error) {
 		if guards && empty && !slices.Contains(notGuards[path], f.Name) {
 			err = UsageErrorf("--%s is empty, as from a variable that is not set: give it a value",
 				f.Name)
+		} else if empty && slices.Contains(warnIfEmpty[path], f.Name) {
+			cmd.PrintErrf("Warning: --%s is empty and was ignored.\n", f.Name)
 		}
 	})
 	return err

@@ -224,7 +224,9 @@ func (a commands) delete() *cobra.Command {
 		Example: "  lockstep secret delete kv/shop/db 1 2"})
 	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
 		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
-		cli.PrintSentence(func() string { return "Deleted; 'lockstep secret undelete' undoes it." }))
+		cli.PrintSentence(func() string {
+			return "Deleted; 'lockstep secret undelete' undoes it, except for destroyed versions."
+		}))
 }
 
 func (a commands) undelete() *cobra.Command {
