@@ -20,7 +20,7 @@ import (
 )
 
 // startAlone runs a cluster of one node until the test ends.
-func startAlone(t *testing.T) *Server {
+func startAlone(t *testing.T, changes ...func(*TestHooks)) *Server {
 	t.Helper()
 	listen := func() net.Listener {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -34,6 +34,9 @@ func startAlone(t *testing.T) *Server {
 	hooks.Probe = rafttest.Watch(t).Probe(cfg.Name)
 	cfg.PeerAddr, cfg.StopDelay, cfg.AllowUnlockedMemory = hooks.PeerListener.Addr().String(), 0, true
 	cfg.Peers = []config.Peer{{Name: cfg.Name, Addr: cfg.PeerAddr}}
+	for _, change := range changes {
+		change(&hooks)
+	}
 	s, err := New(cfg, hooks)
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,11 @@
 package server
 
 import (
+	"context"
+	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -26,9 +29,9 @@ func wantRefusal(t *testing.T, err error, code kms.Code, message string) {
 }
 
 // startInitialized returns the sealed node of a new cluster, and its key shares.
-func startInitialized(t *testing.T) (*node, []string) {
+func startInitialized(t *testing.T, changes ...func(*TestHooks)) (*node, []string) {
 	t.Helper()
-	n := startAlone(t).node
+	n := startAlone(t, changes...).node
 	a, err := n.Init(t.Context(), localCaller, &sys.InitRequest{Shares: 2, Threshold: 2})
 	st.Want(t, "init", err, "")
 	return n, []string{string(a.Shares[0]), string(a.Shares[1])}
@@ -77,6 +80,51 @@ func TestLateKeysDoNotUnseal(t *testing.T) {
 	n.sealOnPurpose(t.Context(), "test", false)
 	refused("sealed after", func(b *seal.Barrier) error { return n.completeUnseal(t.Context(), c, b, 0) })
 	refused("sealed after", func(b *seal.Barrier) error { return auto.Open(t.Context(), c, epoch, b, "key") })
+}
+
+// onLog is a log handler that receives each message in the goroutine that logs it.
+type onLog func(message string)
+
+func (f onLog) Enabled(context.Context, slog.Level) bool { return true }
+func (f onLog) WithAttrs([]slog.Attr) slog.Handler       { return f }
+func (f onLog) WithGroup(string) slog.Handler            { return f }
+func (f onLog) Handle(_ context.Context, r slog.Record) error {
+	f(r.Message)
+	return nil
+}
+
+func TestInterruptedDecryptionLeavesTheNodeSealed(t *testing.T) {
+	t.Parallel()
+	for _, cause := range []string{"seal", "shutdown"} {
+		t.Run(cause, func(t *testing.T) {
+			t.Parallel()
+			var interrupt func()
+			logger := slog.New(onLog(func(message string) {
+				if message == "decrypting the records" {
+					interrupt()
+				}
+			}))
+			n, shares := startInitialized(t, func(h *TestHooks) { h.Logger = logger })
+			var sealing sync.WaitGroup
+			defer sealing.Wait()
+			interrupt = func() {
+				if cause == "shutdown" {
+					n.closed.Store(true)
+					return
+				}
+				sealing.Go(func() { n.sealLocal(t.Context(), "test") }) // It waits for the unseal to end.
+				wait.Until(t, "the seal has begun", func() bool { return !n.sealHistory.notSealedSince(0) })
+			}
+			c, _, err := n.sealConfig()
+			st.Want(t, "seal configuration", err, "")
+			b, err := c.Open(shares, true)
+			st.Want(t, "open", err, "")
+			wantRefusal(t, n.completeUnseal(t.Context(), c, b, 0), kms.CodeConflict, "sealed after")
+			if _, err := b.BackupMAC(c, nil); kms.CodeOf(err) != kms.CodeSealed || !n.catalog.Sealed() {
+				t.Error("the node kept the keys")
+			}
+		})
+	}
 }
 
 func TestNodeCertificateAloneNeitherSealsNorQueries(t *testing.T) {

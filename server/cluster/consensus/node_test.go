@@ -41,8 +41,8 @@ func (s unreadableStore) GetLog(index uint64, l *raft.Log) error {
 	return s.Store.GetLog(index, l)
 }
 
-// startAlone runs a single node on the data directory at path, and makes it the leader.
-func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode {
+// openAlone runs a node on the data directory at path without forming a cluster. peers, if set, answers its calls.
+func openAlone(t *testing.T, path string, peers transport.Intercept, changes ...func(*Config)) *singleNode {
 	t.Helper()
 	ca, err := transport.NewCA("test", transport.Validity{})
 	if err != nil {
@@ -65,7 +65,7 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode
 		t.Fatal(err)
 	}
 	wire, err := transport.New(transport.Config{
-		Listener: listener, Cert: cert, CA: ca.Pool(), Name: "node1",
+		Listener: listener, Cert: cert, CA: ca.Pool(), Name: "node1", Intercept: peers,
 		Local: func() transport.Hello { return transport.Hello{NodeID: dir.NodeID(), Name: "node1"} },
 	})
 	if err != nil {
@@ -96,8 +96,15 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode
 	})
 	t.Cleanup(a.stop)
 	go a.RunProgressReports()
+	return a
+}
+
+// startAlone runs a single node on the data directory at path, and makes it the leader.
+func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode {
+	t.Helper()
+	a := openAlone(t, path, nil, changes...)
 	if len(a.Servers()) == 0 {
-		self := raft.Server{ID: raft.ServerID(dir.NodeID()), Address: "node1"}
+		self := raft.Server{ID: raft.ServerID(a.id), Address: "node1"}
 		if err := a.BootstrapCluster(raft.Configuration{Servers: []raft.Server{self}}).Error(); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,132 @@
+package rejoin
+
+import (
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+	"github.com/lockstep-kms/lockstep/storage"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// startNode runs the node a1 on the data directory at path. It also expects the absent peers, which it cannot resolve.
+func startNode(t *testing.T, path string, absent ...cluster.Peer) (n *Node, stop func()) {
+	t.Helper()
+	ca, err := transport.NewCA("test", transport.Validity{})
+	check(t, err)
+	pair, err := ca.IssueNode("a1", nil, transport.Validity{})
+	check(t, err)
+	cert, err := pair.TLS()
+	check(t, err)
+	dir, err := storage.Open(path)
+	check(t, err)
+	n = &Node{Name: "a1", Dir: dir, FSM: fsm.New(fsm.Options{}), Logger: slog.New(slog.DiscardHandler),
+		Record: func(_, _, _ string) {}, Restart: func() { t.Error("the node set its state aside") }}
+	id := cluster.NewIdentity(cluster.IdentityConfig{Name: n.Name, Dir: dir, FSM: n.FSM,
+		Peers: append(absent, cluster.Peer{Name: n.Name})})
+	n.Transport, err = transport.New(transport.Config{Listen: "127.0.0.1:0", Cert: cert, CA: ca.Pool(), Name: n.Name,
+		Local: id.Hello})
+	check(t, err)
+	n.Cluster, err = cluster.Open(cluster.Config{Identity: id, Transport: n.Transport,
+		Opened: catalog.New(n.FSM, "aws", n.Logger)})
+	check(t, err)
+	stop = sync.OnceFunc(func() { check(t, errors.Join(n.Cluster.Close(), n.Transport.Close(), dir.Close())) })
+	t.Cleanup(stop)
+	return n, stop
+}
+
+// leftBehind returns an initialized node that knows of a later epoch, and the reach of its state.
+func leftBehind(t *testing.T) (*Node, membership.Reach) {
+	t.Helper()
+	n, stop := startNode(t, t.TempDir())
+	wait.Until(t, "a leader", func() bool { return n.Cluster.Status().CanWrite })
+	keys, _ := servicetest.New(t).State().Get(fsm.KindSealConfig, seal.RecordID)
+	_, err := n.Cluster.Propose(t.Context(), &fsm.Txn{ID: servicetest.NewTxnID(), Event: "test.init",
+		Based:  n.Cluster.LogNow(),
+		Writes: []fsm.Write{{Kind: fsm.KindSealConfig, ID: seal.RecordID, Revision: 1, Body: keys.Body}}})
+	check(t, err)
+	check(t, n.Dir.SetEpochs(fsm.FirstEpoch, fsm.FirstEpoch+1))
+	stop()
+	n, _ = startNode(t, n.Dir.Path()) // After the restart, its log no longer grows.
+	_, reach, err := n.Cluster.LeftBehindState(t.Context())
+	check(t, err)
+	return n, reach
+}
+
+func wantRefusal(t *testing.T, err error, message string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), message) {
+		t.Errorf("got %v, want %q", err, message)
+	}
+}
+
+func setAside(t *testing.T, n *Node, id string, reach membership.Reach) error {
+	_, err := n.serveSetAside(t.Context(), transport.Peer{}, setAsideRequest{ID: id, Reach: reach, Now: start})
+	return err
+}
+
+func TestOnlyTheStateThatWasReadIsSetAside(t *testing.T) {
+	t.Parallel()
+	n, r := leftBehind(t)
+	for _, other := range []membership.Reach{
+		{Epoch: r.Epoch + 1, Term: r.Term, Index: r.Index},
+		{Epoch: r.Epoch, Term: r.Term - 1, Index: r.Index},
+		{Epoch: r.Epoch, Term: r.Term, Index: r.Index - 1},
+	} {
+		wantRefusal(t, setAside(t, n, n.Dir.NodeID(), other), "not the one that was read")
+	}
+	check(t, setAside(t, n, "an earlier id", r)) // A late retry has no effect.
+
+	restarted := false
+	n.Restart = func() { restarted = true }
+	check(t, setAside(t, n, n.Dir.NodeID(), r))
+	if !restarted {
+		t.Error("the node kept the state that was read")
+	}
+}
+
+func TestCurrentStateIsNeitherSentNorSetAside(t *testing.T) {
+	t.Parallel()
+	n, _ := startNode(t, t.TempDir())
+	_, err := n.fetch(t.Context(), n.Name, n.Dir.NodeID())
+	wantRefusal(t, err, "no such state")
+	wantRefusal(t, setAside(t, n, n.Dir.NodeID(), membership.Reach{}), "not the one that was read")
+}
+
+func TestOnlyTheStateThatWasOfferedIsRead(t *testing.T) {
+	t.Parallel()
+	n, reach := leftBehind(t)
+	open := func(epoch, index uint64) error {
+		r := run{Node: n, files: map[string]*archive.File{}}
+		o := offer{ID: n.Dir.NodeID(), Reach: membership.Reach{Epoch: epoch, Term: reach.Term, Index: index}}
+		_, err := r.open(t.Context(), &state{node: n.Name, offer: &o})
+		return err
+	}
+	check(t, open(reach.Epoch, reach.Index))
+	wantRefusal(t, open(reach.Epoch+1, reach.Index), "changed meanwhile")
+	wantRefusal(t, open(reach.Epoch, reach.Index+1), "changed meanwhile")
+	for _, offset := range []int{-1, partSize} {
+		_, err := n.serveRead(t.Context(), transport.Peer{}, readRequest{ID: n.Dir.NodeID(), Offset: offset})
+		wantRefusal(t, err, "no such part")
+	}
+}
+
+func TestJoiningNodeAnswersOnlyKnownNodes(t *testing.T) {
+	t.Parallel()
+	n, _ := startNode(t, t.TempDir(), cluster.Peer{Name: "b1"})
+	var caller transport.Peer
+	caller.Name = "b1"
+	check(t, n.checkCaller(t.Context(), caller))
+	caller.Name = "outsider"
+	wantRefusal(t, n.checkCaller(t.Context(), caller), "does not know node outsider")
+}
