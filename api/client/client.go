@@ -186,7 +186,7 @@ func New(c Config) (*Client, error) {
 			Transport: &http.Transport{
 				Proxy:               http.ProxyFromEnvironment,
 				DialContext:         (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
-				TLSClientConfig:     c.TLS,
+				TLSClientConfig:     c.TLS.Clone(), // net/http adds its protocols to the configuration.
 				TLSHandshakeTimeout: 5 * time.Second,
 				MaxIdleConnsPerHost: 256,
 				IdleConnTimeout:     90 * time.Second,

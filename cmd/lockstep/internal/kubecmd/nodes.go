@@ -151,7 +151,8 @@ func callNode[T any](ctx context.Context, cfg client.Config, addr string,
 }
 
 func newTransport(cfg client.Config) *http.Transport {
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.Timeout}
+	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS.Clone(),
+		TLSHandshakeTimeout: cfg.Timeout}
 }
 
 func refuseRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

@@ -183,7 +183,8 @@ func (a commands) checkConsole(ctx context.Context, addr string, o loginOptions)
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS.Clone(),
+		DisableKeepAlives: true}
 	answer, err := (&http.Client{Transport: transport, Timeout: cfg.Timeout}).Do(q)
 	if err != nil {
 		return err
