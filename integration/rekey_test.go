@@ -50,7 +50,9 @@ func (r *rekeying) run(line string, shares []string) (string, error) {
 	cmd := exec.CommandContext(r.t.Context(), testcluster.Binary(r.t), strings.Fields(line)[1:]...)
 	cmd.Env = append(os.Environ(), "LOCKSTEP_ACCESS_KEY_ID="+r.c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+r.c.SecretAccessKey, "LOCKSTEP_ADDR="+strings.Join(addrs, ","))
 	cmd.Stdin = strings.NewReader(strings.Join(shares, "\n"))
+	began := time.Now()
 	out, err := cmd.CombinedOutput()
+	r.t.Logf("%.1f s: %s", time.Since(began).Seconds(), line)
 	return string(out), err
 }
 

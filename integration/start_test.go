@@ -286,7 +286,7 @@ func TestClusterUnseal(t *testing.T) {
 // and no call may fail.
 func TestCreateHereUseThere(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
 	ctx := background(t)
 	clients := []*client.Client{c.Nodes[0].Client(), c.Nodes[1].Client(), c.Nodes[2].Client()}
 	var wg sync.WaitGroup

@@ -441,19 +441,19 @@ func TestInitWaitsForTheCluster(t *testing.T) {
 // retried.
 func TestInitIsSentOnce(t *testing.T) {
 	n := &node{forming: []sys.Health{{LeaderName: "node-1"}}}
-	inits := 0
+	var inits atomic.Int32
 	answers := handler(n, n)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if q.Method == http.MethodPost {
-			inits++
+			inits.Add(1)
 			panic(http.ErrAbortHandler)
 		}
 		answers.ServeHTTP(w, q)
 	}))
 	t.Cleanup(s.Close)
 	code, _, stderr := lockstep(t, map[string]string{"LOCKSTEP_ADDR": s.URL}, "", "operator", "init")
-	if code != 1 || inits != 1 || !strings.Contains(stderr, "--again") {
-		t.Errorf("%d after %d requests: %s", code, inits, stderr)
+	if code != 1 || inits.Load() != 1 || !strings.Contains(stderr, "--again") {
+		t.Errorf("%d after %d requests: %s", code, inits.Load(), stderr)
 	}
 }
 

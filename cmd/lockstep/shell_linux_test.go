@@ -29,7 +29,7 @@ func (s *shell) try(script string) (string, error) {
 	cmd := exec.CommandContext(s.t.Context(), "bash", "-eo", "pipefail", "-c", script)
 	cmd.Dir = s.dir
 	// Under -cover, the command prints a warning unless it has this directory.
-	cmd.Env = append([]string{"GOCOVERDIR=" + os.Getenv("GOCOVERDIR")}, s.env...)
+	cmd.Env = append([]string{"GOCOVERDIR=" + os.Getenv("GOCOVERDIR"), "GORACE=" + os.Getenv("GORACE")}, s.env...)
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }

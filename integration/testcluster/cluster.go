@@ -294,6 +294,7 @@ func (n *Node) startInProcess(log *os.File) error {
 func FastTiming(t *cluster.Timing) {
 	t.Join, t.PromotionDelay, t.LeaderTick = 50*time.Millisecond, 500*time.Millisecond, 50*time.Millisecond
 	t.Contact = 1500 * time.Millisecond
+	t.LeaderLease = t.HeartbeatTimeout // Otherwise a stall of 300 ms deposes the leader, however long the timeouts.
 }
 
 // startProcess starts the node as a separate process. The caller holds mu.
