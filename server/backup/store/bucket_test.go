@@ -77,7 +77,9 @@ func TestStoresThatFail(t *testing.T) {
 				s := s3test.Start(t)
 				s.Intercept(tt.meddle)
 				b := bucket(t, s)
-				b.timeout = 3 * time.Second
+				if name == "hangs" { // On a busy machine, the other cases could reach a short timeout too.
+					b.timeout = 3 * time.Second
+				}
 				write := func(w io.Writer) error { _, err := w.Write(make([]byte, size)); return err }
 				err := b.Put(t.Context(), "a", write, func(r io.ReaderAt, size int64) error {
 					_, err := io.Copy(io.Discard, io.NewSectionReader(r, 0, size))
