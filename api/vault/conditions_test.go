@@ -66,6 +66,15 @@ func TestPathHasOneSpelling(t *testing.T) {
 	}
 }
 
+// Unlike in version 1, a deleted secret still exists.
+func TestCreateDoesNotReplaceADeletedSecretInVersion2(t *testing.T) {
+	l := newLogins(t)
+	c := l.as(l.onlyIf("shop", `{"StringEquals":{"vault:Capability":"create"}}`))
+	c.send("PUT", "kv/data/a", anyWrite).is(200)
+	l.send("DELETE", "kv/data/a", "").is(204)
+	c.send("PUT", "kv/data/a", anyWrite).is(403)
+}
+
 func TestCreateInVersion1(t *testing.T) {
 	l := newLogins(t)
 	l.send("PUT", "sys/mounts/old", `{"type":"kv"}`).is(204)

@@ -192,6 +192,14 @@ func TestTrust(t *testing.T) {
 	}
 }
 
+func TestTrustNeedsAnAction(t *testing.T) {
+	d := trust(t, `{"Effect":"Allow","Principal":{"Federated":"accounts.google.com"},"Action":"sts:*"}`)
+	got := EvaluateTrust(d, &Request{Caller: Caller{Kind: Federated, Federated: "accounts.google.com"}})
+	if got.Effect != ImplicitDeny || got.Reason != MalformedQuery {
+		t.Errorf("%v: %v", got.Effect, got.Reason)
+	}
+}
+
 // TestTrustOfProviderAsResourcePolicy checks that a federated caller has no account and needs no identity policy.
 func TestTrustOfProviderAsResourcePolicy(t *testing.T) {
 	q := &Query{

@@ -143,6 +143,12 @@ func syntaxRows() []syntaxRow {
 			"is named in full"},
 		{KeyPolicy, inStatement(`"Principal": {"AWS": ["*", §"arn:aws:sts::111122223333:assumed-role/app/*"]}, ` +
 			what + on), "is named in full"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:sts::111122223333:root"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:sts::111122223333:user/x"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:sts::111122223333:role/x"}, ` + what + on),
+			"is not a principal"},
 		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam::111122223333:group/x"}, ` + what + on),
 			"is not a principal"},
 		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam::111122223333:user/"}, ` + what + on),
