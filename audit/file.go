@@ -276,6 +276,8 @@ func (osFiles) read(path string) (file, error) {
 
 type osFile struct{ *os.File }
 
+func (f osFile) Write(b []byte) (int, error) { return platform.Write(f.File, b) }
+
 func (f osFile) Sync() error { return platform.Sync(f.File) }
 
 // restrictToOwner removes group and other permissions from a regular file.

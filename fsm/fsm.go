@@ -23,14 +23,18 @@ type Options struct {
 	// RetryLimit replaces DefaultRetryLimit, for tests.
 	RetryLimit int
 
+	// Applied is called with each transaction that changed the state, for tests. It may be nil.
+	Applied func(*Txn)
+
 	Logger *slog.Logger // nil discards all output
 }
 
 // FSM is the replicated state machine of one node. It implements raft.FSM and raft.BatchingFSM. Only Raft may call the
 // methods of those interfaces. The other methods are safe for concurrent use.
 type FSM struct {
-	fatal func(error)  // immutable
-	log   *slog.Logger // immutable
+	fatal   func(error)  // immutable
+	log     *slog.Logger // immutable
+	applied func(*Txn)   // immutable
 
 	state   *state   // owned by Raft's apply goroutine
 	changes []Change // changes of the batch being applied; owned by Raft's apply goroutine
@@ -47,7 +51,7 @@ var _ raft.BatchingFSM = (*FSM)(nil)
 
 // New returns an empty state machine at index 0.
 func New(o Options) *FSM {
-	f := &FSM{fatal: o.Fatal, log: o.Logger}
+	f := &FSM{fatal: o.Fatal, log: o.Logger, applied: o.Applied}
 	if f.fatal == nil {
 		f.fatal = func(err error) { panic(err) }
 	}
@@ -130,6 +134,9 @@ func (f *FSM) apply(index uint64, data []byte) (any, error) {
 		outcomes[i] = s.commit(t, c.Stamp)
 		if outcomes[i].Status == Applied {
 			f.changes = append(f.changes, Change{Index: index, Stamp: s.logTime, Event: t.Event, Refs: outcomes[i].Refs})
+			if f.applied != nil {
+				f.applied(t)
+			}
 		}
 	}
 	return outcomes, nil

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/limit"
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
@@ -47,6 +48,9 @@ type TestHooks struct {
 	UnsealExpiry  time.Duration         // lifetime of an unseal attempt
 	Probe         consensus.Probe       // watches Raft
 	Intercept     transport.Intercept   // makes the calls to other nodes
+
+	DialCollector func() (net.Conn, error) // connects the syslog sinks
+	Applied       func(*fsm.Txn)           // see fsm.Options
 }
 
 // Server is one node. Create it with New, then call Run once.
@@ -68,6 +72,8 @@ type Server struct {
 	vaultHTTP *http.Server // serves the vault listener
 
 	kmip net.Listener // listener for kmip_listen; nil if unset
+
+	dialCollector func() (net.Conn, error) // nil outside of tests
 }
 
 type closer struct {
@@ -78,7 +84,7 @@ type closer struct {
 // New builds a node and joins it to its cluster. The API starts serving when Run is called.
 func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, hooks.Logger), fatal: make(chan error, 1),
-		stopNow: make(chan struct{})}
+		stopNow: make(chan struct{}), dialCollector: hooks.DialCollector}
 	s.log = s.logs.Of("node")
 	// The log is closed last, so that it receives the final lines of all other components.
 	s.closeOnShutdown("log", s.logs.Close)

@@ -84,7 +84,7 @@ func (s *Server) openSink(c config.Audit, text string) (audit.Sink, error) {
 		}
 		// The sink does not connect until its first write.
 		return sink.OpenSyslog(u, sink.SyslogOptions{Node: s.node.cfg.Name, Timeout: c.Timeout, TLS: files.syslogTLS(),
-			Renewed: renewed}), nil
+			Renewed: renewed, Dial: s.dialCollector}), nil
 	})
 }
 

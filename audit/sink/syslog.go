@@ -27,6 +27,8 @@ type SyslogOptions struct {
 	// Renewed, if not nil, is called before each TLS connection is made. It returns a new TLS configuration, or nil to
 	// keep the current configuration.
 	Renewed func() *tls.Config
+
+	Dial func() (net.Conn, error) // for tests: replaces the network
 }
 
 // These are the limits of a SyslogSink.
@@ -210,6 +212,9 @@ func (s *SyslogSink) backOff(err error) error {
 }
 
 func (s *SyslogSink) dial() (net.Conn, error) {
+	if s.options.Dial != nil {
+		return s.options.Dial()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.options.Timeout)
 	defer cancel()
 	if s.url.Kind == SyslogUDP {

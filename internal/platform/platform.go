@@ -18,6 +18,9 @@ import (
 // node starts, to track which data would survive a power cut.
 var Sync = (*os.File).Sync
 
+// Write is the write function for audit files. Only the simulator replaces it, to make writes fail or hang.
+var Write = (*os.File).Write
+
 // ErrHeld reports that another process holds the lock.
 var ErrHeld = errors.New("another process holds the lock")
 
