@@ -49,6 +49,7 @@ type batch struct {
 	numLate     int            // number of entries from Log.late in this batch
 	endsBlocked *blockedPeriod // the outage that ends when enough sinks have this batch, or nil
 	numDropped  int64          // number of dropped records that this batch reports
+	stops       bool           // the batch ends with AuditStopped
 	createdAt   time.Time
 	deadline    time.Time  // the deadline for the waiting callers
 	signer      Signer     // nil if the chain is not being signed
@@ -57,6 +58,8 @@ type batch struct {
 	refs        int   // guarded by Log.mu: references held by Log.commit and the sinks
 	numAccepted int   // guarded by Log.mu: number of sinks that have the batch
 	numFailed   int   // guarded by Log.mu: number of sinks that will not have it in time
+	needsFile   bool  // guarded by Log.mu: a file must accept the batch, and none has yet
+	filesLeft   int   // guarded by Log.mu: number of files that have not failed
 	failure     error // guarded by Log.mu: the joined errors of those sinks
 }
 
@@ -202,6 +205,7 @@ func (l *Log) takePending() (*group, *batch) {
 		return g, nil
 	}
 	l.beginChain()
+	l.noteDisconnects()
 	b := l.newBatch(g, now)
 	g.wantHead = g.wantHead || g.wantStop || b.Rotate
 	return g, b
@@ -260,6 +264,7 @@ func (l *Log) renderBatch(g *group, b *batch) {
 	}
 	if g.wantStop {
 		l.appendNotice(b, l.stoppedRecord)
+		b.stops = true
 	}
 	b.lastPos = chainPos{l.seq, l.hash}
 }
@@ -281,13 +286,14 @@ func (l *Log) appendChained(b *batch, record *chain.Unlinked) {
 }
 
 // finishIfDecided wakes the callers that wait for b, if b has succeeded or failed. A batch succeeds when the required
-// number of sinks have it. It fails when too few sinks are left that could accept it. The caller must hold mu.
+// number of sinks have it, including a file if one is required. It fails when that has become impossible. The caller
+// must hold mu.
 func (l *Log) finishIfDecided(b *batch) {
 	g := b.group
 	switch {
 	case g == nil:
 		return
-	case b.numAccepted >= l.options.Require || len(b.Ends) == 0:
+	case b.numAccepted >= l.options.Require && !b.needsFile || len(b.Ends) == 0:
 		// An empty batch was never written, so it does not show that the sinks work or have the earlier records.
 		if len(b.Ends) > 0 {
 			l.ackedSeq = b.lastPos.seq
@@ -309,7 +315,7 @@ func (l *Log) finishIfDecided(b *batch) {
 			head := b.head
 			g.signedHead, l.headSeq, l.headTime = &head, head.Seq, b.createdAt
 		}
-	case b.numFailed > len(l.sinks)-l.options.Require:
+	case b.numFailed > len(l.sinks)-l.options.Require || b.needsFile && b.filesLeft == 0:
 		g.err = b.failure
 	default:
 		return

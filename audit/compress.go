@@ -42,7 +42,7 @@ var (
 // An uncompressed file is removed only after its compressed copy has its final name, is on disk, and has been read back
 // and compared. A crash therefore leaves one file or both. If both remain, the next call removes the uncompressed file.
 func (s *FileSink) compress() {
-	all, err := s.rotatedFiles()
+	all, err := s.ownRotatedFiles()
 	if err == nil {
 		err = s.removeTempFiles()
 	}

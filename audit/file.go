@@ -22,6 +22,7 @@ type FileOptions struct {
 	Retain     time.Duration // rotated files older than this are removed; 0: never
 	RetainSize int64         // limit on the total size of the files; the oldest are removed; 0: no limit
 	Compress   bool          // compress all rotated files except the newest
+	Node       string        // if not empty, the sink locks its file, and leaves the files of other nodes alone
 	Now        func() time.Time
 	Logger     *slog.Logger
 
@@ -50,18 +51,21 @@ type FileSink struct {
 	path        string      // immutable
 	options     FileOptions // immutable, with defaults filled in
 	chainEnd    Found       // immutable after OpenFile
+	special     bool        // immutable: the path was a pipe or a device at startup
 	recordEvent announce
 
 	out           file          // owned by Write; nil if the file must be opened
 	regular       bool          // owned by Write: out is a regular file
 	inode         platform.File // owned by Write: identity of out, if it is a regular file
 	torn          bool          // owned by Write: out ends in a line without its newline
+	dirty         bool          // owned by Write: out has accepted records without syncing them
 	pathCheckedAt time.Time     // owned by Write: when the path was last checked
 	nextSweepAt   time.Time     // owned by Write
 	lastSweepAt   time.Time     // owned by Write: when the last sweep (removal of old files) began
 	sweeps        sync.WaitGroup
 
 	compressedPaths map[string]bool // owned by the sweep goroutine: files that this node compressed
+	foreignPaths    map[string]bool // owned by the sweep goroutine: whether a file is another node's
 
 	reopen          atomic.Bool
 	size            atomic.Int64 // size of a regular file after the last write
@@ -70,6 +74,7 @@ type FileSink struct {
 	sweeping        atomic.Bool
 	closing         atomic.Bool
 	diskFull        atomic.Bool           // the last write failed because the disk was full
+	lastOpened      atomic.Pointer[file]  // the latest regular file in out, for Sync
 	rotateErr       atomic.Pointer[error] // error of the last rotation, or nil
 	removeErr       atomic.Pointer[error] // why the last sweep could not remove a file, or nil
 	compressErr     atomic.Pointer[error] // error of the last compression, or nil
@@ -95,7 +100,12 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &FileSink{path: path, options: o, compressedPaths: map[string]bool{}}
+	if o.Node != "" { // Check before locking, which could make a write of the owner fail.
+		if err := CheckOwner(path, o.Node); err != nil {
+			return nil, err
+		}
+	}
+	s := &FileSink{path: path, options: o, special: IsSpecialFile(path), compressedPaths: map[string]bool{}}
 	err := s.open()
 	if err != nil && !platform.DiskTrouble(err) {
 		return nil, err
@@ -114,6 +124,8 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 
 // Name implements Sink.
 func (s *FileSink) Name() string { return "file:" + s.path }
+
+func (s *FileSink) isFile() bool { return !s.special }
 
 // Last returns the last record that the sink's files held when the sink was opened.
 func (s *FileSink) Last() Found { return s.chainEnd }
@@ -149,13 +161,19 @@ func (s *FileSink) write(lines []byte, busy bool) error {
 	}
 	_, err := s.out.Write(lines)
 	if err == nil && s.options.Fsync {
-		err = s.out.Sync()
+		if err = s.out.Sync(); err != nil && s.regular {
+			s.markSyncFailed(err)
+		}
 	}
 	if err != nil {
-		s.out.Close()
-		s.out = nil
+		s.dropFile()
 		return err
 	}
+	if !s.regular && !s.special { // The Log counts on a file, but a pipe or a device has taken its place.
+		s.dropFile()
+		return errNotRegularFile
+	}
+	s.dirty = s.regular && !s.options.Fsync
 	s.torn = false
 	return nil
 }
@@ -188,9 +206,15 @@ func (s *FileSink) open() error {
 		s.inode, s.regular = platform.FileOf(info)
 		s.beginFile(info.Size(), info.ModTime())
 		s.torn, err = endsTorn(f, info.Size())
-		if err == nil && s.options.Fsync {
-			err = s.options.files.syncDir(filepath.Dir(s.path)) // The file may be new.
+		if err == nil {
+			err = s.claim(f, info.Size())
 		}
+		if err == nil && s.options.Fsync { // The file may be new.
+			if err = s.options.files.syncDir(filepath.Dir(s.path)); platform.DiskTrouble(err) {
+				s.markSyncFailed(err)
+			}
+		}
+		s.lastOpened.Store(&f)
 	}
 	if err != nil {
 		f.Close()
@@ -237,9 +261,7 @@ func (s *FileSink) Close() error {
 	if s.out == nil {
 		return nil
 	}
-	err := s.out.Close()
-	s.out = nil
-	return err
+	return s.detach().Close()
 }
 
 // fileSystem holds the file system operations that a FileSink uses, other than stat calls.

@@ -175,7 +175,12 @@ func lastRecord(f io.ReaderAt, size int64) (Found, error) {
 			if link, err := chain.ReadLink(line[whole+1:]); err == nil {
 				end := len(line) + len("\n")
 				line = line[whole+1:]
-				return Found{Seq: link.Seq, Hash: link.Hash, Clean: end == len(text) && bytes.Contains(line, stoppedMark)}, nil
+				var r chain.Record
+				if !link.Fits(line) || r.Read(line) != nil { // A damaged name must not lock a node out of its file.
+					r.Node = nil
+				}
+				return Found{Seq: link.Seq, Hash: link.Hash, node: string(r.Node),
+					Clean: end == len(text) && bytes.Contains(line, stoppedMark)}, nil
 			}
 		}
 		if look >= min(size, maxScanBytes) {

@@ -69,6 +69,8 @@ type Found struct {
 	Seq   uint64     // sequence number of the last complete record; 0 if there is none
 	Hash  chain.Hash // hash of the last record's line
 	Clean bool       // the last record is AuditStopped, so the node shut down cleanly
+
+	node string // the node that wrote the record, if known
 }
 
 // Signer signs a head of the hash chain: the sequence number and hash of the latest record. No record is written while
@@ -84,6 +86,13 @@ type Options struct {
 	Timeout time.Duration    // a longer write counts as hung; 0 means 2 s
 	Node    string           // this node's name, for the trail's own records
 	Now     func() time.Time // nil means time.Now
+
+	// RequireFile demands that a regular file is among the sinks that accept each record. It has no effect if no sink
+	// is a regular file.
+	RequireFile bool
+	// StateFile keeps the end of the chain and the progress of each sink across restarts. If it is empty, a start knows
+	// only what the file sinks hold.
+	StateFile string
 
 	// FoldAfter limits the individual records for refused requests of unauthenticated callers, per source address and
 	// second. Further refusals are counted in a summary record. 0 means 10.
@@ -106,6 +115,7 @@ type Log struct {
 	linePool     sync.Pool                     // of *chain.Unlinked
 	blocked      atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
 	refusals     refusalCounter
+	state        *stateFile
 
 	resumedFrom Found          // owned by the commit goroutine: the record from which this run continues the chain
 	seq         uint64         // owned by the commit goroutine: sequence number of the last record
@@ -142,8 +152,8 @@ type Log struct {
 // blockedPeriod is a period during which too few sinks accept records.
 type blockedPeriod struct{ since time.Time }
 
-// New starts a Log, which takes ownership of the sinks and closes them. The hash chain continues from the record with
-// the highest sequence number in any sink. The first new record, AuditStarted, names that position. New returns once
+// New starts a Log, which takes ownership of the sinks and closes them. The hash chain continues from the highest
+// record in any file or in the state file. The first new record, AuditStarted, names that position. New returns once
 // AuditStarted has been written or has failed; Healthy reports a failure. A sink of type *Opening is used as soon as it
 // has opened.
 func New(o Options) (*Log, error) {
@@ -174,6 +184,12 @@ func New(o Options) (*Log, error) {
 	l.linePool.New = func() any { return new(chain.Unlinked) }
 	l.renewPending()
 	l.addSinks(o.Sinks)
+	if err := l.sharedError(); err != nil {
+		return nil, err
+	}
+	l.state = openState(o)
+	l.resumeChain()
+	l.hungErr = l.hungError()
 	l.timeoutTimer = time.AfterFunc(time.Hour, l.expire)
 	l.refusals.init(l)
 	for i, m := range l.sinks {
@@ -304,10 +320,14 @@ func (l *Log) Event(name string, details ...Pair) error {
 }
 
 // Found returns the last record that the files held at startup. The boolean is false while a file is still being
-// opened, because the result may then change.
+// opened, because the result may then change. The state file is no evidence that records exist, so it counts only if
+// no sink is a file.
 func (l *Log) Found() (Found, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.hasFile() {
+		return l.state.previous.end, true
+	}
 	return l.foundChainEnd, !l.isOpeningFile()
 }
 

@@ -13,6 +13,7 @@ type Opening struct {
 	name string
 	open func() (Sink, error)
 	done chan openResult // buffered 1
+	err  error           // why the sink is not open
 }
 
 type openResult struct {
@@ -21,14 +22,20 @@ type openResult struct {
 }
 
 // Open opens the named sink with the given function. That function may hang, for example on a dead mount or on a named
-// pipe without a reader. After the timeout, Open returns an Opening that continues in the background.
+// pipe without a reader. After the timeout, Open returns an Opening that continues in the background. For
+// another node's file, it returns an Opening that never opens, and New decides whether the other sinks suffice.
 func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
-	o := &Opening{name, open, make(chan openResult, 1)}
+	o := &Opening{name, open, make(chan openResult, 1), errOpening}
 	go o.run()
 	late := time.NewTimer(timeout)
 	defer late.Stop()
 	select {
 	case got := <-o.done:
+		if errors.Is(got.err, ErrShared) {
+			o.err = got.err
+			o.done <- got
+			return o, nil
+		}
 		return got.sink, got.err
 	case <-late.C:
 		return o, nil
@@ -66,9 +73,28 @@ var (
 	errSkipped    = errors.New("numbers were left out: a sink that could not be opened in time may have them")
 )
 
+// isShared reports whether the sink was refused because it is another node's file. The caller must hold Log.mu.
+func (m *sinkQueue) isShared() bool { return errors.Is(m.lastErr, ErrShared) }
+
+// sharedError returns the errors of the refused files if the log cannot do without them. It always needs the first
+// sink, which searches and verification take for the node's own.
+func (l *Log) sharedError() (err error) {
+	if !l.sinks[0].isShared() && l.suffice(func(m *sinkQueue) bool { return !m.isShared() }) {
+		return nil
+	}
+	for _, m := range l.sinks {
+		if m.isShared() {
+			err = errors.Join(err, m.lastErr)
+		}
+	}
+	return err
+}
+
 // attachWhenOpen waits for a sink to open, retrying on errors, and then puts it to use.
 func (l *Log) attachWhenOpen(m *sinkQueue, o *Opening) {
-	l.logger.Error("opening an audit sink timed out; it will be used once it opens", "sink", o.name)
+	if o.err == errOpening {
+		l.logger.Error("opening an audit sink timed out; it will be used once it opens", "sink", o.name)
+	}
 	for told := false; ; {
 		got := <-o.done
 		if got.err == nil {
@@ -79,7 +105,7 @@ func (l *Log) attachWhenOpen(m *sinkQueue, o *Opening) {
 		m.lastErr = got.err
 		closed := l.closed
 		l.mu.Unlock()
-		if closed {
+		if closed || errors.Is(got.err, ErrShared) {
 			return
 		}
 		if !told {
@@ -100,6 +126,7 @@ func (l *Log) attachSink(m *sinkQueue, s Sink) {
 		return
 	}
 	m.sink, m.lastErr, m.hung, m.openedLate = s, nil, false, true
+	m.file = isFile(s)
 	l.hungErr = l.hungError()
 	// Start a batch, which writes the queued notices and reports the records that this sink missed.
 	l.pending.wantNotices = true
@@ -126,20 +153,16 @@ func (l *Log) placeLateSinks() {
 			continue
 		}
 		m.openedLate = false
-		f, ok := m.sink.(chainEndFinder)
 		switch {
-		case !ok: // The sink has simply missed all earlier records.
+		case !m.file: // The sink has simply missed all earlier records.
 		case !l.chainStarted:
 			l.resumeChain()
 		default:
-			found := f.Last()
-			if found.Seq > l.foundChainEnd.Seq {
-				l.foundChainEnd = found
-			}
+			found := l.resumeFile(m)
 			if found.Seq >= l.seq {
 				l.skipTo(found.Seq + 1)
 			}
-			m.lastAccepted, m.gapStart, m.gapErr = chainPos{found.Seq, found.Hash}, found.Seq+1, errOpenedLate
+			m.gapStart, m.gapErr = found.Seq+1, errOpenedLate
 			if found.Seq > 0 && found.Seq == l.resumedFrom.Seq && found.Hash != l.resumedFrom.Hash {
 				m.lastAccepted, m.gapStart, m.gapErr = chainPos{}, 1, errDiverged
 			}
@@ -156,8 +179,9 @@ func (l *Log) beginChain() {
 		return
 	}
 	l.chainStarted = true
+	l.resumeStreams()
 	if l.foundChainEnd.Seq == 0 && l.isOpeningFile() {
-		l.skipTo(uint64(l.options.Now().UnixMicro()))
+		l.skipTo(max(l.seq+1, uint64(l.options.Now().UnixMicro())))
 		l.resumedFrom = Found{Seq: l.seq, Hash: l.hash} // All later records belong to this run.
 	}
 }
@@ -176,7 +200,7 @@ func (l *Log) skipTo(to uint64) {
 // isOpeningFile reports whether a file sink is still being opened. The caller must hold mu.
 func (l *Log) isOpeningFile() bool {
 	for _, m := range l.sinks {
-		if o, ok := m.sink.(*Opening); ok && o.isFile() {
+		if o, ok := m.sink.(*Opening); ok && o.isFile() && !m.isShared() {
 			return true
 		}
 	}

@@ -3,6 +3,7 @@ package audit
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,9 +20,15 @@ const (
 type sinkQueue struct {
 	sink  Sink       // an *Opening is replaced by the real sink, under Log.mu, before the first write
 	name  string     // immutable
+	index int        // immutable: position in Log.sinks
+	file  bool       // the sink is a regular file, or may open as one; changes together with sink
 	ready *sync.Cond // uses Log.mu; signalled when a batch is queued or the log is closed
 
 	syncing atomic.Bool // Log.syncThrough is syncing this sink, or waiting to do so
+
+	// These two belong to the running write, and are guarded by Log.mu between writes.
+	reportingGap bool // the batch being written is gapReport
+	buffered     streamBuffer
 
 	// The fields below are guarded by Log.mu.
 	queue          []*batch
@@ -50,49 +57,39 @@ type sinkQueue struct {
 
 // addSinks creates a queue for each sink.
 func (l *Log) addSinks(sinks []Sink) {
-	for _, s := range sinks {
-		m := &sinkQueue{sink: s, name: s.Name(), ready: sync.NewCond(&l.mu)}
-		if _, ok := s.(*Opening); ok {
-			m.hung, m.lastErr = true, errOpening
+	for i, s := range sinks {
+		m := &sinkQueue{sink: s, name: s.Name(), index: i, file: isFile(s), ready: sync.NewCond(&l.mu)}
+		if o, ok := s.(*Opening); ok {
+			m.hung, m.lastErr = true, o.err
 		}
 		l.sinks = append(l.sinks, m)
 	}
-	l.resumeChain()
-	l.hungErr = l.hungError()
 }
 
-// resumeChain makes the hash chain continue from the record with the highest sequence number in any sink. On a tie, the
-// first sink wins. A sink whose records end earlier is marked as having missed the rest. A sink that has a different
-// record with that number is marked as having missed the whole chain. It is called before the first batch, and the
-// caller must hold mu or have exclusive access to l.
-func (l *Log) resumeChain() {
-	for _, m := range l.sinks {
-		if f, ok := m.sink.(chainEndFinder); ok {
-			found := f.Last()
-			m.lastAccepted, m.gapStart, m.gapErr = chainPos{found.Seq, found.Hash}, 0, nil
-			if found.Seq > l.foundChainEnd.Seq {
-				l.foundChainEnd = found
-			}
-		}
-	}
-	l.resumedFrom, l.seq, l.hash = l.foundChainEnd, l.foundChainEnd.Seq, l.foundChainEnd.Hash
-	for _, m := range l.sinks {
-		if _, ok := m.sink.(chainEndFinder); !ok {
-			continue
-		}
-		switch {
-		case m.lastAccepted.seq < l.foundChainEnd.Seq:
-			m.gapStart, m.gapErr = m.lastAccepted.seq+1, errBehind
-		case m.lastAccepted.hash != l.foundChainEnd.Hash: // It is not known where the two chains diverge.
-			m.gapStart, m.gapErr, m.lastAccepted = 1, errDiverged, chainPos{}
-		}
-	}
+// hasFile reports whether any sink is a file. The caller must hold mu.
+func (l *Log) hasFile() bool {
+	return slices.ContainsFunc(l.sinks, func(m *sinkQueue) bool { return m.file })
 }
 
-var (
-	errBehind   = errors.New("the sink has fewer records than another one")
-	errDiverged = errors.New("the sink has other records than another one")
-)
+// shortfall reports what the selected sinks lack for a record to count: more sinks, a file, or both. The caller must
+// hold mu.
+func (l *Log) shortfall(selected func(*sinkQueue) bool) (sinks, file bool) {
+	n := 0
+	file = l.options.RequireFile && l.hasFile()
+	for _, m := range l.sinks {
+		if selected(m) {
+			n++
+			file = file && !m.file
+		}
+	}
+	return n < l.options.Require, file
+}
+
+// suffice reports whether a record counts if the selected sinks accept it. The caller must hold mu.
+func (l *Log) suffice(selected func(*sinkQueue) bool) bool {
+	sinks, file := l.shortfall(selected)
+	return !sinks && !file
+}
 
 // start starts the commit goroutine and one writer goroutine per sink. A single sink gets no writer: the commit
 // goroutine writes to it directly, which saves a context switch per batch.
@@ -113,20 +110,18 @@ func (l *Log) hasSingleSink() bool { return len(l.sinks) == 1 }
 // chooseSinks selects the sinks that get the next batch, and returns an error if there are too few. The caller must
 // hold mu.
 func (l *Log) chooseSinks(now time.Time) error {
-	n := 0
 	for _, m := range l.sinks {
-		if m.chosen = m.canQueue() && !now.Before(m.retryAt); m.chosen {
-			n++
-		}
+		m.chosen = m.canQueue() && !now.Before(m.retryAt)
 	}
+	chosen := func(m *sinkQueue) bool { return m.chosen }
 	// If too few were chosen, add the sinks that failed recently, without waiting for their retry time.
 	for _, m := range l.sinks {
-		if n < l.options.Require && !m.chosen && m.canQueue() {
-			m.chosen = true
-			n++
+		if !m.chosen && m.canQueue() {
+			sinks, file := l.shortfall(chosen)
+			m.chosen = sinks || file && m.file
 		}
 	}
-	if n >= l.options.Require {
+	if l.suffice(chosen) {
 		return nil
 	}
 	var err error
@@ -168,6 +163,12 @@ func (l *Log) deliver(b *batch) {
 	}
 	b.deadline = b.createdAt.Add(l.options.Timeout)
 	l.armTimer()
+	for _, m := range l.sinks {
+		if m.file {
+			b.needsFile = l.options.RequireFile
+			b.filesLeft++
+		}
+	}
 	for _, m := range l.sinks {
 		if !m.chosen || m.hung || m.gapStart != 0 && m.gapReport == nil || m.nextGapStart != 0 {
 			why := m.gapErr
@@ -214,7 +215,7 @@ func (l *Log) waitForBatch(m *sinkQueue) bool {
 func (l *Log) drainQueue(m *sinkQueue) {
 	for b := l.dequeue(m); b != nil; b = l.dequeue(m) {
 		began := m.writeStartedAt // Only this goroutine modifies writeStartedAt.
-		err := m.sink.Write(&b.Batch)
+		err := l.writeAndSave(m, b)
 		if l.options.Observe != nil {
 			l.options.Observe(m.name, l.options.Now().Sub(began), err)
 		}
@@ -235,6 +236,7 @@ func (l *Log) dequeue(m *sinkQueue) *batch {
 	m.queue = m.queue[:n]
 	m.queuedBytes -= len(b.Lines)
 	m.writing, m.writeStartedAt = b, l.options.Now()
+	m.reportingGap = m.gapReport == b
 	l.armTimer()
 	return b
 }
@@ -276,6 +278,7 @@ func (l *Log) finishWrite(m *sinkQueue, b *batch, err error) {
 		}
 		if !counted {
 			b.numAccepted++
+			b.needsFile = b.needsFile && !m.file
 			l.finishIfDecided(b)
 		}
 	}
@@ -310,6 +313,9 @@ func (m *sinkQueue) markMissedFrom(first uint64, why error) {
 // recordFailure records that sink m will not accept b in time. The caller must hold mu.
 func (l *Log) recordFailure(m *sinkQueue, b *batch, why error) {
 	b.numFailed++
+	if m.file {
+		b.filesLeft--
+	}
 	b.failure = errors.Join(b.failure, m.wrapErr(why))
 	l.finishIfDecided(b)
 }
@@ -382,19 +388,15 @@ func (m *sinkQueue) writeDeadline(timeout time.Duration) time.Time {
 	return end
 }
 
-// hungError returns the errors of the hung sinks if fewer than Options.Require other sinks remain. Otherwise it returns
-// nil. The caller must hold mu.
-func (l *Log) hungError() error {
-	var err error
-	n := 0
+// hungError returns the errors of the hung sinks if the other sinks do not suffice. The caller must hold mu.
+func (l *Log) hungError() (err error) {
+	if l.suffice(func(m *sinkQueue) bool { return !m.hung }) {
+		return nil
+	}
 	for _, m := range l.sinks {
 		if m.hung {
 			err = errors.Join(err, m.wrapErr(m.lastErr))
-			n++
 		}
-	}
-	if n <= len(l.sinks)-l.options.Require {
-		return nil
 	}
 	return err
 }
@@ -416,10 +418,18 @@ func (l *Log) stopSinks() {
 
 func (l *Log) closeSink(m *sinkQueue) {
 	l.mu.Lock()
-	s := m.sink
+	s, last, confirmed := m.sink, m.lastAccepted, m.gapStart == 0
 	l.mu.Unlock()
 	if _, ok := s.(*Opening); ok { // The goroutine in attachWhenOpen closes the real sink.
 		return
+	}
+	if y, ok := s.(syncer); ok && m.file {
+		confirmed = y.Sync() == nil
+	} else if c, ok := s.(connected); ok {
+		confirmed = confirmed && c.Drain()
+	}
+	if confirmed {
+		l.state.confirm(m.index, last)
 	}
 	err := s.Close()
 	l.mu.Lock()
@@ -434,6 +444,7 @@ func (l *Log) waitClosed() error {
 	ended := make(chan struct{})
 	go func() {
 		l.goroutines.Wait()
+		l.state.close()
 		close(ended)
 	}()
 	wait := time.NewTimer(l.options.Timeout)
@@ -443,6 +454,7 @@ func (l *Log) waitClosed() error {
 		l.timeoutTimer.Stop()
 		return l.closeErr
 	case <-wait.C:
+		go l.state.close() // A write that ends later must not overwrite the state of the next Log.
 		return ErrHung
 	}
 }

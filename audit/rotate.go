@@ -81,7 +81,7 @@ func (s *FileSink) startSweep(now time.Time) {
 // most once a minute, because failed writes come in bursts.
 func (s *FileSink) sweepAfterFailure(failure error) {
 	s.diskFull.Store(platform.DiskFull(failure))
-	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval {
+	if now := s.options.Now(); now.Sub(s.lastSweepAt) >= minSweepInterval && !errors.Is(failure, ErrShared) {
 		s.startSweep(now)
 	}
 }
@@ -161,7 +161,7 @@ func (s *FileSink) rotatedFiles() ([]rotatedFile, error) {
 // stays until its removal record is signed. A file is removed without a signature only if the files exceed the size
 // limit or the disk is full.
 func (s *FileSink) sweep(now time.Time) {
-	all, err := s.rotatedFiles()
+	all, err := s.ownRotatedFiles()
 	if err != nil {
 		s.reportFileError(&s.removeErr, "old audit files cannot be listed", err)
 		return

@@ -10,6 +10,9 @@ type Stats struct {
 	Blocked  bool      // Records cannot be written, so all requests are refused.
 	Folded   uint64    // refusals since startup that were aggregated into summary records
 	Sinks    []SinkStats
+
+	HasFile    bool  // at least one sink is a regular file
+	StateError error // why the state file could not be saved, or nil
 }
 
 // SinkStats is the state of one sink.
@@ -30,6 +33,10 @@ func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.Seq, s.HeadSeq, s.HeadTime = l.ackedSeq, l.headSeq, l.headTime
+	s.HasFile = l.hasFile()
+	if err := l.state.err.Load(); err != nil {
+		s.StateError = *err
+	}
 	for _, m := range l.sinks {
 		st := SinkStats{Name: m.name, Healthy: m.lastErr == nil && !m.hung && m.gapStart == 0, Records: m.numAccepted,
 			Missed: m.numMissed, LastError: m.lastErr}

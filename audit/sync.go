@@ -32,7 +32,13 @@ func (l *Log) syncThrough(seq uint64) error {
 	for _, m := range l.sinks {
 		l.mu.Lock()
 		y, ok := m.sink.(syncer)
+		ok = ok && m.file
+		o, opening := m.sink.(*Opening)
 		l.mu.Unlock()
+		if opening && o.isFile() {
+			able++
+			results <- m.wrapErr(o.err)
+		}
 		if !ok {
 			continue
 		}
@@ -45,8 +51,10 @@ func (l *Log) syncThrough(seq uint64) error {
 			err := errRecordMissing
 			select {
 			case <-l.awaitRecord(m, seq):
-				if l.hasRecord(m, seq) {
-					err = y.Sync()
+				if last, ok := l.hasRecord(m, seq); ok {
+					if err = y.Sync(); err == nil {
+						l.state.confirm(m.index, last)
+					}
 				}
 			case <-late.Done():
 			}
@@ -64,9 +72,7 @@ func (l *Log) syncThrough(seq uint64) error {
 			if err == nil {
 				return nil
 			}
-			if !errors.Is(err, errNotRegularFile) {
-				failures = errors.Join(failures, err)
-			}
+			failures = errors.Join(failures, err)
 		case <-late.Done():
 			return errors.Join(failures, ErrHung)
 		}
@@ -107,17 +113,17 @@ func (m *sinkQueue) missedRecord(seq uint64) bool {
 	}
 }
 
-func (l *Log) hasRecord(m *sinkQueue, seq uint64) bool {
+// hasRecord returns the last record that the sink accepted, and reports whether it has record seq.
+func (l *Log) hasRecord(m *sinkQueue, seq uint64) (chainPos, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return seq <= m.lastAccepted.seq && !m.missedRecord(seq)
+	return m.lastAccepted, seq <= m.lastAccepted.seq && !m.missedRecord(seq)
 }
 
 // releaseFile stops writing to the open file. If the file's data may not be on disk yet, the file stays open until the
 // next Sync. Otherwise it is closed.
 func (s *FileSink) releaseFile() {
-	f := s.out
-	s.out = nil
+	f := s.detach()
 	if s.options.Fsync || !s.regular {
 		f.Close()
 		return
@@ -130,6 +136,26 @@ func (s *FileSink) releaseFile() {
 		s.unsynced = s.unsynced[1:]
 	}
 }
+
+// detach stops writing to the open file, and returns it unlocked, so that the sink can open it again.
+func (s *FileSink) detach() file {
+	f := s.out
+	s.out, s.dirty = nil, false
+	_ = setClaim(f, false) // Closing releases the lock too.
+	return f
+}
+
+// dropFile closes the open file after a failed write. It first syncs the accepted records: the file may be moved away
+// before the next Sync, and keeping it open would keep a deleted file's space in use.
+func (s *FileSink) dropFile() {
+	if s.dirty {
+		s.syncAndClose([]file{s.detach()})
+	} else {
+		s.detach().Close()
+	}
+}
+
+func (s *FileSink) syncsEachWrite() bool { return s.options.Fsync }
 
 func (s *FileSink) syncAndClose(left []file) {
 	for _, f := range left {
@@ -153,7 +179,7 @@ func (s *FileSink) markSyncFailed(err error) {
 // called concurrently with Write.
 func (s *FileSink) Sync() error {
 	if s.options.Fsync {
-		return nil
+		return s.syncFailure()
 	}
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
@@ -161,6 +187,7 @@ func (s *FileSink) Sync() error {
 	if err != nil {
 		return err
 	}
+	s.syncIfMoved(f)
 	s.mu.Lock()
 	left := s.unsynced
 	s.unsynced = nil
@@ -169,10 +196,29 @@ func (s *FileSink) Sync() error {
 	if err := s.options.files.syncDir(filepath.Dir(s.path)); err != nil {
 		s.markSyncFailed(err)
 	}
+	return s.syncFailure()
+}
+
+func (s *FileSink) syncFailure() error {
 	if err := s.syncErr.Load(); err != nil {
 		return *err
 	}
 	return nil
+}
+
+// syncIfMoved syncs the file that was written last, if another program has since put a different file at its path.
+func (s *FileSink) syncIfMoved(atPath file) {
+	written := s.lastOpened.Load()
+	if written == nil {
+		return
+	}
+	was, err := (*written).Stat()
+	if is, _ := atPath.Stat(); err != nil || os.SameFile(was, is) {
+		return
+	}
+	if err := (*written).Sync(); err != nil && !errors.Is(err, os.ErrClosed) { // It was synced before it was closed.
+		s.markSyncFailed(err)
+	}
 }
 
 // openCurrent opens the file at the sink's path. Sync calls it before it takes the list s.unsynced. A file that is

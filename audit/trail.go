@@ -54,12 +54,13 @@ func (l *Log) stoppedRecord(uint64, chain.Hash) Record { return l.serviceRecord(
 // missedNotice returns the notice that a sink has missed the records up to the given sequence number. The caller must
 // hold mu.
 func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
-	taken, gap, why := m.lastAccepted, m.gapStart, m.gapErr
-	return func(uint64, chain.Hash) Record {
-		return l.serviceRecord(eventMissed, Pair{Key: "sink", Value: m.name}, Int("afterSeq", int64(taken.seq)),
-			Pair{Key: "afterHash", Value: taken.hash.String()},
-			Int("fromSeq", int64(gap)), Int("toSeq", int64(to)), Pair{Key: "error", Value: why.Error()})
+	details := []Pair{{Key: "sink", Value: m.name}, Int("afterSeq", int64(m.lastAccepted.seq)),
+		{Key: "afterHash", Value: m.lastAccepted.hash.String()}, Int("fromSeq", int64(m.gapStart)),
+		Int("toSeq", int64(to)), {Key: "error", Value: m.gapErr.Error()}}
+	if !m.file && m.buffered.confirmed < m.lastAccepted.seq {
+		details = append(details, Int("unconfirmedFromSeq", int64(m.buffered.confirmed+1)))
 	}
+	return func(uint64, chain.Hash) Record { return l.serviceRecord(eventMissed, details...) }
 }
 
 // sign appends an AuditHead record to b, with a signature that covers all earlier records.
@@ -73,7 +74,8 @@ func (l *Log) sign(b *batch) {
 		return l.serviceRecord(eventHead, Pair{Key: "clusterId", Value: head.Cluster}, Int("headSeq", int64(head.Seq)),
 			Pair{Key: "headHash", Value: head.Hash.String()},
 			Int("headTime", head.Time), Pair{Key: "publicKey", Value: base64.StdEncoding.EncodeToString(public)},
-			Pair{Key: "signature", Value: base64.StdEncoding.EncodeToString(sig)})
+			Pair{Key: "signature", Value: base64.StdEncoding.EncodeToString(sig)},
+			Pair{Key: "primarySink", Value: l.sinks[0].name})
 	})
 }
 

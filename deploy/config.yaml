@@ -43,6 +43,7 @@ audit:
   file: /var/log/lockstep/audit.jsonl
   #sinks: []             # further places, such as syslog+tls://logs.example.com:6514?ca_file=/etc/lockstep/logs-ca.pem
   #require: 1            # so many of the file and the sinks must have a record
+  #require_file: true    # false: syslog or stdout alone may accept a record, which can then be lost
   #durability: write     # fsync: a record survives power loss, and each call waits for the disk
   #timeout: 2s
   #max_size: 268435456

@@ -95,7 +95,7 @@ func readFiles(cfg config.Node) (*configFiles, error) {
 }
 
 // Check validates cfg and the files that it names. It returns the errors that New would return and the warnings that
-// the node would give. It opens no data directory, audit sink or port, and writes nothing, so it is safe to call while
+// the node would give. It opens no data directory, collector or port, and writes nothing, so it is safe to call while
 // the node is running.
 func Check(cfg config.Node) (warnings []string, err error) {
 	f, err := readFiles(cfg)
@@ -107,7 +107,10 @@ func Check(cfg config.Node) (warnings []string, err error) {
 			api.cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
 	now := time.Now()
-	warnings = f.warnings(cfg, now)
+	if warnings, err = checkAuditFiles(cfg); err != nil {
+		return nil, err
+	}
+	warnings = append(warnings, f.warnings(cfg, now)...)
 	for _, n := range expiryWarnings(f.expiries(), now) {
 		warnings = append(warnings, n.text)
 	}

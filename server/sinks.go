@@ -16,8 +16,13 @@ import (
 func (s *Server) openAudit(cfg config.Node) (*audit.Log, error) {
 	sinks, err := s.openSinks(cfg.Audit)
 	if err == nil {
-		s.audit, err = audit.New(audit.Options{Sinks: sinks, Require: cfg.Audit.Require, Timeout: cfg.Audit.Timeout, Node: cfg.Name, Logger: s.logs.Of("audit"),
-			Observe: s.node.metrics.AuditWritten})
+		o := audit.Options{Sinks: sinks, Require: cfg.Audit.Require, RequireFile: cfg.Audit.RequireFile,
+			Timeout: cfg.Audit.Timeout, Node: cfg.Name, Logger: s.logs.Of("audit"),
+			Observe: s.node.metrics.AuditWritten}
+		if cfg.DataDir != "" {
+			o.StateFile = filepath.Join(cfg.DataDir, "audit.state")
+		}
+		s.audit, err = audit.New(o)
 	}
 	if err != nil {
 		for _, opened := range sinks {
@@ -94,8 +99,70 @@ func (s *Server) openAuditFile(c config.Audit, path string) (audit.Sink, error) 
 			return nil, err
 		}
 		return audit.OpenFile(path, audit.FileOptions{Fsync: c.Durability == "fsync", MaxSize: c.MaxSize, MaxAge: c.MaxAge,
-			Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Logger: s.logs.Of("audit")})
+			Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Node: s.node.cfg.Name,
+			Logger: s.logs.Of("audit")})
 	})
+}
+
+const (
+	noAuditFileWarning = "no audit sink is a regular file, so records can be lost: set audit.file to a file on a " +
+		"disk, or accept the risk with audit.require_file: false"
+	sharedSinkWarning = "an audit sink is not used, because it is another node's file: give each node its own " +
+		"directory, and restart this node"
+	auditStateWarning = "the audit state cannot be saved, so a restart can reuse record numbers: free space in the " +
+		"data directory, or repair its disk"
+)
+
+// auditWarnings returns the problems of the audit log that do not stop the node from serving.
+func (n *node) auditWarnings() (all []warning) {
+	stats := n.audit.Stats()
+	if !stats.HasFile && n.cfg.Audit.RequireFile {
+		all = append(all, warning{text: noAuditFileWarning})
+	}
+	for _, s := range stats.Sinks {
+		if errors.Is(s.LastError, audit.ErrShared) {
+			all = append(all, warning{text: sharedSinkWarning, urgent: true, detail: s.LastError.Error()})
+		}
+	}
+	if stats.StateError != nil {
+		all = append(all, warning{text: auditStateWarning, urgent: true, detail: stats.StateError.Error()})
+	}
+	return all
+}
+
+// checkAuditFiles predicts the warnings or the error that a start would give for the audit files. It only reads them.
+func checkAuditFiles(cfg config.Node) (warnings []string, err error) {
+	paths := []string{cfg.Audit.File}
+	for _, text := range cfg.Audit.Sinks {
+		if u, err := sink.Parse(text); err == nil && u.Kind == sink.File {
+			paths = append(paths, u.Path)
+		}
+	}
+	files := 0
+	var shared []error
+	for i, path := range paths {
+		// The standard streams of this command say nothing about those of the node.
+		if path == "/dev/stdout" || path == "/dev/stderr" || audit.IsSpecialFile(path) {
+			continue
+		}
+		switch err := audit.CheckOwner(path, cfg.Name); {
+		case err == nil:
+			files++
+		case i == 0:
+			return nil, err
+		default:
+			shared = append(shared, err)
+			warnings = append(warnings, "audit.sinks: a sink will not be used: "+err.Error())
+		}
+	}
+	lacksFile := files == 0 && cfg.Audit.RequireFile
+	if len(shared) > 0 && (lacksFile || 1+len(cfg.Audit.Sinks)-len(shared) < cfg.Audit.Require) {
+		return nil, errors.Join(shared...)
+	}
+	if lacksFile {
+		warnings = append(warnings, noAuditFileWarning)
+	}
+	return warnings, nil
 }
 
 // auditProblem returns the reason why this node is unfit to lead, or "". It is a callback in cluster.Config. A leader

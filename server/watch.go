@@ -117,6 +117,7 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
 		withCode(wire.WarningAccountFull, w.node.accountWarnings()),
 		withCode(wire.WarningKMIPClientExpiry, w.node.kmipClientWarnings(now)),
+		withCode(wire.WarningAuditDegraded, w.node.auditWarnings()),
 	)
 	for _, n := range notes {
 		if !slices.Contains(*w.warnings.Load(), n) {

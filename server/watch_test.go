@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/config"
 	"github.com/lockstep-kms/lockstep/server/memory"
@@ -26,6 +27,11 @@ func watched(t *testing.T, cfg config.Node, log io.Writer) *problemWatcher {
 	n := &node{cfg: cfg, files: files, memory: memory.NewMonitor(),
 		log:     slog.New(slog.NewTextHandler(log, nil)),
 		catalog: catalog.New(fsm.New(fsm.Options{Logger: quiet}), "aws", quiet)}
+	n.cfg.Audit.RequireFile = false
+	if n.audit, err = audit.New(audit.Options{Sinks: []audit.Sink{&flaky{}}}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.audit.Close() })
 	n.watch = newProblemWatcher(n)
 	return n.watch
 }

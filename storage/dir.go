@@ -24,6 +24,7 @@ import (
 //	node.json   the node's identity; see nodeIdentity
 //	epoch.json  which history (epoch) of the cluster the log belongs to; see epochs
 //	held.json   whether an operator has sealed the node or the cluster; see OperatorSeal
+//	audit.state  the position of the audit log; see package audit. SetAside leaves it, like the audit files
 //	raft/       raft.db (OpenLog) and snapshots/ (OpenSnapshots)
 //	left-behind-ID/  the state of an earlier node; see SetAside
 //

@@ -11,7 +11,7 @@ var knownWarnings = []wire.WarningCode{
 	wire.WarningQuarantined, wire.WarningDigestSplit, wire.WarningMembership, wire.WarningNotJoined,
 	wire.WarningReceivingSnapshot, wire.WarningCutOff, wire.WarningScheduleHeld, wire.WarningTimeAhead,
 	wire.WarningPeersIncomplete, wire.WarningTLSReload, wire.WarningCertificateExpiry, wire.WarningRegionMissing,
-	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry,
+	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry, wire.WarningAuditDegraded,
 }
 
 // warningsOf returns the warnings of a node of any release.

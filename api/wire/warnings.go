@@ -28,4 +28,5 @@ const (
 	WarningMemoryLow         WarningCode = "memory_low"
 	WarningAccountFull       WarningCode = "account_full"
 	WarningKMIPClientExpiry  WarningCode = "kmip_client_expiry"
+	WarningAuditDegraded     WarningCode = "audit_degraded"
 )

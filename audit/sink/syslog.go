@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strconv"
 	"syscall"
 	"time"
@@ -35,6 +36,7 @@ type SyslogOptions struct {
 const (
 	syslogMinBackoff = 100 * time.Millisecond // backoff after a failed connection; doubles with each further failure
 	syslogMaxBackoff = 5 * time.Second
+	syslogCatchUp    = time.Second      // time for a stalled collector to empty its buffers
 	syslogAckTimeout = 10 * time.Second // a connection without TCP acknowledgements for this long is dead (RFC 5482)
 	maxDatagram      = 65507            // maximum UDP payload in IPv4 (RFC 768, RFC 791); IPv6 allows 20 bytes more
 	maxMsgID         = 32               // RFC 5424, section 6
@@ -65,7 +67,7 @@ type SyslogSink struct {
 	url     URL           // immutable
 	options SyslogOptions // immutable, with defaults filled in
 
-	// The remaining fields need no lock, because only Write and Close use them.
+	// The remaining fields need no lock, because the methods that use them never run concurrently.
 	tls       *tls.Config
 	conn      *collectorConn // nil if not connected
 	headerBuf []byte
@@ -73,6 +75,7 @@ type SyslogSink struct {
 	ends      []int         // end offset of each message in buf
 	backoff   time.Duration // current reconnect backoff; 0 if the last connection was healthy
 	retryAt   time.Time
+	stalled   bool  // the last connection timed out, and the collector may still have its messages to read
 	lastErr   error // the last connection error, which Write returns until the next attempt is due
 }
 
@@ -121,6 +124,7 @@ func (s *SyslogSink) Write(b *audit.Batch) error {
 		return err
 	}
 	if err := s.send(); err != nil {
+		s.stalled = os.IsTimeout(err)
 		s.disconnect()
 		return err
 	}
@@ -183,11 +187,9 @@ func (s *SyslogSink) connect() error {
 			return nil
 		}
 		s.disconnect()
-		// Reconnect silently only after a normal collector restart: the connection had been working and was closed
-		// cleanly. Otherwise the messages last sent were probably lost, so report a failure.
-		if !c.survivedWrite || err != io.EOF {
-			return s.backOff(fmt.Errorf("the collector ended the connection: %w", err))
-		}
+		s.stalled = os.IsTimeout(err)
+		// Fail, so that the next connection begins with a notice about the messages that may be lost.
+		return s.backOff(fmt.Errorf("the collector ended the connection: %w", err))
 	}
 	if s.options.Now().Before(s.retryAt) {
 		return s.lastErr
@@ -201,7 +203,68 @@ func (s *SyslogSink) connect() error {
 		s.conn.ended = make(chan struct{})
 		go s.conn.watch()
 	}
+	if _, ok := conn.(halfCloser); ok && s.stalled {
+		// A collector that resumes reads all its connections at once, and would mix new messages with the old ones. So
+		// probe it with an empty connection, and then give it time to catch up.
+		s.stalled = os.IsTimeout(s.finish(s.options.Timeout))
+		s.backoff = syslogCatchUp / 2
+		return s.backOff(errStalled)
+	}
 	return nil
+}
+
+var errStalled = errors.New("the collector stopped reading; waiting for it to catch up")
+
+type halfCloser interface{ CloseWrite() error }
+
+// finish closes the sending side of the connection, and waits for the collector to close the other side, which it does
+// once it has read everything. It then returns io.EOF.
+func (s *SyslogSink) finish(timeout time.Duration) error {
+	c := s.conn
+	s.conn = nil
+	transport := c.Conn
+	if secure, ok := transport.(*tls.Conn); ok {
+		transport = secure.NetConn()
+	}
+	defer transport.Close()
+	go func() { // With TLS this is a write, which can block.
+		for _, layer := range []net.Conn{c.Conn, transport} {
+			if h, ok := layer.(halfCloser); ok {
+				_ = h.CloseWrite() // A broken connection fails the read too.
+			}
+		}
+	}()
+	select {
+	case <-c.ended:
+		return c.err
+	case <-time.After(timeout):
+		return os.ErrDeadlineExceeded
+	}
+}
+
+// Drain ends the connection, and reports whether the collector has read all messages.
+func (s *SyslogSink) Drain() bool {
+	if s.conn == nil {
+		return false
+	}
+	_, able := s.conn.Conn.(halfCloser)
+	_, ended := s.conn.hasEnded()
+	return able && !ended && s.finish(s.options.Timeout/4) == io.EOF
+}
+
+// Disconnected reports whether the collector has closed a working connection cleanly, as it does when it restarts. The
+// next Write then reconnects at once, and its batch must begin with a notice.
+func (s *SyslogSink) Disconnected() bool {
+	c := s.conn
+	if c == nil || !c.survivedWrite {
+		return false
+	}
+	if err, _ := c.hasEnded(); err != io.EOF {
+		return false
+	}
+	s.conn = nil
+	go c.Close() // With TLS this can block.
+	return true
 }
 
 // backOff records a connection error and sets the time of the next attempt.

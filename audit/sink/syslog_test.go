@@ -148,6 +148,7 @@ func (s *syslogd) accept() {
 
 // read reads frames of RFC 6587, section 3.4.1.
 func (s *syslogd) read(c net.Conn) {
+	defer c.Close()
 	r := bufio.NewReader(c)
 	for {
 		count, err := r.ReadString(' ')
@@ -309,6 +310,9 @@ func TestSyslogCollectorGoes(t *testing.T) {
 			d.wait(c.before)
 			d.each(c.end)
 			wait.Until(t, "the end is seen", func() bool { _, ended := s.conn.hasEnded(); return ended })
+			if s.Disconnected() == c.loud {
+				t.Error("the end must be reported by either Disconnected or Write")
+			}
 			err := write(s, aLine)
 			if (err != nil) != c.loud {
 				t.Fatalf("the next write: %v", err)
@@ -372,6 +376,56 @@ func TestSyslogSlowCollector(t *testing.T) {
 	}
 	if s.conn != nil {
 		t.Error("a connection with a torn frame is kept")
+	}
+}
+
+// A collector that resumes must not find new messages beside those that it has yet to read.
+func TestSyslogWaitsForAStalledCollector(t *testing.T) {
+	d := listen(t, "tcp", "127.0.0.1:0", nil)
+	setReading := func(reading bool) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.notReading = !reading
+	}
+	setReading(false)
+	clock := &fakeClock{now: time.Now()}
+	s := openSyslog(t, SyslogTCP, d.addr, SyslogOptions{Timeout: 100 * time.Millisecond, Now: clock.read})
+	must(t, write(s, aLine))
+	if s.Drain() {
+		t.Error("an unread message counts as read")
+	}
+	wait.Until(t, "the buffers are full", func() bool { return write(s, strings.Repeat("x", 1<<20)) != nil })
+	retry := func() bool {
+		clock.move(syslogMaxBackoff)
+		return write(s, aLine) == nil
+	}
+	for range 2 {
+		if retry() {
+			t.Fatal("a message went to a second connection")
+		}
+	}
+	setReading(true)
+	s.options.Timeout = time.Minute
+	wait.Until(t, "the sink recovers", retry)
+	if !s.Drain() || len(d.got()) != 1 {
+		t.Errorf("the end is unconfirmed, with %d messages", len(d.got()))
+	}
+}
+
+// Even a clean close can lose messages, so a notice follows it. No record is refused for that.
+func TestSyslogReconnectsWithANotice(t *testing.T) {
+	d := listen(t, "tcp", "127.0.0.1:0", nil)
+	s := openSyslog(t, SyslogTCP, d.addr, SyslogOptions{})
+	l := openLog(t, s)
+	must(t, l.Append(call()))
+	d.wait(2)
+	d.each(func(c net.Conn) { c.Close() })
+	<-s.conn.ended
+	must(t, l.Append(call()))
+	for _, want := range []string{`"fromSeq":3,"toSeq":2,`, `"unconfirmedFromSeq":1}`} {
+		if got := d.wait(3)[2]; !strings.Contains(got, want) {
+			t.Errorf("no %s in %s", want, got)
+		}
 	}
 }
 

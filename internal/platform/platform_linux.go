@@ -65,3 +65,17 @@ func BoundUnacked(fd uintptr, limit time.Duration) error {
 }
 
 func endWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
+
+// ClaimFile takes or releases a lock that keeps other claimants out, but no readers. It returns ErrHeld if the file is
+// claimed already. It locks one byte far beyond the end, because SMB mounts deny reads of locked bytes.
+func ClaimFile(f *os.File, held bool) error {
+	lock := unix.Flock_t{Type: unix.F_UNLCK, Start: 1 << 62, Len: 1}
+	if held {
+		lock.Type = unix.F_WRLCK
+	}
+	err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock)
+	if err == unix.EAGAIN || err == unix.EACCES {
+		return ErrHeld
+	}
+	return err
+}

@@ -115,6 +115,8 @@ type Audit struct {
 	Timeout    time.Duration `yaml:"timeout" help:"how long a sink may take for a record; after that it counts as failed"`
 	Require    int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
 
+	RequireFile bool `yaml:"require_file" help:"one of those sinks must be a regular file; false risks losing records"`
+
 	MaxSize    int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 is never"`
 	MaxAge     time.Duration `yaml:"max_age" help:"how often the file is rotated, counted from midnight UTC; 0 is never"`
 	Retain     time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 is for ever"`
@@ -158,8 +160,8 @@ func Default() Node {
 		APIListen: ":8200", PeerListen: ":8300", StopDelay: unsetDuration,
 		MetricsKeys: 50, LevelSoak: 24 * time.Hour,
 		Partition: "aws", OperatorAccountID: "000000000000", Regions: []string{"us-east-1"},
-		Audit: Audit{Durability: "write", Timeout: 2 * time.Second, Require: 1, MaxSize: 256 << 20,
-			MaxAge: 24 * time.Hour, Compress: true},
+		Audit: Audit{Durability: "write", Timeout: 2 * time.Second, Require: 1, RequireFile: true,
+			MaxSize: 256 << 20, MaxAge: 24 * time.Hour, Compress: true},
 		Console: true, LeanHTTP: true,
 		Backup: Backup{Retain: 30 * 24 * time.Hour},
 		Log:    Log{Level: "info", Format: "text"},

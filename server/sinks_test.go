@@ -1,0 +1,69 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/server/config"
+	"github.com/lockstep-kms/lockstep/server/logs"
+)
+
+// TestAuditFilesAtStart also checks that server --check predicts each outcome.
+func TestAuditFilesAtStart(t *testing.T) {
+	start := func(cfg config.Node) (warnings []warning, seq uint64, err error) {
+		s := &Server{node: &node{cfg: cfg}, logs: logs.New(config.Log{Level: "error"}, "n", nil, io.Discard)}
+		s.node.metrics = s.node.newMetrics(s.logs.Lost)
+		defer s.close()
+		if _, err := s.openAudit(cfg); err != nil {
+			return nil, 0, err
+		}
+		return s.node.auditWarnings(), s.audit.Stats().Seq, s.audit.Event("Test")
+	}
+	own := func() string { return filepath.Join(t.TempDir(), "audit.jsonl") }
+	cfg, shared := config.Default(), own()
+	cfg.Name, cfg.Audit.File = "other", shared
+	if _, _, err := start(cfg); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		file, sink, warns string
+		both, optOut      bool
+		err               error
+	}{
+		"a file as a sink":     {file: os.DevNull, sink: own()},
+		"no file":              {file: os.DevNull, warns: "audit.require_file: false"},
+		"opt-out":              {file: os.DevNull, optOut: true},
+		"shared sink":          {file: own(), sink: shared, warns: `belongs to node "other"`},
+		"shared and required":  {file: own(), sink: shared, both: true, err: audit.ErrShared},
+		"shared, no other":     {file: os.DevNull, sink: shared, err: audit.ErrShared},
+		"shared as audit.file": {file: shared, sink: own(), err: audit.ErrShared},
+	} {
+		cfg := config.Default()
+		cfg.Name, cfg.Audit.File = "n", c.file
+		if c.sink != "" {
+			cfg.Audit.Sinks = []string{"file:" + c.sink}
+		}
+		if c.both {
+			cfg.Audit.Require = 2
+		}
+		if c.optOut {
+			cfg.Audit.RequireFile = false
+		}
+		predicted, checkErr := checkAuditFiles(cfg)
+		warnings, seq, err := start(cfg)
+		if !errors.Is(err, c.err) || !errors.Is(checkErr, c.err) || err == nil && seq != 1 {
+			t.Errorf("%s: start at record %d: %v; check: %v", name, seq, err, checkErr)
+		}
+		for _, got := range []string{fmt.Sprint(predicted), fmt.Sprint(warnings)} {
+			if !strings.Contains(got, c.warns) || c.warns == "" && got != "[]" {
+				t.Errorf("%s: the warnings are %s", name, got)
+			}
+		}
+	}
+}
