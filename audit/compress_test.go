@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -319,13 +318,6 @@ func TestCompressionEnds(t *testing.T) {
 // TestShippedFilesGo runs the shipping script from docs/operations/audit.md. The node then removes the archived files,
 // and the remaining files verify together with the archive.
 func TestShippedFilesGo(t *testing.T) {
-	page, err := os.ReadFile("../docs/operations/audit.md")
-	must(t, err)
-	_, script, _ := strings.Cut(string(page), "```sh\n")
-	script, _, found := strings.Cut(script, "```")
-	if !found {
-		t.Fatal("docs/operations/audit.md has no script")
-	}
 	path, archive := filepath.Join(t.TempDir(), "audit.jsonl"), t.TempDir()
 	s, l := startSigned(t, path, FileOptions{MaxSize: 100 << 10, Compress: true})
 	more := func() {
@@ -337,15 +329,10 @@ func TestShippedFilesGo(t *testing.T) {
 		}
 	}
 	more()
-	script = strings.NewReplacer("/var/log/lockstep", filepath.Dir(path), "/mnt/archive", archive).Replace(script)
-	for range 2 {
-		if out, err := exec.Command("sh", "-c", script).CombinedOutput(); err != nil && len(out) > 0 {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
+	must(t, runArchiveScript(t, filepath.Dir(path), archive, ""))
 	more()
 	must(t, l.Close())
-	shipped, err := filepath.Glob(filepath.Join(archive, "*"))
+	shipped, err := filepath.Glob(filepath.Join(archive, "*", "*"))
 	must(t, err)
 	if len(shipped) < 2 {
 		t.Fatalf("the archive has %v", shipped)
@@ -354,7 +341,7 @@ func TestShippedFilesGo(t *testing.T) {
 	rest, err := s.rotatedFiles()
 	must(t, err)
 	for _, f := range rest {
-		if slices.Contains(shipped, filepath.Join(archive, filepath.Base(f.path))) {
+		if slices.Contains(shipped, filepath.Join(archive, "node-a", filepath.Base(f.path))) {
 			t.Errorf("%s was shipped and is still there", f.path)
 		}
 		files = append(files, asFile(f.path))

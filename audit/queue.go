@@ -46,6 +46,7 @@ type sinkQueue struct {
 	gapReport    *batch   // the batch whose AuditRecordsMissed reports the gap
 	nextGapStart uint64   // first record of a second gap that began after gapReport, or 0
 	retryAt      time.Time
+	signAfter    time.Time // earliest time at which another notice gets its own head
 
 	numAccepted uint64 // number of records acknowledged
 	numMissed   uint64 // number of records missed
@@ -271,6 +272,7 @@ func (l *Log) finishWrite(m *sinkQueue, b *batch, err error) {
 		m.numAccepted += uint64(len(b.Ends))
 		if m.gapReport == b {
 			m.gapReport, m.gapStart, m.nextGapStart, m.lastGapEnd = nil, m.nextGapStart, 0, b.First-1
+			l.signNotice(m)
 		}
 		m.notifyWaiter()
 		if m.gapStart == 0 {

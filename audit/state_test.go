@@ -250,6 +250,25 @@ func TestGapsSurviveARestart(t *testing.T) {
 	})
 }
 
+func TestNoticeIsSignedPromptly(t *testing.T) {
+	onHost(t, "flapping collector", func(t *testing.T, h *host) {
+		h.start()
+		h.SetSigner(newKey())
+		for range 2 {
+			h.collector.set(errDisk)
+			h.calls(1, nil)
+			h.collector.set(nil)
+			time.Sleep(retryAfter)
+			h.calls(1, nil)
+		}
+		all := h.collected()
+		want := []string{eventStarted, eventMissed, "Call", eventHead, eventMissed, "Call"}
+		if !slices.Equal(names(all), want) || all[3].details["primarySink"] != "file:"+h.path {
+			t.Error(all)
+		}
+	})
+}
+
 func TestUnusableState(t *testing.T) {
 	for _, how := range []string{"missing", "damaged", "stale", "unwritable"} {
 		onHost(t, how, func(t *testing.T, h *host) {

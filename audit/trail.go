@@ -63,6 +63,20 @@ func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
 	return func(uint64, chain.Hash) Record { return l.serviceRecord(eventMissed, details...) }
 }
 
+// signNoticeEvery limits the heads that a flapping sink causes, because each leads to a sync and an anchor.
+const signNoticeEvery = 10 * time.Second
+
+// signNotice requests a head after a stream has accepted a notice. The verifier trusts a notice only once it is signed,
+// and the stream may lose the records that link it to a later head. The caller must hold mu.
+func (l *Log) signNotice(m *sinkQueue) {
+	now := l.options.Now()
+	if !m.file && l.signer != nil && !l.closed && l.hungErr == nil && !now.Before(m.signAfter) {
+		m.signAfter = now.Add(signNoticeEvery)
+		l.pending.wantHead = true
+		l.wake()
+	}
+}
+
 // sign appends an AuditHead record to b, with a signature that covers all earlier records.
 func (l *Log) sign(b *batch) {
 	head, public, sig := b.signer.Sign(l.seq, l.hash, b.createdAt)
