@@ -96,6 +96,13 @@ type privilege struct {
 
 var privileges = []privilege{
 	{
+		"propose a transaction, which needs an audit intent",
+		[]string{"service/gate.Node.Propose", "server/cluster.Node.ProposeRecorded"},
+		[]string{"service/gate/propose.go", "server/adapt.go",
+			// These call cluster.Node.Propose, which writes the intent.
+			"server/ceremonies/init.go:proposeFirstRecords", "server/node.go:activateSealConfig"},
+	},
+	{
 		"hold the root key and the keyring",
 		[]string{"seal.Barrier"},
 		[]string{"seal", "seal/provider/wrapper.go", "service/catalog", "service/catalog/recordid",

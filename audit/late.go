@@ -12,8 +12,8 @@ const maxLate = 1024
 
 // Later queues a record that Append could not write, for an action that was carried out anyway. The record keeps its
 // event ID, and is written as soon as enough sinks have accepted a batch again. A sink that accepted the first attempt
-// may then have the record twice. Queued records are lost if the process exits. Records beyond maxLate are only
-// counted, and reported in AuditRecordsDropped.
+// may then have the record twice. Queued records are lost if the process exits, which leaves only their intents.
+// Records beyond maxLate are only counted, and reported in AuditRecordsDropped.
 func (l *Log) Later(r Record) {
 	// Copy the slices, because the caller may keep using them.
 	r.Parameters, r.Response, r.Details, r.Resources = slices.Clone(r.Parameters), slices.Clone(r.Response), slices.Clone(r.Details), slices.Clone(r.Resources)

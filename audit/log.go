@@ -116,6 +116,7 @@ type Log struct {
 	blocked      atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
 	refusals     refusalCounter
 	state        *stateFile
+	running      runningChanges
 
 	resumedFrom Found          // owned by the commit goroutine: the record from which this run continues the chain
 	seq         uint64         // owned by the commit goroutine: sequence number of the last record

@@ -109,7 +109,7 @@ type Pair struct {
 	Key, Value string
 	Object     map[string]string
 	Members    []Pair
-	unquoted   bool // Value is a JSON number or boolean.
+	unquoted   bool // Value is JSON already.
 	list       bool // Members is rendered as an array, without keys.
 	document   bool // Value, or the array, is limited by maxDocument instead of the usual limit.
 }
@@ -168,10 +168,12 @@ func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendUnclosed(b)
 // appendUnclosed appends the record as JSON without the closing braces, so that chain.AppendLink can add the hash
 // chain's fields. If the line would exceed maxRecord, it shortens the largest of the parameters, response and details
 // by the excess. That is always enough, because all other fields take less than 40 KiB.
-func (r *Record) appendUnclosed(b []byte) []byte {
+func (r *Record) appendUnclosed(b []byte) []byte { return r.appendAtMost(b, maxRecord) }
+
+func (r *Record) appendAtMost(b []byte, size int) []byte {
 	start := len(b)
 	b, sizes := r.appendWithin(b, maxRecord)
-	if over := len(b) - start + chain.LinkSize - maxRecord; over >= 0 {
+	if over := len(b) - start + chain.LinkSize - size; over >= 0 {
 		within := func(limit int) int { return min(sizes[0], limit) + min(sizes[1], limit) + min(sizes[2], limit) }
 		room := within(maxRecord) - over - len(cutField)
 		b, _ = r.appendWithin(b[:start], largest(0, maxRecord, func(limit int) bool { return within(limit) < room }))

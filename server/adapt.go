@@ -13,7 +13,13 @@ type gateNode struct{ *cluster.Node }
 
 // Propose implements gate.Node.
 func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
-	out, err := r.Node.Propose(ctx, t)
+	out, err := r.Node.ProposeRecorded(ctx, t)
+	return out, kmserr.From(err)
+}
+
+// propose proposes a transaction that does not pass the gate.
+func (n *node) propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
+	out, err := n.cluster.Propose(ctx, t)
 	return out, kmserr.From(err)
 }
 

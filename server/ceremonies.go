@@ -119,7 +119,7 @@ func (n *node) RootAccessKey(ctx context.Context, who sys.Caller, given []kms.Se
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
-	answer, err := n.ceremonies.RootAccessKey(ctx, given)
+	answer, err := n.ceremonies.RootAccessKey(ctx, given, n.intend(rec))
 	if err == nil {
 		rec.Response = []audit.Pair{{Key: "accessKeyId", Value: answer.AccessKeyID}}
 	}
@@ -138,7 +138,7 @@ func (n *node) Failover(ctx context.Context, who sys.Caller, q *ceremony.Failove
 	rec := n.newCallRecord(ctx, who, eventFailover, audit.Pair{Key: "site", Value: kms.Printable(q.Site)},
 		audit.Bool("drill", q.Drill), audit.Int("keyShares", int64(len(q.KeyShares))))
 	rec.ReadOnly = q.Drill
-	a, err := n.ceremonies.Failover(ctx, q)
+	a, err := n.ceremonies.Failover(ctx, q, n.intend(rec))
 	if err == nil {
 		rec.Response = append(audit.Texts("from", a.From, "completeAt", a.CompleteAt.Format(time.RFC3339)),
 			audit.Int("lastIndex", int64(a.LastIndex)), audit.List("voters", a.Voters),
@@ -167,7 +167,7 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 // RestoreFirst implements sys.Node.
 func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	rec := n.newCallRecord(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
-	answer, err := n.restoreFirst(ctx, who, q)
+	answer, err := n.restoreFirst(ctx, who, q, n.intend(rec))
 	if err == nil {
 		rec.Response = operator.RestoreAuditFields(answer)
 	}
@@ -177,11 +177,15 @@ func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 	return answer, nil
 }
 
-func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
+func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest,
+	begin func() error) (*ceremony.RestoreSnapshotAnswer, error) {
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
 	if err := n.ceremonies.CheckInitToken(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
+		return nil, err
+	}
+	if err := begin(); err != nil {
 		return nil, err
 	}
 	n.cluster.SettleSites(ctx)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -8,6 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // These are the names of the audit events that the server emits about this node. Package cluster defines further
@@ -136,10 +139,28 @@ func (n *node) onClusterEvent(e cluster.Event) {
 	if e.Name == cluster.EventRemoved {
 		defer func() { go n.sealOnPurpose(context.Background(), "the cluster, which has removed this node", false) }()
 	}
-	details := []audit.Pair{}
-	if e.Member != "" {
-		details = append(details, audit.Pair{Key: "member", Value: e.Member})
+	n.recordEvent(e.Name, clusterEventDetails(e)...)
+}
+
+// recordChange audits a change that does not pass the gate. It is a callback in cluster.Config.
+func (n *node) recordChange(e cluster.Event, transaction []byte, propose func() (bool, error)) error {
+	var events []*audit.Record
+	if !audit.IsBookkeeping(e.Change) {
+		rec := n.newEventRecord(cmp.Or(e.Name, audit.EventStateChanged))
+		rec.Details = clusterEventDetails(e)
+		if e.Member != "" {
+			rec.Resources = []audit.Resource{{ARN: e.Member, Type: gate.TypeMember}}
+		}
+		events = append(events, rec)
 	}
+	return n.audit.Change(transaction, events, func() (bool, error) {
+		applied, err := propose()
+		return applied, kmserr.From(err)
+	})
+}
+
+func clusterEventDetails(e cluster.Event) []audit.Pair {
+	details := audit.AppendTexts([]audit.Pair{}, "change", e.Change, "member", e.Member)
 	if e.Term != 0 {
 		details = append(details, audit.Int("term", int64(e.Term)))
 	}
@@ -149,5 +170,5 @@ func (n *node) onClusterEvent(e cluster.Event) {
 	if e.Reason != "" {
 		details = append(details, audit.Pair{Key: "reason", Value: e.Reason})
 	}
-	n.recordEvent(e.Name, details...)
+	return details
 }

@@ -78,8 +78,8 @@ func (s *Server) openState(cfg config.Node, hooks TestHooks) error {
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
 	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog,
 		RevocationBound: n.revocationBound, LongestRevocationBound: n.longestRevocationBound,
-		UnfitReason: n.auditProblem,
-		Clock:       hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
+		UnfitReason: n.auditProblem, RecordChange: n.recordChange,
+		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
 		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent, Probe: hooks.Probe})
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func (s *Server) newBackupKeeper() *backup.Keeper {
 	return &backup.Keeper{
 		FSM:           n.fsm,
 		Catalog:       n.catalog,
-		Propose:       gateNode{n.cluster}.Propose,
+		Propose:       n.propose,
 		LogNow:        n.cluster.LogNow,
 		Clock:         n.cluster.Clock,
 		ClusterID:     n.dir.ClusterID,
@@ -175,7 +175,7 @@ func (s *Server) openAuditIndex(cfg config.Node) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}
-	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit")})
+	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit"), Running: s.audit.Running})
 	s.closeOnShutdown("index of the audit trail", trail.Close)
 	return trail
 }

@@ -63,15 +63,30 @@ func addSealStatus(rec *audit.Record, s sys.SealStatus) {
 	}
 }
 
+// intend returns a function that writes the intent of a system call, once. Call it only after the caller has proved its
+// authority: intents are never summarized, so anonymous callers could otherwise flood the log.
+func (n *node) intend(rec *audit.Record) func() error {
+	return func() error {
+		if hasIntent(rec) || rec.ReadOnly {
+			return nil
+		}
+		return n.audit.Intend(nil, rec)
+	}
+}
+
+// hasIntent reports whether a record that is not written yet has an intent.
+func hasIntent(rec *audit.Record) bool { return rec.EventID != [16]byte{} }
+
 // finishRecord writes the audit record of a call that ended with err. It returns the error to send to the caller: err,
 // or kms.CodeAuditBlocked if the record could not be written. If the write fails and the call may have changed
 // something, the record is queued to be written later.
 func (n *node) finishRecord(ctx context.Context, rec *audit.Record, err error) error {
+	queues := hasIntent(rec)
 	blocked := n.writeRecord(ctx, rec, err)
 	if blocked == nil {
 		return err
 	}
-	if !rec.ReadOnly && (err == nil || kms.CodeOf(err) == kms.CodeOutcomeUnknown) {
+	if !queues && !rec.ReadOnly && (err == nil || kms.CodeOf(err) == kms.CodeOutcomeUnknown) {
 		n.audit.Later(*rec)
 	}
 	return blocked
@@ -86,7 +101,11 @@ func (n *node) writeRecord(ctx context.Context, rec *audit.Record, err error) er
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage, rec.Response = string(e.Code), e.Message, nil
 	}
-	blocked := n.audit.Append(rec)
+	write := n.audit.Append
+	if hasIntent(rec) {
+		write = n.audit.Conclude
+	}
+	blocked := write(rec)
 	if blocked != nil {
 		n.log.DebugContext(ctx, "an audit record could not be written", "call", rec.Name, "error", blocked)
 	}

@@ -280,7 +280,7 @@ func TestAuditRefusal(t *testing.T) {
 func TestAuditFailsAfterTheChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.SetFaults(servicetest.Faults{Audit: func(line []byte) error {
-		if strings.Contains(string(line), "CreateKey") {
+		if strings.Contains(string(line), `"eventName":"CreateKey"`) {
 			return servicetest.ErrFault
 		}
 		return nil
@@ -622,7 +622,12 @@ func TestSealedAfterTheChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
 		key := w.CreateKey(w.Alice)
-		w.SetFaults(servicetest.Faults{Audit: func([]byte) error { w.Catalog.Seal(); return nil }})
+		w.SetFaults(servicetest.Faults{Audit: func(line []byte) error {
+			if !servicetest.IsIntent(line) {
+				w.Catalog.Seal()
+			}
+			return nil
+		}})
 		_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 		servicetest.Want(t, "a change whose node was sealed", err, kms.CodeOutcomeUnknown)
 	})

@@ -221,7 +221,8 @@ func TestBackgroundWorkIsDecidedAgain(t *testing.T) {
 			work := func() error { return schedule.RunDue(t.Context(), w.Gate) }
 			if op == kms.OpEnableKey {
 				work = func() error {
-					_, _, err := iam.NewRootAccessKey(t.Context(), w.Gate, st.AliceID, []string{string(w.KeyShare())})
+					_, _, err := iam.NewRootAccessKey(t.Context(), w.Gate, st.AliceID, []string{string(w.KeyShare())},
+						func() error { return nil })
 					return err
 				}
 			}

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 			call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
 			call.IdempotencyKey, call.RequestID = "k", "the-first"
 			_, err := w.Service.Do(t.Context(), call)
-			servicetest.Want(t, "the change", err, kms.CodeAuditBlocked)
+			servicetest.Want(t, "the change", err, cmp.Or(kms.CodeOf(lost), kms.CodeAuditBlocked))
 			_, err = w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
 			servicetest.Want(t, "another, meanwhile", err, kms.CodeAuditBlocked)
 			if w.RecordCount() != from {

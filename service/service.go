@@ -87,8 +87,9 @@ func (s *Service) WriteUsage(ctx context.Context) error {
 
 // NewRootAccessKey replaces all access keys of an account's root user with one new access key. The caller must present
 // a threshold of the cluster's key shares.
-func (s *Service) NewRootAccessKey(ctx context.Context, account string, shares []string) (string, secret.Bytes, error) {
-	return iam.NewRootAccessKey(ctx, s.Gate, account, shares)
+func (s *Service) NewRootAccessKey(ctx context.Context, account string, shares []string, begin func() error) (
+	string, secret.Bytes, error) {
+	return iam.NewRootAccessKey(ctx, s.Gate, account, shares, begin)
 }
 
 // AuditAnchor returns the cluster's record of this node's audit trail. The first call creates the node's audit key. The

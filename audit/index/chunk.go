@@ -38,7 +38,7 @@ const (
 	valueSize  = 4 // bytes per column value
 	columnSize = maxRows * valueSize
 
-	magic           = "LSAIDX01"
+	magic           = "LSAIDX02"
 	fileHeaderSize  = len(magic) + 32
 	chunkHeaderSize = 136
 )

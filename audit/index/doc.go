@@ -27,7 +27,7 @@
 //
 // Integers are little-endian, checksums are CRC-32C, and times are milliseconds since 1970.
 //
-//	magic "LSAIDX01" 8 | SHA-256 of the first record's line 32 | chunk ...
+//	magic "LSAIDX02" 8 | SHA-256 of the first record's line 32 | chunk ...
 //	chunk  = header 136 | column 0 | ... | column 15        each column: rows x 4 bytes
 //	header = rows 4 | skipped lines 4 | file start 8 | file end 8 | base time 8 | least time 8 | greatest time 8 |
 //	         greatest time before 8 | columns of zeros 4 | 0 8 | checksum of each column 16 x 4 | checksum of all before 4
@@ -46,7 +46,8 @@
 //	        14  requestID                         15  eventID
 //
 // Columns 2 to 15 are FNV-1a hashes of the text (32 bits, offset basis 2166136261, prime 16777619). An absent or empty
-// text is stored as 0, and a text whose hash is 0 is stored as 1.
+// text is stored as 0, and a text whose hash is 0 is stored as 1. The row of an intent or a withdrawal has the values
+// of the event that it holds; see intent.go.
 //
 // # Order
 //

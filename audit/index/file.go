@@ -151,7 +151,9 @@ func (f *logFile) load() error {
 		return err
 	}
 	head := make([]byte, fileHeaderSize)
-	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(magic)]) != magic || !bytes.Equal(head[len(magic):], f.hash[:]) {
+	_, err = file.ReadAt(head, 0)
+	old := string(head[:len(magic)]) == magicBeforeIntents
+	if err != nil || !old && string(head[:len(magic)]) != magic || !bytes.Equal(head[len(magic):], f.hash[:]) {
 		return errDamaged
 	}
 	f.indexSize = int64(len(head))
@@ -166,6 +168,11 @@ func (f *logFile) load() error {
 		}
 		f.add(c)
 		last = c
+	}
+	if old {
+		if err := f.upgrade(); err != nil {
+			return err
+		}
 	}
 	if last == nil {
 		return nil
@@ -240,7 +247,7 @@ func endsLine(file io.ReaderAt, at int64) bool {
 
 // indexLines indexes the complete lines of b, which was read at offset f.end. It returns the number of bytes consumed.
 func (f *logFile) indexLines(b []byte) (read int, err error) {
-	var rec chain.Record
+	var rec eventReader
 	for {
 		n := bytes.IndexByte(b[read:], '\n')
 		if n < 0 {
@@ -250,7 +257,7 @@ func (f *logFile) indexLines(b []byte) (read int, err error) {
 		if f.tail == nil {
 			f.startTail()
 		}
-		known := !f.inLongLine && rec.Read(line) == nil && rec.Timed
+		known := !f.inLongLine && rec.read(line) != nil && rec.Timed
 		if f.tail.rows == maxRows || known && !f.tail.fits(f.end, rec.At) {
 			if err := f.flush(); err != nil {
 				return read, err
@@ -261,7 +268,7 @@ func (f *logFile) indexLines(b []byte) (read int, err error) {
 			if f.firstTime == noTime {
 				f.firstTime = rec.At
 			}
-			f.tail.add(&rec, f.end)
+			f.tail.add(&rec.Record, f.end)
 		} else {
 			f.tail.skipped++
 		}

@@ -38,12 +38,15 @@ type Options struct {
 	Path   string        // path of the sink's active file
 	Every  time.Duration // interval between polls of the files; default 200 ms
 	Logger *slog.Logger  // nil disables logging
+	// Running is audit.Log.Running. If it is nil, every intent without an outcome counts as interrupted.
+	Running func() func(eventID []byte) bool
 }
 
 // Index is the index of one file sink's trail. It is safe for concurrent use.
 type Index struct {
 	path, dir  string // immutable; the active file, and the directory of the index files
 	log        *slog.Logger
+	running    func() func(eventID []byte) bool
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when the run goroutine has exited
 	sawNewData atomic.Bool   // a poll has found new data
@@ -71,7 +74,7 @@ func Open(o Options) *Index {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	x := &Index{path: o.Path, dir: o.Path + ".index", log: o.Logger, cancel: cancel, done: make(chan struct{}),
-		lock: make(chan struct{}, 1)}
+		lock: make(chan struct{}, 1), running: o.Running}
 	go x.run(ctx, o.Every)
 	return x
 }

@@ -83,12 +83,16 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 	if q.Limit = max(q.Limit, 1); !q.All && q.Visible == "" {
 		return Page{}, nil
 	}
+	var running func([]byte) bool
+	if x.running != nil {
+		running = x.running()
+	}
 	for attempt := 0; ; attempt++ {
 		files, whole, err := x.snapshot(ctx)
 		if err != nil {
 			return Page{}, err
 		}
-		s := &search{ctx: ctx, q: q, predicates: q.compile(), page: Page{Partial: !whole}}
+		s := &search{ctx: ctx, q: q, predicates: q.compile(), page: Page{Partial: !whole}, running: running}
 		err = s.searchFiles(files)
 		if err == nil {
 			return s.page, nil
@@ -224,6 +228,9 @@ type search struct {
 	predicates []predicate
 	page       Page
 	pageBytes  int
+	files      []*logFile
+	running    func(eventID []byte) bool // see Options.Running
+	ahead      *search                   // reads later chunks; nil until needed
 
 	log               *logFile       // the file being searched
 	olderFilesMaxTime int64          // latest time in the files that are older than the file being searched
@@ -234,11 +241,12 @@ type search struct {
 	anyColumnMatches  bitmap
 	times             []int64 // Position.Time of each row of the current chunk; empty until needed
 	line              []byte
-	rec               chain.Record
+	rec               eventReader
 }
 
 // searchFiles searches the files from newest to oldest. The slice is ordered oldest first.
 func (s *search) searchFiles(files []*logFile) error {
+	s.files = files
 	floors := make([]int64, len(files))
 	floor := int64(noTime)
 	reached := s.q.After == nil || s.q.After.File == 0
@@ -451,6 +459,11 @@ func (s *search) readHits(c *chunk) error {
 			s.page.More = &Position{Time: at.Time, File: at.File, Offset: at.Offset + 1}
 			return nil
 		}
+		if superseded, err := s.superseded(c, i); err != nil {
+			return err
+		} else if superseded {
+			continue
+		}
 		line, err := s.readLine(c, i, at.Offset)
 		if errors.Is(err, errUnreadable) {
 			s.page.Partial = true
@@ -459,10 +472,10 @@ func (s *search) readHits(c *chunk) error {
 		if err != nil {
 			return err
 		}
-		if s.rec.Read(line) != nil || !s.q.matches(&s.rec) {
+		if line = s.readEvent(line); line == nil || !s.q.matches(&s.rec.Record) {
 			continue
 		}
-		shown := s.q.redact(line, &s.rec)
+		shown := s.q.redact(line, &s.rec.Record)
 		if shown == nil || !s.q.Attributes.match(shown) {
 			continue
 		}

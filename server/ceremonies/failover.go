@@ -23,8 +23,10 @@ import (
 
 const failoverTimeout = 14 * time.Second // less than the clients' timeout of 15 s
 
-// Failover makes a site take over from a leader that is lost, or only tries that.
-func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error) {
+// Failover makes a site take over from a leader that is lost, or only tries that. It calls begin once the shares are
+// proved.
+func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, begin func() error) (
+	*ceremony.FailoverAnswer, error) {
 	if err := checkSiteName(q.Site); err != nil {
 		return nil, err
 	}
@@ -46,7 +48,12 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest) (*cere
 		return nil, err
 	}
 	a, err := n.Cluster.Failover(ctx, &cluster.FailoverRequest{Site: q.Site, Drill: q.Drill, Survivors: q.Survivors},
-		func(config []byte) error { return n.ProveShares(config, given) })
+		func(config []byte) error {
+			if err := n.ProveShares(config, given); err != nil {
+				return err
+			}
+			return begin()
+		})
 	if err != nil {
 		return nil, failoverError(err)
 	}

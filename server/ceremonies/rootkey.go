@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 )
 
-// RootAccessKey replaces the access keys of the operator account's root.
-func (n *Node) RootAccessKey(ctx context.Context, given []kms.SensitiveString) (*sys.RootAccessKeyAnswer, error) {
+// RootAccessKey replaces the access keys of the operator account's root. It calls begin once the shares are proved.
+func (n *Node) RootAccessKey(ctx context.Context, given []kms.SensitiveString, begin func() error) (
+	*sys.RootAccessKeyAnswer, error) {
 	if len(given) > seal.MaxShares {
 		return nil, kms.Errorf(kms.CodeValidation, "A set has at most %d key shares.", seal.MaxShares)
 	}
@@ -19,7 +20,7 @@ func (n *Node) RootAccessKey(ctx context.Context, given []kms.SensitiveString) (
 	if err != nil {
 		return nil, err
 	}
-	id, sec, err := n.Service.NewRootAccessKey(ctx, n.Config.OperatorAccountID, shareTexts(given))
+	id, sec, err := n.Service.NewRootAccessKey(ctx, n.Config.OperatorAccountID, shareTexts(given), begin)
 	if err != nil {
 		return nil, kmserr.From(err)
 	}

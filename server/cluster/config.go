@@ -62,6 +62,9 @@ type Config struct {
 	RaftLogger  *slog.Logger // logger for Raft's own messages; nil means Logger
 	// Events is called for each Event. It must not block, and may be nil.
 	Events func(Event)
+	// RecordChange audits a change, as audit.Log.Change does: it calls propose unless it returns an error. If it is
+	// nil, named events go to Events once their change is applied.
+	RecordChange func(e Event, transaction []byte, propose func() (applied bool, err error)) error
 	// ApplyHook is a test hook that is called with every entry before this node applies it. The hook may modify the
 	// entry.
 	ApplyHook func(*raft.Log)

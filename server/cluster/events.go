@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"time"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
 // Event reports a change in this node's role or condition in the cluster. Each change is reported once, and Name
 // becomes the name of its audit record.
 type Event struct {
-	Name   string
+	Name   string        // "" for a transaction that Change describes
+	Change string        // the event name of a transaction
 	Member string        // name of the node concerned; "" for this node
 	Term   uint64        // Raft term, for leadership events
 	Offset time.Duration // offset of this node's clock from the other nodes' clocks
@@ -45,6 +48,19 @@ func (n *Node) emit(e Event) {
 	if n.cfg.Events != nil {
 		n.cfg.Events(e)
 	}
+}
+
+// record calls propose between the intent and the outcome of e. It returns an error only if it did not call propose.
+func (n *Node) record(e Event, transaction []byte, propose func() (applied bool, err error)) error {
+	if n.cfg.RecordChange == nil {
+		if applied, _ := propose(); applied && e.Name != "" {
+			n.emit(e)
+		}
+	} else if n.cfg.RecordChange(e, transaction, propose) != nil {
+		return rpc.Errorf(rpc.KindDisk, "node %s cannot write its audit log, so it did not make the change; "+
+			"run 'lockstep doctor'", n.name)
+	}
+	return nil
 }
 
 // reportedConditions holds what emitConditionChanges last reported about the lease and the clock. Only the keepLease

@@ -156,7 +156,7 @@ func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 			Writes: []fsm.Write{{Kind: fsm.KindNode, ID: levelHoldID, Revision: v.NextRevision(fsm.KindNode,
 				levelHoldID), Body: rpc.Encode(levelHold{levelHoldSchema, hold})}}}
 		rand.Read(t.ID[:])
-		outcome, err := n.propose(ctx, t, true)
+		outcome, err := n.propose(ctx, t, Event{})
 		if err != nil {
 			return 0, err
 		}
@@ -303,7 +303,8 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	if why := n.checkMemberLevels(ctx, v, next); why != "" {
 		return errLevelBlocked(next, why)
 	}
-	outcome, err := n.propose(ctx, n.levelTxn(v, next), true)
+	taken := Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)}
+	outcome, err := n.propose(ctx, n.levelTxn(v, next), taken)
 	switch {
 	case err != nil:
 		return err
@@ -311,7 +312,6 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 		return rpc.Errorf(rpc.KindNotLeader, "the membership changed meanwhile, or the level was held: %s", outcome.Detail)
 	}
 	n.log.Info("the cluster has moved to a new format level", "level", next)
-	n.emit(Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
 	return nil
 }
 

@@ -150,7 +150,7 @@ func TestHeldLevel(t *testing.T) {
 			t.Errorf("it was taken by itself: %v", err)
 		}
 		// A transaction that was planned before the level was held must fail.
-		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil ||
+		if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), Event{}); err != nil ||
 			out.Status == fsm.Applied {
 			t.Errorf("it was taken although it is held: %+v, %v", out, err)
 		}

@@ -149,13 +149,6 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 			return err
 		}
 		n.log.Info("node record written", "node", next.Name, "id", next.NodeID, "event", event)
-		switch {
-		case event != "node.joined":
-		case old.NodeID != "" && old.NodeID != next.NodeID:
-			n.emit(Event{Name: EventReplaced, Member: next.Name})
-		default:
-			n.emit(Event{Name: EventJoined, Member: next.Name})
-		}
 	}
 	return n.addToRaft(ctx, g, next)
 }
@@ -282,7 +275,16 @@ func (n *Node) inContact(g *leadership, id string) bool {
 // writeNodeRecord replaces a node record, guarded by revision.
 func (n *Node) writeNodeRecord(ctx context.Context, v *fsm.View, record membership.Node, revision uint64,
 	event string) (uint64, error) {
-	outcome, err := n.propose(ctx, membership.Replace(v, record, revision, event, n.LogNow()), true)
+	e := Event{Member: record.Name}
+	switch old, _, _ := n.memberRecord(v, record.Name); {
+	case event == "node.allowed":
+		e.Name = EventAllowed
+	case event == "node.joined" && old.NodeID != "" && old.NodeID != record.NodeID:
+		e.Name = EventReplaced
+	case event == "node.joined":
+		e.Name = EventJoined
+	}
+	outcome, err := n.propose(ctx, membership.Replace(v, record, revision, event, n.LogNow()), e)
 	switch {
 	case err != nil:
 		return 0, err
@@ -370,29 +372,23 @@ func (n *Node) applyChange(ctx context.Context, g *leadership, base uint64, c co
 	}
 	if c.action == promote {
 		n.log.Info("a member becomes a voter", "node", c.server.Address, "id", c.server.ID)
-		err := raftError(await(ctx, n.raft.AddVoter(c.server.ID, c.server.Address, base, n.timing.Propose)))
-		if err == nil {
-			n.emit(Event{Name: EventPromoted, Member: string(c.server.Address)})
-		}
-		return err
+		return n.reconfigure(ctx, EventPromoted, c.server, func() raft.IndexFuture {
+			return n.raft.AddVoter(c.server.ID, c.server.Address, base, n.timing.Propose)
+		})
 	}
 	if string(c.server.ID) == n.nodeID { // A leader does not remove itself. It leaves that to its successor.
 		return n.yieldLeadership(ctx, "this node was removed or demoted")
 	}
 	if c.action == demote {
 		n.log.Info("a member loses its vote", "node", c.server.Address, "id", c.server.ID)
-		err := raftError(await(ctx, n.raft.DemoteVoter(c.server.ID, base, n.timing.Propose)))
-		if err == nil {
-			n.emit(Event{Name: EventDemoted, Member: string(c.server.Address)})
-		}
-		return err
+		return n.reconfigure(ctx, EventDemoted, c.server, func() raft.IndexFuture {
+			return n.raft.DemoteVoter(c.server.ID, base, n.timing.Propose)
+		})
 	}
 	n.log.Info("a member is removed", "node", c.server.Address, "id", c.server.ID)
-	err := raftError(await(ctx, n.raft.RemoveServer(c.server.ID, base, n.timing.Propose)))
-	if err == nil {
-		n.emit(Event{Name: EventExpelled, Member: string(c.server.Address)})
-	}
-	return err
+	return n.reconfigure(ctx, EventExpelled, c.server, func() raft.IndexFuture {
+		return n.raft.RemoveServer(c.server.ID, base, n.timing.Propose)
+	})
 }
 
 // raftError converts Raft's error for a configuration change to an *rpc.Error. Changes are retried until they succeed,
@@ -486,7 +482,7 @@ func (n *Node) allowKey(ctx context.Context, hash []byte) error {
 		if t == nil || err != nil {
 			return err
 		}
-		outcome, err := n.propose(ctx, t, true)
+		outcome, err := n.propose(ctx, t, Event{})
 		if err != nil || outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return err
 		}
@@ -524,11 +520,7 @@ func (n *Node) serveAdmin(ctx context.Context, q adminRequest) (uint64, error) {
 		return v.Index(), nil
 	}
 	record.Allowed = true
-	index, err := n.writeNodeRecord(ctx, v, record, revision, "node.allowed")
-	if err == nil {
-		n.emit(Event{Name: EventAllowed, Member: record.Name})
-	}
-	return index, err
+	return n.writeNodeRecord(ctx, v, record, revision, "node.allowed")
 }
 
 // removeMember carries out Remove on the leader.

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,12 +16,54 @@ import (
 
 // Propose replicates t and returns its outcome once the result is visible on this node. It looks for a leader for up to
 // Timing.Propose. Once an attempt may have reached the log, it waits up to Timing.Propose again for the outcome. The
-// error is an *rpc.Error, or a *kms.Error if t needs a format level that the cluster has not taken.
+// error is an *rpc.Error, or a *kms.Error if t needs a format level that the cluster has not taken. The
+// transaction is audited through Config.RecordChange.
 func (n *Node) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
-	return n.propose(ctx, t, false)
+	return n.recordAndReplicate(ctx, t, Event{}, false)
 }
 
-func (n *Node) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
+// ProposeRecorded is like Propose, for the gate, which has written the transaction's audit intent itself.
+func (n *Node) ProposeRecorded(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
+	return n.replicate(ctx, t, false)
+}
+
+// propose is like Propose, for a change of the membership, which is audited as e.
+func (n *Node) propose(ctx context.Context, t *fsm.Txn, e Event) (fsm.Outcome, error) {
+	return n.recordAndReplicate(ctx, t, e, true)
+}
+
+func (n *Node) recordAndReplicate(ctx context.Context, t *fsm.Txn, e Event, inner bool) (o fsm.Outcome, err error) {
+	if err := n.checkCanPropose(); err != nil { // Callers retry, and each attempt would write two records.
+		return o, err
+	}
+	if e.Name == "" {
+		e.Change = t.Event
+	}
+	blocked := n.record(e, t.ID[:], func() (bool, error) {
+		o, err = n.replicate(ctx, t, inner)
+		return err == nil && (o.Status == fsm.Applied || o.Status == fsm.Repeated), err
+	})
+	return o, cmp.Or(blocked, err)
+}
+
+// reconfigure makes and audits a change of Raft's configuration.
+func (n *Node) reconfigure(ctx context.Context, event string, s raft.Server, change func() raft.IndexFuture) error {
+	var err error
+	blocked := n.record(Event{Name: event, Member: string(s.Address)}, nil, func() (bool, error) {
+		err = await(ctx, change())
+		if err != nil && ctx.Err() != nil || errors.Is(err, raft.ErrLeadershipLost) ||
+			errors.Is(err, raft.ErrRaftShutdown) {
+			return false, rpc.Errorf(rpc.KindOutcomeUnknown, "the change may have reached the log: %v", err)
+		}
+		return err == nil, nil
+	})
+	if blocked != nil {
+		return blocked
+	}
+	return raftError(err)
+}
+
+func (n *Node) replicate(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
 	began := n.fsm.View().Began()
 	outcome, err := n.proposer.Propose(ctx, t, inner)
 	if err != nil {

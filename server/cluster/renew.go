@@ -64,7 +64,7 @@ func (n *Node) writeOffer(ctx context.Context, key []byte) error {
 		if err := checkOffersSupported(v); err != nil {
 			return err
 		}
-		outcome, err := n.propose(ctx, membership.Offer(v, n.name, key, n.LogNow()), true)
+		outcome, err := n.propose(ctx, membership.Offer(v, n.name, key, n.LogNow()), Event{Member: n.name})
 		if err != nil || outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return err
 		}

@@ -281,7 +281,7 @@ func checkSite(v *fsm.View, site string) error {
 
 // changeSites proposes a change of the records about sites. A conflict makes the caller try again.
 func (n *Node) changeSites(ctx context.Context, t *fsm.Txn) (uint64, error) {
-	outcome, err := n.propose(ctx, t, true)
+	outcome, err := n.propose(ctx, t, Event{})
 	if err == nil && outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated {
 		err = rpc.Errorf(rpc.KindNotLeader, "the membership was changed meanwhile: %s", outcome.Detail)
 	}

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -68,7 +69,7 @@ func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, erro
 
 // Commit calls plan and proposes the resulting change, and retries both if something that plan has read from r.View
 // changes in between. So plan itself must read all that it decides on. If plan returns nil, there is nothing to do and
-// done is false.
+// done is false. Commit records the events in Change.Audit.
 func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
 	if err := r.leaseOrConfirm(ctx); err != nil {
 		return false, markNodeWide(err)
@@ -93,11 +94,10 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		if err := r.View.Guard(&txn); err != nil {
 			return false, err
 		}
-		outcome, err := r.gate.Node.Propose(ctx, &txn)
+		outcome, err := r.proposeBackground(ctx, &txn, c)
 		if err != nil {
 			return false, markNodeWide(err)
 		}
-		r.refreshView()
 		switch outcome.Status {
 		case fsm.Applied, fsm.Repeated:
 			return true, nil
@@ -112,34 +112,44 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 	return false, errContended()
 }
 
-// AuditEvent writes the audit record of an action that the cluster took by itself on the key arn. err is the action's
-// error, if any. If the record cannot be written now, AuditEvent queues it for later and returns the write error.
-func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, details ...audit.Pair) error {
-	rec := audit.Record{
-		Time: r.gate.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region,
-		SourceIP: systemSource, UserAgent: systemSource,
-		Identity:  audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName, AccountID: s.Account},
-		Recipient: s.Account,
-		Service:   true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
+// Event returns an audit event of the cluster itself, for Change.Audit.
+func (r *Request) Event(name string, details ...audit.Pair) *audit.Record {
+	rec := &audit.Record{
+		Time: r.gate.Now(), RequestID: r.Call.RequestID, Source: systemSource, Name: name,
+		Region: cmp.Or(r.Scope.Region, r.gate.Regions[0]), SourceIP: systemSource, UserAgent: systemSource,
+		Identity:  audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName},
+		Recipient: r.Scope.Account, Service: true, Details: append([]audit.Pair{}, details...),
 		Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traceID.String(),
-	}
-	if arn == "" { // The event is not about a key.
-		rec.Details = details
-		rec.Resources = nil
 	}
 	if p := r.Principal; p != nil { // Attribute the event to the caller that triggered it.
 		rec.Identity = identityOf(p, r.started)
 		rec.SourceIP, rec.UserAgent = r.Call.Source, r.Call.UserAgent
 	}
-	if err != nil {
-		e := kms.AsError(err)
-		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
+	return rec
+}
+
+// ResourceEvent is like Event, for a resource of an account. arn is empty if the resource has none.
+func (r *Request) ResourceEvent(name string, owner kms.Scope, kind, arn string, details ...audit.Pair) *audit.Record {
+	if kind == TypeKey {
+		details = append(audit.Texts("keyId", arn), details...)
 	}
-	blocked := r.gate.Audit.Append(&rec)
-	if blocked != nil {
-		r.gate.Audit.Later(rec)
+	rec := r.Event(name, details...)
+	rec.Source, rec.Region, rec.Recipient = "kms.amazonaws.com", owner.Region, owner.Account
+	if r.Principal == nil {
+		rec.Identity.AccountID = owner.Account
 	}
-	return blocked
+	if arn != "" {
+		rec.Resources = []audit.Resource{{ARN: arn, AccountID: owner.Account, Type: kind}}
+	}
+	return rec
+}
+
+// StateChanged returns the audit event of a change that has no more specific one.
+func (r *Request) StateChanged(c *Change, resources ...audit.Resource) *audit.Record {
+	rec := r.Event(audit.EventStateChanged, audit.Pair{Key: "change", Value: c.Event},
+		audit.Int("records", int64(len(c.Writes))))
+	rec.Resources = resources
+	return rec
 }
 
 // ObserveScheduled tells the observer how scheduled work ended. The event is one of kms.ScheduledEvents.

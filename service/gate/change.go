@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -19,6 +20,8 @@ type Change struct {
 	Event  string
 	Writes []fsm.Write
 	Answer any
+	// Audit holds the audit events of a change that is passed to Commit. The default is Request.StateChanged.
+	Audit []*audit.Record
 
 	BeyondLimit bool // whether the change may add to the keys of a full account
 }
@@ -158,7 +161,7 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 				return nil, err
 			}
 		}
-		outcome, err := r.gate.Node.Propose(ctx, &txn)
+		outcome, err := r.proposeCall(ctx, &txn, answer)
 		if err != nil {
 			return nil, err
 		}

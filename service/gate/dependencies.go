@@ -42,9 +42,6 @@ func (r *Request) Trail() Trail { return r.gate.Trail }
 // Watch returns the source of this node's status report.
 func (r *Request) Watch() Watch { return r.gate.Watch }
 
-// CheckAudit returns an error while audit records cannot be written.
-func (r *Request) CheckAudit() error { return r.gate.Audit.Healthy() }
-
 // KMIPServer describes this node's door for KMIP.
 func (r *Request) KMIPServer() kms.KMIPServer {
 	if r.gate.KMIPServer == nil {

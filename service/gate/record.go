@@ -21,6 +21,7 @@ type recorded struct {
 	parts         []Part            // set only for a batch call
 	eventID       [16]byte          // event id of the audit record
 	included      includedOperation // set by NoteIncluded
+	intents       []*audit.Record   // the events that await their outcome: the call, then any included operation
 }
 
 // includedOperation is a second operation that a call's change carries out.
@@ -29,9 +30,8 @@ type includedOperation struct {
 	parameters []audit.Pair
 }
 
-// audit writes the audit record of a call that ends with the given response or error. A record that cannot be written
-// now is queued for later if the call made a change or may have made one.
-func (r *Request) audit(answer any, err error) error {
+// callRecord returns the audit record of the call, without its outcome.
+func (r *Request) callRecord() audit.Record {
 	rec := audit.Record{
 		Time:      r.started,
 		RequestID: r.Call.RequestID,
@@ -59,11 +59,21 @@ func (r *Request) audit(answer any, err error) error {
 	if p := r.Principal; p != nil && (p.Type != auth.TypeWebIdentity || p.Federated != "") {
 		rec.Identity = identityOf(p, r.started)
 	}
+	return rec
+}
+
+// audit writes the audit record of a call that ends with the given response or error. A record that cannot be written
+// now is queued for later if the call made a change or may have made one.
+func (r *Request) audit(answer any, err error) error {
+	rec := r.callRecord()
 	if err != nil {
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
 	} else {
 		rec.Response = r.responseElements(answer)
+	}
+	if len(r.intents) > 0 {
+		return r.concludeIntents(rec)
 	}
 	if len(r.parts) > 0 {
 		return r.auditParts(rec)
@@ -71,22 +81,41 @@ func (r *Request) audit(answer any, err error) error {
 	changed := r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown
 	blocked := r.appendRecord(&rec, changed)
 	r.eventID = rec.EventID
-	if op := r.included.op; op != nil && changed {
-		rec.EventID, rec.Source, rec.Name, rec.Parameters = [16]byte{}, op.Source, op.Name, r.included.parameters
-		if err == nil {
-			rec.Response = audit.Texts("keyId", r.ResolvedKeyARN())
+	return blocked
+}
+
+// concludeIntents writes the outcome in rec for each of the call's intents.
+func (r *Request) concludeIntents(rec audit.Record) (blocked error) {
+	if unknown := string(kms.CodeOutcomeUnknown); r.applied && rec.ErrorCode != "" && rec.ErrorCode != unknown {
+		// The call failed after its change, so its record must not suggest that nothing happened.
+		rec.ErrorMessage = "The change may have been applied, but the response was " + rec.ErrorCode + ": " +
+			rec.ErrorMessage
+		rec.ErrorCode = unknown
+	}
+	r.eventID = r.intents[0].EventID
+	for i, intent := range r.intents {
+		rec.EventID = intent.EventID
+		if len(rec.Resources) < len(intent.Resources) {
+			rec.Resources = intent.Resources
 		}
-		err := r.appendRecord(&rec, changed)
+		if i > 0 {
+			rec.Source, rec.Name, rec.Parameters = intent.Source, intent.Name, intent.Parameters
+		}
+		if i > 0 || rec.ErrorCode != "" {
+			rec.Response = intent.Response
+		}
+		err := r.appendRecord(&rec, true)
 		blocked = cmp.Or(blocked, err)
 	}
 	return blocked
 }
 
 // appendRecord writes an audit record. If that fails and the record is about a change, it is queued for later.
-func (r *Request) appendRecord(rec *audit.Record, changed bool) error {
-	blocked := r.gate.Audit.Append(rec)
-	if blocked != nil && changed {
-		r.gate.Audit.Later(*rec)
+func (r *Request) appendRecord(rec *audit.Record, changed bool) (blocked error) {
+	if changed {
+		blocked = r.gate.Audit.Conclude(rec)
+	} else {
+		blocked = r.gate.Audit.Append(rec)
 	}
 	r.Call.AuditBytes += rec.Size
 	return blocked

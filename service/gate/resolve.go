@@ -18,6 +18,8 @@ const (
 	TypeAlias   = "AWS::KMS::Alias"
 	TypeAccount = "Lockstep::Account"
 	typeSetting = "Lockstep::Setting"
+	TypeSecret  = "Lockstep::Secret"
+	TypeObject  = "Lockstep::KMIPObject"
 	TypeMember  = "Lockstep::Member"
 )
 

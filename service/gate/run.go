@@ -278,6 +278,11 @@ func (r *Request) runAdmin(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	r.Release()
+	if r.Op.Mutates && !r.handler.urgent {
+		if err := r.intend(nil, nil); err != nil {
+			return nil, err
+		}
+	}
 	answer, index, err := r.handler.act(ctx, r)
 	r.index = max(r.index, index)
 	r.applied = err == nil && r.Op.Mutates

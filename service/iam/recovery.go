@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -15,7 +16,9 @@ import (
 // NewRootAccessKey creates an access key for the root of an account, to recover from a lost key. shares must hold a
 // threshold of the cluster's key shares. All other access keys of the root are deleted, because somebody else may have
 // found the lost key. The caller must wipe the secret. The errors are those of seal.Barrier.Prove, and CodeSealed.
-func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares []string) (id string, sec secret.Bytes, err error) {
+// It calls begin once the shares are proved, before each attempt.
+func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares []string, begin func() error) (
+	id string, sec secret.Bytes, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
 		return "", nil, err
@@ -24,7 +27,15 @@ func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares 
 	if id, sec, err = auth.NewAccessKey(rand.Reader); err != nil {
 		return "", nil, err
 	}
-	done, err := r.Commit(ctx, func() (*gate.Change, error) { return replaceRootKeys(r, account, shares, id, sec) })
+	done, err := r.Commit(ctx, func() (*gate.Change, error) {
+		c, err := replaceRootKeys(r, account, shares, id, sec)
+		if err != nil {
+			return nil, err
+		}
+		root := audit.Resource{ARN: r.RootARN(account), AccountID: account, Type: gate.TypeAccount}
+		c.Audit = append(c.Audit, r.StateChanged(c, root))
+		return c, begin()
+	})
 	if err != nil || !done {
 		sec.Wipe()
 		return "", nil, err

@@ -16,15 +16,17 @@ func TestNewRootAccessKey(t *testing.T) {
 	servicetest.Want(t, "a second access key", err, "")
 	lost := []servicetest.Credentials{w.Root, {AccessKeyID: second.(*kms.AccessKeyAnswer).AccessKey.AccessKeyID, Secret: string(second.(*kms.AccessKeyAnswer).SecretAccessKey)}}
 
+	begin := func() error { return nil }
+	tooEarly := func() error { t.Error("an intent was written before the shares were proved"); return nil }
 	for what, shares := range map[string][]string{"none": nil, "no share": {"lockstep1x"}, "a secret": {w.Root.Secret}} {
-		if _, _, err := w.NewRootAccessKey(t.Context(), servicetest.Operator, shares); err == nil {
+		if _, _, err := w.NewRootAccessKey(t.Context(), servicetest.Operator, shares, tooEarly); err == nil {
 			t.Fatalf("%s: a root access key was made", what)
 		}
 	}
 	_, err = w.Do(w.Root, kms.OpListAccounts, &kms.ListRequest{})
 	servicetest.Want(t, "after refusals the old key", err, "")
 
-	id, secret, err := w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())})
+	id, secret, err := w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())}, begin)
 	servicetest.Want(t, "with the share", err, "")
 	found := servicetest.Credentials{AccessKeyID: id, Secret: string(secret)}
 	_, err = w.Do(found, kms.OpListAccounts, &kms.ListRequest{})
@@ -45,9 +47,9 @@ func TestNewRootAccessKey(t *testing.T) {
 	}
 
 	// It works again when the root has only the new key, but not on a sealed node.
-	_, _, err = w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())})
+	_, _, err = w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())}, begin)
 	servicetest.Want(t, "again", err, "")
 	w.Catalog.Seal()
-	_, _, err = w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())})
+	_, _, err = w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())}, begin)
 	servicetest.Want(t, "sealed", err, kms.CodeSealed)
 }

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -84,32 +83,32 @@ func StartWaiting(r *gate.Request) int64 {
 // Activate puts the waiting versions of k to use that have arrived. k must be no newer than the view that the sites
 // were asked about.
 func Activate(r *gate.Request, k *catalog.Key, sites []gate.Arrival) error {
-	var activated []kms.Material
-	done, err := r.Commit(r.Ctx, func() (c *gate.Change, err error) {
+	var early []kms.Material // activated although a site may lack them
+	lacking := strings.Join(gate.Lacking(sites), ",")
+	done, err := r.Commit(r.Ctx, func() (*gate.Change, error) {
 		arrived := arrivedMaterials(r, k, sites)
 		if len(arrived) == 0 {
 			return nil, nil
 		}
-		if err := r.CheckAudit(); err != nil {
-			return nil, err
+		c, activated, err := planActivation(r, k, arrived)
+		early = nil
+		for _, m := range activated {
+			details := append(audit.Texts("keyMaterialId", m.ID), audit.Int("keyVersion", int64(m.Version)))
+			if lacking != "" && m.ID != k.Materials[0].ID {
+				details = append(details, audit.Texts("missingSites", lacking)...)
+				early = append(early, m)
+			}
+			c.Audit = append(c.Audit,
+				r.ResourceEvent(kms.EventActivateKeyMaterial, k.Scope, gate.TypeKey, k.ARN, details...))
 		}
-		c, activated, err = planActivation(r, k, arrived)
 		return c, err
 	})
-	if !done && kms.CodeOf(err) != kms.CodeOutcomeUnknown { // What may have happened is audited too.
-		return err
-	}
-	outcome, lacking := err, strings.Join(gate.Lacking(sites), ",")
-	for _, m := range activated {
-		details := append(audit.Texts("keyMaterialId", m.ID), audit.Int("keyVersion", int64(m.Version)))
-		if lacking != "" && m.ID != k.Materials[0].ID {
-			details = append(details, audit.Texts("missingSites", lacking)...)
+	if done || kms.CodeOf(err) == kms.CodeOutcomeUnknown {
+		for _, m := range early {
 			r.Sites().UsedWithout(1)
 			r.Logger.WarnContext(r.Ctx, "a key version is now in use although a site may lack it",
 				"key", k.ARN, "version", m.Version, "sites", lacking)
 		}
-		blocked := r.AuditEvent(kms.EventActivateKeyMaterial, k.Scope, k.ARN, outcome, details...)
-		err = cmp.Or(err, blocked)
 	}
 	return err
 }

@@ -95,26 +95,18 @@ const maxManagedKeys = 64
 
 // createManagedKey creates the key of a managed alias, unless a concurrent request has already created it.
 func createManagedKey(r *gate.Request, ctx context.Context, action, alias string) error {
-	if err := r.CheckAudit(); err != nil {
-		return err
-	}
-	var arn string
-	done, err := r.CommitAsCaller(ctx, func() (*gate.Change, error) {
+	_, err := r.CommitAsCaller(ctx, func() (*gate.Change, error) {
 		if _, err := r.View.Alias(r.Scope, alias); err == nil {
 			return nil, nil
 		}
 		c, err := planManagedKey(r, action, alias)
 		if err == nil {
-			arn = c.Answer.(*kms.KeyAnswer).Key.ARN
+			arn := c.Answer.(*kms.KeyAnswer).Key.ARN
+			c.Audit = append(c.Audit, r.ResourceEvent(kms.OpCreateKey.Name, r.Scope, gate.TypeKey, arn))
 			err = r.CheckSecondSite(ctx)
 		}
 		return c, err
 	})
-	if done || kms.CodeOf(err) == kms.CodeOutcomeUnknown { // A key that may have been created is audited too.
-		if blocked := r.AuditEvent(kms.OpCreateKey.Name, r.Scope, arn, err); err == nil {
-			err = blocked
-		}
-	}
 	if k, _, missing := r.LookUp(r.Scope, kms.KeyRef{Alias: alias}); err == nil && missing == nil {
 		return awaitNewKey(r, k)
 	}

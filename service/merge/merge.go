@@ -9,7 +9,6 @@
 package merge
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,11 +30,6 @@ import (
 const (
 	maxListed            = 1000 // maximum length of each list of differences in a response
 	maxConcurrentCommits = 32   // concurrent transactions, so that many share one log entry
-
-	// eventMergeKey is the audit event that tells a key's owner that the key was merged.
-	eventMergeKey = "MergeKey"
-	// eventRepeatRevocation is the audit event of a repeated revocation. It says how to undo that.
-	eventRepeatRevocation = "RepeatRevocation"
 )
 
 // Bind registers the handlers for MergeSnapshot and RejoinSite.
@@ -258,9 +252,6 @@ func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
 
 // commit carries out a step and records the result in the report and the audit trail.
 func (m *merger) commit(ctx context.Context, s step, done *report) error {
-	if err := m.request.CheckAudit(); err != nil {
-		return err
-	}
 	r, err := m.request.BackgroundForCaller(ctx)
 	if err != nil {
 		return err
@@ -277,6 +268,7 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 				return nil, nil
 			}
 			p.BeyondLimit = true // The backup may have the last copy of a key.
+			p.Audit = m.auditEvents(r, p)
 			return &p.Change, nil
 		})
 		if p.partial && err == nil {
@@ -286,33 +278,8 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 	if err != nil && kms.CodeOf(err) != kms.CodeOutcomeUnknown {
 		return err
 	}
-	outcome := err
-	for _, k := range p.keys {
-		if blocked := r.AuditEvent(eventMergeKey, k.Scope, m.keyARN(k), outcome); err == nil {
-			err = blocked
-		}
-	}
-	if blocked := m.auditRepeated(r, p, outcome); err == nil {
-		err = blocked
-	}
 	done.addPlan(p)
 	return err
-}
-
-func (m *merger) auditRepeated(r *gate.Request, p *plan, outcome error) (blocked error) {
-	owner := kms.Scope{Account: cmp.Or(p.owner.Account, m.request.Scope.Account),
-		Region: cmp.Or(p.owner.Region, m.request.Scope.Region)}
-	for _, d := range p.repeated {
-		key := ""
-		if d.What == "key" {
-			key = d.Name
-		}
-		details := append(audit.Texts("what", d.What, "name", d.Name), audit.Document("how", d.How))
-		if err := r.AuditEvent(eventRepeatRevocation, owner, key, outcome, details...); err != nil {
-			blocked = err
-		}
-	}
-	return blocked
 }
 
 // errUnfinished returns the error for a merge that stopped partway.

@@ -38,7 +38,7 @@ func Bind(t *gate.Table) {
 }
 
 // typeObject is the resource type of an object in audit records.
-const typeObject = "Lockstep::KMIPObject"
+const typeObject = gate.TypeObject
 
 func noReplay(*gate.Request, *gate.Records) (any, error) {
 	return nil, kms.Errorf(kms.CodeInvalidRequest, "KMIP has no idempotency keys.")

@@ -38,10 +38,10 @@ func Bind(t *gate.Table) {
 func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpReadMembers] = gate.Admin(nil, readMembers, gate.WhileCutOff)
 	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus, gate.WhileCutOff)
-	all[kms.OpAllowMember] = gate.Admin(nil, allowMember)
-	all[kms.OpRemoveMember] = gate.Admin(nil, removeMember)
-	all[kms.OpPromoteMember] = gate.Admin(nil, promoteMember)
-	all[kms.OpDemoteMember] = gate.Admin(nil, demoteMember)
+	all[kms.OpAllowMember] = gate.Admin(nil, allowMember, onMember)
+	all[kms.OpRemoveMember] = gate.Admin(nil, removeMember, onMember)
+	all[kms.OpPromoteMember] = gate.Admin(nil, promoteMember, onMember)
+	all[kms.OpDemoteMember] = gate.Admin(nil, demoteMember, onMember)
 	all[kms.OpTransferLeadership] = gate.Admin(nil, transferLeadership, gate.AuditResponse(transferLeadershipAudit))
 	all[kms.OpGetLevel] = gate.Admin(nil, getLevel)
 	all[kms.OpTakeLevel] = gate.Admin(nil, takeLevel)
@@ -64,8 +64,25 @@ func readMembers(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint6
 	return &kms.MembersAnswer{Members: members}, 0, nil
 }
 
+// onMember notes the member that a request names as its resource. It does so in time for the call's intent.
+func onMember(h *gate.Handler) {
+	h.Authorize = func(r *gate.Request) error {
+		if err := r.AllowOperation(); err != nil {
+			return err
+		}
+		switch q := r.Call.Request.(type) {
+		case *kms.AllowMemberRequest:
+			r.NoteResource(q.Name, gate.TypeMember)
+		case *kms.RemoveMemberRequest:
+			r.NoteResource(q.Name, gate.TypeMember)
+		case *kms.MemberRequest:
+			r.NoteResource(q.Name, gate.TypeMember)
+		}
+		return nil
+	}
+}
+
 func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest) (any, uint64, error) {
-	r.NoteResource(q.Name, gate.TypeMember)
 	if q.Key != "" {
 		index, err := r.Cluster.AdmitCertificateKey(ctx, q.Name, q.Key)
 		return &kms.Empty{}, index, err
@@ -75,7 +92,6 @@ func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest
 }
 
 func removeMember(ctx context.Context, r *gate.Request, q *kms.RemoveMemberRequest) (any, uint64, error) {
-	r.NoteResource(q.Name, gate.TypeMember)
 	index, err := r.Cluster.RemoveMember(ctx, q.Name)
 	return &kms.Empty{}, index, err
 }
@@ -89,7 +105,6 @@ func demoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (a
 }
 
 func setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
-	r.NoteResource(name, gate.TypeMember)
 	if err := r.View.RequireLevel(level.Votes); err != nil {
 		return nil, 0, err
 	}

@@ -94,9 +94,6 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 	if v := s.Catalog.View(); v == nil || !due(v) {
 		return nil
 	}
-	if err := s.Audit.Healthy(); err != nil {
-		return err
-	}
 	r, err := s.Background(ctx)
 	if err != nil {
 		return err
@@ -110,6 +107,7 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 			return nil, err
 		}
 		c := &gate.Change{Event: "terms.retired"}
+		c.Audit = append(c.Audit, r.Event("OldKeysRetired"))
 		c.Writes, err = r.View.RetireTerms()
 		return c, err
 	})
@@ -117,7 +115,7 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 		return err
 	}
 	s.Logger.InfoContext(ctx, "the keys that a rekey replaced were removed, because no record needs them any more")
-	return s.Audit.Event("OldKeysRetired")
+	return nil
 }
 
 func errUndecryptableRecords(all []fsm.Ref) error {

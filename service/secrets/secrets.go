@@ -52,7 +52,7 @@ func Bind(t *gate.Table) {
 }
 
 // typeSecret is the resource type of a secret in audit records.
-const typeSecret = "Lockstep::Secret"
+const typeSecret = gate.TypeSecret
 
 // Limits of a secret's metadata.
 const (

@@ -17,6 +17,7 @@ var _ gate.Node = gateNode{}
 
 // Propose implements gate.Node.
 func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
+	r.checkIntent(t)
 	f := r.countCall(func(c *Counts) { c.Proposals++ })
 	if f.BeforePropose != nil {
 		f.BeforePropose(t)

@@ -255,8 +255,11 @@ type Node struct {
 	mu     sync.Mutex
 	faults Faults   // guarded by mu
 	counts Counts   // guarded by mu
-	lines  [][]byte // guarded by mu: audit records
+	lines  [][]byte // guarded by mu: audit records, without intents
 	text   []byte   // guarded by mu: the same records, joined by newlines
+	all    [][]byte // guarded by mu: audit records and intents
+
+	ownSink bool // Options.Sink has the audit records instead
 }
 
 // Options configures a test node.
@@ -292,7 +295,7 @@ func (c *Cluster) Node(o Options) *Node {
 	c.mu.Unlock()
 	n.Catalog = catalog.New(n.FSM, "aws", o.Logger)
 	n.Catalog.OnKeysLost(func(error) { n.Catalog.Seal() })
-	if o.Sink == nil {
+	if n.ownSink = o.Sink != nil; !n.ownSink {
 		o.Sink = sink{n}
 	}
 	var err error
@@ -504,12 +507,17 @@ func (s sink) writeLine(line []byte) error {
 	}
 	s.node.mu.Lock()
 	defer s.node.mu.Unlock()
-	if !trailStatusRecord.Match(line) {
+	if trailStatusRecord.Match(line) {
+		return nil
+	}
+	line = bytes.Clone(line)
+	s.node.all = append(s.node.all, line)
+	if !IsIntent(line) {
 		if len(s.node.text) > 0 {
 			s.node.text = append(s.node.text, '\n')
 		}
 		s.node.text = append(s.node.text, line...)
-		s.node.lines = append(s.node.lines, bytes.Clone(line))
+		s.node.lines = append(s.node.lines, line)
 	}
 	return nil
 }
@@ -535,7 +543,7 @@ func (t *trail) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	defer t.mu.Unlock()
 	if t.index == nil {
 		t.path = filepath.Join(t.node.cluster.t.TempDir(), "audit.jsonl")
-		t.index = index.Open(index.Options{Path: t.path})
+		t.index = index.Open(index.Options{Path: t.path, Running: t.node.Log.Running})
 		t.node.cluster.t.Cleanup(func() { t.index.Close() })
 	}
 	f, err := os.OpenFile(t.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
@@ -544,7 +552,7 @@ func (t *trail) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	}
 	defer f.Close()
 	t.node.mu.Lock()
-	lines := t.node.lines[t.written:]
+	lines := t.node.all[t.written:]
 	t.node.mu.Unlock()
 	for _, line := range lines {
 		if _, err := f.Write(append(bytes.Clone(line), '\n')); err != nil {

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -46,11 +45,8 @@ func eraseObjects(ctx context.Context, g *gate.Gate) error {
 }
 
 func eraseObject(ctx context.Context, r *gate.Request, listed *kms.Object) error {
-	if err := r.CheckAudit(); err != nil {
-		return err
-	}
 	r.Scope = kms.Scope{Account: listed.Account, Region: r.Regions()[0]}
-	done, err := r.Commit(ctx, func() (*gate.Change, error) {
+	_, err := r.Commit(ctx, func() (*gate.Change, error) {
 		o, err := r.View.Object(listed.Account, listed.ID)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil, nil
@@ -61,11 +57,13 @@ func eraseObject(ctx context.Context, r *gate.Request, listed *kms.Object) error
 		if r.View.Held() || !erasureWait(o).isOver(r) {
 			return nil, nil
 		}
-		return objects.Erase(r, o)
+		c, err := objects.Erase(r, o)
+		if err == nil {
+			arn := listed.ARN(r.Partition)
+			c.Audit = append(c.Audit,
+				r.ResourceEvent(eventEraseObject, r.Scope, gate.TypeObject, arn, audit.Texts("object", arn)...))
+		}
+		return c, err
 	})
-	if !done && kms.CodeOf(err) != kms.CodeOutcomeUnknown {
-		return err
-	}
-	blocked := r.AuditEvent(eventEraseObject, r.Scope, "", err, audit.Texts("object", listed.ARN(r.Partition))...)
-	return cmp.Or(err, blocked)
+	return err
 }

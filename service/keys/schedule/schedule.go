@@ -138,7 +138,9 @@ func runStep(ctx context.Context, r *gate.Request, raw [16]byte) (done bool, err
 			return nil, err
 		}
 		c := &gate.Change{Event: next.Change}
-		return c, next.Plan(r, c, next.Key)
+		err := next.Plan(r, c, next.Key)
+		c.Audit = append(c.Audit, stepEvent(r, next, c))
+		return c, err
 	})
 	r.WipeGenerated()
 	if next.Event != "" {
@@ -147,25 +149,24 @@ func runStep(ctx context.Context, r *gate.Request, raw [16]byte) (done bool, err
 		// An intermediate step of a deletion failed, so the deletion cannot continue.
 		r.ObserveScheduled(kms.EventDeleteKey, err)
 	}
-	unknown := kms.CodeOf(err) == kms.CodeOutcomeUnknown
-	if next.Event == "" || !done && !unknown {
-		return done, err
-	}
-	if done {
+	if done && next.Event != "" {
 		r.Logger.InfoContext(r.Ctx, "scheduled work is done", "event", next.Event, "key", next.Key.ARN)
 	}
-	// A step with an unknown outcome is audited too. If it was applied, it will not come due again, so there is no
-	// later chance to audit it.
+	return done, err
+}
+
+// stepEvent returns the audit event of a step.
+func stepEvent(r *gate.Request, s keys.Step, c *gate.Change) *audit.Record {
 	var details []audit.Pair
-	// Record the keyring term (the number of the current keyring key). With it, an operator can later find out whether
-	// encrypted copies of the deleted key may remain, even after the key's tombstone is gone.
-	if next.Event == kms.EventDeleteKey {
+	switch s.Event {
+	case "":
+		return r.StateChanged(c, audit.Resource{ARN: s.Key.ARN, AccountID: r.Scope.Account, Type: gate.TypeKey})
+	case kms.EventDeleteKey:
+		// With the keyring term (the number of the current keyring key), an operator can later find out whether
+		// encrypted copies of the deleted key may remain, even after the key's tombstone is gone.
 		details = append(details, audit.Int(kms.DetailKeyringTerm, int64(r.View.Term())))
 	}
-	if blocked := r.AuditEvent(next.Event, r.Scope, next.Key.ARN, err, details...); err == nil {
-		err = blocked
-	}
-	return done, err
+	return r.ResourceEvent(s.Event, r.Scope, gate.TypeKey, s.Key.ARN, details...)
 }
 
 // nextStep returns the first step that is due for a key in the request's view.
