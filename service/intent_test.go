@@ -61,7 +61,7 @@ func TestSearchShowsOneEventForAChange(t *testing.T) {
 		p.SetFaults(failingAudit)
 		return nil
 	}})
-	_, err := p.Do(p.Alice, kms.OpCreateUser, &kms.CreateUserRequest{UserName: "dora"})
+	_, err := p.Do(p.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "dora"})
 	st.Want(t, "the call", err, kms.CodeAuditBlocked)
 	unknown := searchEvents(t, p, "CreateUser")
 	if len(unknown) != 1 || unknown[0]["errorCode"] != "outcome_unknown" {

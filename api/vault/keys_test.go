@@ -90,7 +90,12 @@ func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
 	c.transit("keys/k/rotate", "").is(200, "the change was made")
 	c.node.SetFaults(servicetest.Faults{})
 	c.get("transit/keys/k").is(200, `"latest_version":3`)
-	c.node.SetFaults(servicetest.Faults{Audit: func([]byte) error { return errors.New("the disk is full") }})
+	c.node.SetFaults(servicetest.Faults{Audit: func(line []byte) error {
+		if servicetest.IsIntent(line) {
+			return nil
+		}
+		return errors.New("the disk is full")
+	}})
 	c.transit("keys/k/rotate", "").is(501, "the change was made")
 }
 
