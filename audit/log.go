@@ -119,6 +119,7 @@ type Log struct {
 	running      runningChanges
 
 	resumedFrom Found          // owned by the commit goroutine: the record from which this run continues the chain
+	cleanStart  uint64         // owned by the commit goroutine: the number of AuditStarted if no file has a gap
 	seq         uint64         // owned by the commit goroutine: sequence number of the last record
 	hash        chain.Hash     // owned by the commit goroutine: hash of the last record's line
 	noticeBuf   chain.Unlinked // owned by the commit goroutine: buffer for rendering a notice

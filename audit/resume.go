@@ -60,6 +60,7 @@ func (l *Log) resumeFile(m *sinkQueue) Found {
 // resumeStreams restores the progress of the sinks that cannot be read back. Each gets a notice, unless it confirmed
 // the last record. The caller must hold mu.
 func (l *Log) resumeStreams() {
+	l.cleanStart = l.seq + 1
 	for _, m := range l.sinks {
 		if _, opening := m.sink.(*Opening); m.file && !opening || l.state.path == "" {
 			continue
@@ -72,6 +73,9 @@ func (l *Log) resumeStreams() {
 		}
 		if saved.confirmed < l.seq {
 			m.gapStart, m.gapErr = m.lastAccepted.seq+1, errRestarted
+			if m.chosen { // Its notice precedes AuditStarted, but says nothing about how the node stopped.
+				l.cleanStart++
+			}
 		}
 	}
 }

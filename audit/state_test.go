@@ -209,6 +209,9 @@ func TestGapsSurviveARestart(t *testing.T) {
 			h.start()
 			h.wantAtCollector(1, 2, 6+stopRecords)
 			h.wantInFile(0, 0)
+			if started := h.collected()[2]; started.details["clean"] != (how == "stop") {
+				t.Error(started)
+			}
 		})
 		onHost(t, how+"/no file", func(t *testing.T, h *host) {
 			h.noFile = true

@@ -44,7 +44,7 @@ func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
 	}
 	return l.serviceRecord(eventStarted, Int("previousSeq", int64(seq-1)),
 		Pair{Key: "previousHash", Value: prev.String()},
-		Int("foundSeq", int64(l.resumedFrom.Seq)), Bool("clean", seq == l.resumedFrom.Seq+1 &&
+		Int("foundSeq", int64(l.resumedFrom.Seq)), Bool("clean", seq == l.cleanStart &&
 			(l.resumedFrom.Clean || l.resumedFrom.Seq == 0)), Pair{Key: "bootId", Value: platform.BootID()},
 		Pair{Key: "sinks", Value: strings.Join(names, ",")})
 }
