@@ -606,24 +606,11 @@ func TestInitIsNotBegunUnaudited(t *testing.T) {
 		}})
 	c.Leader()
 	n := c.Nodes[0].Client()
-	var index uint64
-	same := 0
-	c.Eventually(10*time.Second, "a log that rests", func(ctx context.Context) error {
-		h, err := n.Health(ctx)
-		if err != nil || h.AppliedIndex != index || h.AppliedIndex == 0 {
-			index, same = h.AppliedIndex, 0
-			return notYet("index %d, %v", index, err)
-		}
-		if same++; same < 20 {
-			return notYet("index %d", index)
-		}
-		return nil
-	})
 	_, err := n.Init(background(t), client.InitRequest{Shares: 5, Threshold: 3})
 	mustCode(t, err, kms.CodeAuditBlocked)
 	h, err := n.Health(background(t))
-	if err != nil || h.Initialized || h.AppliedIndex != index {
-		t.Errorf("after a refused init: %+v, %v, index %d before", h, err, index)
+	if err != nil || h.Initialized || h.AppliedIndex != 0 { // Not even the node's membership is stored unaudited.
+		t.Errorf("after a refused init: %+v, %v", h, err)
 	}
 	_, err = n.Unseal(background(t), client.UnsealRequest{Share: "any"})
 	mustCode(t, err, kms.CodeAuditBlocked)
