@@ -10,6 +10,22 @@ import (
 const ActionReadAudit = "lockstep:ReadAudit"
 
 // These are the requests and responses of the operations on the audit trail.
+// Values of AuditResource.Type.
+const (
+	AuditResourceKey    = "key"
+	AuditResourceSecret = "secret"
+	AuditResourceFolder = "folder"
+	AuditResourceObject = "KMIP object"
+	AuditResourceOther  = "resource"
+)
+
+// Values of AuditGap.Reason.
+const (
+	AuditGapMissing   = "missing"
+	AuditGapRemoved   = "removed"
+	AuditGapUnchecked = "unchecked"
+)
+
 type (
 	// LookupEventsRequest asks for a page of audit records from all nodes, newest first. Each field that is set is a
 	// filter, and a record must match all filters.
@@ -38,6 +54,9 @@ type (
 		// the maximum number of records, 1 to 1000 (default 50); a page may be shorter even if more pages follow
 		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
 		Marker string `json:"-" query:"marker" is:"noted"`
+		// a key, secret, folder or KMIP object, by name, id or ARN. A folder includes everything below it, and the
+		// mount kv/ may be omitted. A name that is also an alias means the key. It cannot be combined with key
+		Resource string `json:"-" query:"resource" is:"Filter"`
 	}
 
 	// LookupEventsAnswer is one page of audit records. Each record appears exactly as its node wrote it to the audit
@@ -48,6 +67,34 @@ type (
 		// the number of nodes whose records may be missing, because they did not respond or could not read all their
 		// records
 		SilentNodes int `json:"silent_nodes,omitempty"`
+		// what the filter resource or key stands for; pass its ARN when asking for further pages
+		Resource *AuditResource `json:"resource,omitempty"`
+		// which records of the period could not be searched; only on the first page of a search with a start time, a
+		// key or a resource
+		Coverage *AuditCoverage `json:"coverage,omitempty"`
+	}
+
+	// AuditResource is the resource that an audit search is about.
+	AuditResource struct {
+		ARN  string `json:"arn"`
+		Type string `json:"type"` // "key", "secret", "folder", "KMIP object", or "resource" for any other ARN
+		// sentences for the user, such as that the resource does not exist or that its name has another meaning
+		Notes []string `json:"notes,omitempty"`
+	}
+
+	// AuditCoverage describes how much of a period the audit files of the responding nodes cover.
+	AuditCoverage struct {
+		Gaps []AuditGap `json:"gaps"` // empty if no records are known to be missing
+	}
+
+	// AuditGap is a period for which an audit search may lack records.
+	AuditGap struct {
+		Node string `json:"node,omitempty"` // absent if the gap concerns all nodes
+		// "missing" if the node's files lack records, "removed" if the node is no longer a member, or "unchecked" if
+		// the node did not look for gaps
+		Reason string     `json:"reason"`
+		Since  *time.Time `json:"since,omitempty"` // the start of the gap, if known
+		Until  *time.Time `json:"until,omitempty"` // the end of the gap, if known
 	}
 
 	// AuditCheckpointAnswer identifies the newest signed record (the head) of each node's audit trail, as stored in the

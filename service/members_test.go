@@ -200,6 +200,7 @@ var fieldValues = map[string]any{
 	"LookupEventsRequest.RequestID":       "looked-for-request",
 	"LookupEventsRequest.EventID":         "looked-for-event",
 	"LookupEventsRequest.AccountID":       "777777777777",
+	"LookupEventsRequest.Resource":        "kv/looked-for",
 	"LookupEventsRequest.ReadOnly":        "true",
 	"MaxSessionDuration":                  new(3661),
 	"Before":                              new(time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)),

@@ -33,7 +33,7 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpLookupEvents: "audit search --event {EventName} --principal {Principal} --key {KeyID} --error {ErrorCode} --source {SourceIPAddress} " +
 			"--account {AccountID} --request-id {RequestID} --event-id {EventID} --since {StartTime} --until " +
 			"{EndTime} --read-only={ReadOnly}" +
-			" --principal {UserName}",
+			" --principal {UserName} --resource {Resource}",
 
 		kms.OpSearchKeys: "key search {Query} --state {KeyState} --key-spec {KeySpec}",
 		kms.OpCreateKey: "key create --alias {AliasName} --description {Description} --key-spec {KeySpec} " +

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/allow"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/secrets"
 )
 
 const (
@@ -35,10 +36,19 @@ func (v *visit) SecretName() string {
 	return v.query.Get("name")
 }
 
+// SecretActivity returns the URL of the audit records of a secret or folder. It uses the ARN, because the name could
+// also be an alias.
+func (v *visit) SecretActivity(name string) string {
+	arn := secrets.ARN(v.door.Partition, kms.Scope{Account: v.Who.Account, Region: v.Region()}, name)
+	return link("/ui/trail", "resource", arn, "region", v.Field("region"))
+}
+
 // secretPageOf returns the URL of a secret's page, or "" if arn is not the ARN of a secret.
 func secretPageOf(arn string) string {
 	p := splitARN(arn)
-	if name, ok := strings.CutPrefix(p.resource, "secret/"); ok {
+	if name, ok := strings.CutPrefix(p.resource, "secret/"); ok && strings.HasSuffix(arn, "/") {
+		return link("/ui/secrets", "prefix", name, "region", p.region)
+	} else if ok {
 		return link("/ui/secrets/secret", "name", name, "region", p.region)
 	}
 	return ""

@@ -29,6 +29,19 @@ type record struct {
 // Principal returns the caller as the search form expects it, or "" for an unauthenticated caller.
 func (r *record) Principal() string { return cmp.Or(r.UserIdentity.ARN, r.UserIdentity.PrincipalID) }
 
+// Unknown explains an unknown outcome, and returns "" for any other.
+func (r *record) Unknown() string {
+	if r.ErrorCode == string(kms.CodeOutcomeUnknown) {
+		return names.UnknownOutcome
+	}
+	return ""
+}
+
+// ReadsValue reports whether the operation returns the value of a secret or KMIP object.
+func (r *record) ReadsValue() bool {
+	return r.EventName == kms.OpGetSecret.Name || r.EventName == kms.OpGetObject.Name
+}
+
 // Alias returns the alias by which the caller named the key, if any.
 func (r *record) Alias() string {
 	if name := displayJSON(r.RequestParameters["keyId"]); strings.HasPrefix(name, "alias/") && len(r.Resources) <= 1 {
@@ -65,17 +78,30 @@ const (
 
 func showTrail(v *visit) error {
 	r := &kms.LookupEventsRequest{Marker: v.Field("marker"), Limit: trailRows}
-	filters := []filter{{"event", "Event", "Decrypt", &r.EventName}, {"principal", "Who", "user/NAME", &r.Principal}, {"key", "Key", "alias/NAME", &r.KeyID},
+	if key := v.Field("key"); key != "" { // The field's former name, in bookmarks.
+		v.query.Del("key")
+		v.query.Set("resource", key)
+		v.form.Set("resource", key)
+	}
+	filters := []filter{{"event", "Event", "Decrypt", &r.EventName}, {"principal", "Who", "user/NAME", &r.Principal},
+		{"resource", "Resource", "Key, secret or folder", &r.Resource},
 		{"error", "Error", "access_denied", &r.ErrorCode}, {"source", "From", "", &r.SourceIPAddress}, {"account", "Account", "", &r.AccountID},
 		{"request", "Request", "", &r.RequestID}}
 	for _, f := range filters {
 		*f.requestField = v.Field(f.Name)
+	}
+	if arn := v.Text("resource"); secretPageOf(arn) != "" { // A secret's name may end in a space.
+		r.Resource = arn
 	}
 	err := readTimeRange(v, r)
 	if v.Field("show") == "changes" {
 		r.ReadOnly = "false"
 	}
 	v.Data["Filters"] = filters
+	var resource *kms.AuditResource
+	if err == nil {
+		resource, err = v.names().AuditResource(r)
+	}
 	if err == nil {
 		err = v.names().Trail(r)
 	}
@@ -83,6 +109,9 @@ func showTrail(v *visit) error {
 	var found *trailPage
 	if err == nil {
 		found, err = lookUpTrail(v, r, v.Field("show") == "all" || r.EventName != "" || r.RequestID != "")
+	}
+	if err == nil {
+		found.Resource = cmp.Or(resource, found.Resource)
 	}
 	if err == nil && len(found.Records) == 0 {
 		v.Data["Doubts"] = names.Doubts(r)
@@ -146,7 +175,9 @@ func (v *visit) SinceHours(hours int) string {
 
 // trailPage is one page of the audit trail.
 type trailPage struct {
-	Records []*record
+	Records  []*record
+	Resource *kms.AuditResource
+	Gaps     []string
 	// Folded counts the records that are hidden because they are console page views or sign the trail. SilentNodes
 	// counts the nodes that did not respond to the search.
 	Folded, SilentNodes int
@@ -178,6 +209,10 @@ func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, er
 			}
 		}
 		found.SilentNodes = max(found.SilentNodes, a.SilentNodes)
+		found.Resource = a.Resource
+		if a.Coverage != nil {
+			found.Gaps = names.Gaps(a.Coverage)
+		}
 		found.NextMarker = a.NextMarker
 		count++
 		// The page's script needs only one call, because it already has the older records.

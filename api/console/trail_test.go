@@ -1,9 +1,12 @@
 package console
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 func TestTheTrailTakesARangeOfTime(t *testing.T) {
@@ -33,6 +36,28 @@ func TestCurlIsGivenTheCAOnlyOverTLS(t *testing.T) {
 			if strings.Contains(commandsOf(s.send(origin+path, "")), `curl --cacert "$LOCKSTEP_CACERT" `) != want {
 				t.Errorf("%s%s", origin, path)
 			}
+		}
+	}
+}
+
+func TestSecretsAndFoldersLinkToTheirActivity(t *testing.T) {
+	s := newSite(t).signIn()
+	s.must(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/kv/shop/db", TargetKeyID: s.CreateKey(s.root)})
+	for _, name := range []string{"kv/shop/db", "kv/shopping"} {
+		s.must(kms.OpPutSecret, &kms.PutSecretRequest{Name: name, Value: []byte("{}")})
+		s.send("/ui/secrets/secret?name="+name, "do=show")
+	}
+	for _, page := range []string{"/ui/secrets/secret?name=kv/shop/db", "/ui/secrets?prefix=kv/shop/"} {
+		address := regexp.MustCompile(`href="([^"]*)">Activity`).FindStringSubmatch(s.send(page, "").Body.String())[1]
+		w := s.send(address, "")
+		if strings.Count(w.Body.String(), "Value read") != 1 || has(w, "shopping") || !has(w, "Period: ") {
+			t.Errorf("%s: %s", address, w.Body)
+		}
+	}
+	for query, want := range map[string]string{"resource=kv/shop/db": "also matches a secret",
+		"resource=kv/sho": "Check the name", "key=alias/kv/shop/db": "Activity of the key"} {
+		if !has(s.send("/ui/trail?"+query, ""), want) {
+			t.Errorf("%s lacks %q", query, want)
 		}
 	}
 }

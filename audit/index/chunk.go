@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
@@ -84,6 +85,8 @@ type chunk struct {
 	maxTimeBefore    int64  // latest time in the file's earlier chunks; math.MinInt64 if there are none
 	zeroColumns      uint32 // bit set of the columns that are all zeros and need not be read
 	checksums        [numColumns]uint32
+
+	coverage atomic.Pointer[chunkCoverage] // a cache; nil until a search needs it
 }
 
 // lastPositionTime returns the latest time in this chunk and in all earlier chunks of the file. This is the

@@ -34,6 +34,10 @@ type Query struct {
 	ReadOnly  *bool
 	// A node of release 2 or earlier ignores Attributes. Show applies them to the lines that such a node finds.
 	Attributes *Attributes
+	// Likewise, a node of release 4 or earlier ignores these.
+	Subtree   *Subtree
+	Succeeded bool // only records without an errorCode
+	Cover     bool // asks for Page.Coverage
 
 	// Visible is the account on whose behalf the search runs. The search finds only records that name this account, as
 	// recipientAccountId or as the account of a resource. The field All lifts this restriction and shows every record
@@ -73,7 +77,8 @@ type Page struct {
 	// searched. More is nil if the search is complete.
 	More *Position
 	// Partial means that part of the trail could not be read, so matching records may be missing.
-	Partial bool
+	Partial  bool
+	Coverage *Coverage // nil if it was not asked for, or is unknown
 }
 
 // Search brings the index up to date and returns the records that match q. If ctx ends after the update, the page holds
@@ -93,6 +98,9 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 			return Page{}, err
 		}
 		s := &search{ctx: ctx, q: q, predicates: q.compile(), page: Page{Partial: !whole}, running: running}
+		if q.Cover {
+			s.page.Coverage = (&search{ctx: ctx, q: q}).cover(files)
+		}
 		err = s.searchFiles(files)
 		if err == nil {
 			return s.page, nil
@@ -180,6 +188,7 @@ func (q *Query) matches(rec *chain.Record) bool {
 		is(q.Principal, principals...) && is(q.Key, r[0].ARN, r[1].ARN) &&
 		is(q.Event, rec.Name) && is(q.Source, rec.Address) && is(q.Error, rec.ErrorCode) && is(q.RequestID, rec.RequestID) && is(q.EventID, rec.EventID) &&
 		is(q.Account, rec.Account, r[0].Account, r[1].Account) && (q.All || q.Visible != "" && is(q.Visible, rec.Account, r[0].Account, r[1].Account)) &&
+		q.Subtree.match(rec) && (!q.Succeeded || len(rec.ErrorCode) == 0) &&
 		(q.ReadOnly == nil || *q.ReadOnly == rec.ReadOnly)
 }
 
@@ -329,6 +338,9 @@ func (s *search) searchChunk(c *chunk) error {
 		if err := s.filterByTime(c); err != nil {
 			return err
 		}
+	}
+	if err := s.filterBySubtree(c); err != nil {
+		return err
 	}
 	left := s.candidates.count()
 	for i := range s.predicates {

@@ -117,6 +117,9 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	if err == nil && r.applied {
 		err = r.acknowledge(ctx, answer)
 	}
+	if err != nil && !r.HasResource() && r.Scope.Account != "" && s.Handlers[r.Op].NoteSubject != nil {
+		s.Handlers[r.Op].NoteSubject(r)
+	}
 	answer, err = r.finish(answer, err)
 	r.generatedMaterial.Wipe()
 	if err == nil {

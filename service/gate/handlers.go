@@ -74,6 +74,9 @@ type Handler struct {
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
+	// NoteSubject adds the resource that a request names to the audit record, if an authenticated call fails before
+	// it has one. The request may be invalid or nil.
+	NoteSubject func(*Request)
 
 	irreplaceable bool                         // see Table.Irreplaceable
 	afterChange   func(r *Request, answer any) // see Table.Irreplaceable

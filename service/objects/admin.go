@@ -21,7 +21,9 @@ func entryOf(r *gate.Request, o *kms.Object) kms.ObjectEntry {
 }
 
 func list(r *gate.Request, q *kms.ListObjectsRequest) (any, error) {
-	if err := allow(r, r.Op, kms.ObjectARN(r.Partition, r.Scope.Account, cmp.Or(q.Scope, "*"), "")); err != nil {
+	scope := kms.ObjectARN(r.Partition, r.Scope.Account, cmp.Or(q.Scope, "*"), "")
+	r.NoteResource(scope, typeObject)
+	if err := allow(r, r.Op, scope); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 100)

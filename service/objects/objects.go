@@ -4,6 +4,8 @@
 package objects
 
 import (
+	"strings"
+
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -35,6 +37,21 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpRestoreObject] = gate.Write(nil, restore, replayEntry)
 	t.Handlers[kms.OpRenameObject] = gate.Write(nil, rename, replayEntry)
 	t.QuestionHandlers[questionFetches] = gate.NewQuestionHandler(answerFetches)
+	for op, h := range t.Handlers {
+		if strings.HasPrefix(op.Action, "kmip:") {
+			h.NoteSubject = noteSubject
+		}
+	}
+}
+
+func noteSubject(r *gate.Request) {
+	scope := "*"
+	if r.Principal != nil && r.Principal.KMIP != nil {
+		scope = r.Principal.KMIP.Scope
+	}
+	if ref, _ := kms.ParseKeyRef(gate.FieldOf[string](r.Call.Request, "ObjectID")); ref.ID != "" {
+		r.NoteResource(kms.ObjectARN(r.Partition, r.Scope.Account, scope, ref.ID), typeObject)
+	}
 }
 
 // typeObject is the resource type of an object in audit records.

@@ -98,6 +98,9 @@ func checkLookupEvents(r *gate.Request, q *kms.LookupEventsRequest) error {
 			return err
 		}
 	}
+	if q.KeyID != "" && q.Resource != "" {
+		return validate.Refusal("resource", "not be combined with key")
+	}
 	if q.KeyID != "" && !strings.HasPrefix(q.KeyID, kms.KeyStorePrefix) && !isObjectARN(r, q.KeyID) {
 		r.Key, err = kms.ParseKeyRef(q.KeyID)
 	}
@@ -126,12 +129,25 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 	if err != nil {
 		return nil, err
 	}
+	var resource *kms.AuditResource
+	if q.Resource != "" {
+		if resource, err = l.resolveResource(r, ask, q.Resource); err != nil {
+			return nil, err
+		}
+	} else if ask.Query.Key != "" {
+		resource = meaningOf(r, ask.Query.Key, ask.Query.All).describe(r, ask.Query.All)
+	}
+	ask.Query.Cover = q.Marker == "" && cmp.Or(q.StartTime, q.KeyID, q.Resource) != ""
 	found, silent, err := l.find(r, ask)
 	if err != nil {
 		return nil, err
 	}
 	hits, next := pageOfEvents(found, ask.Query.Limit)
-	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent}
+	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent,
+		Resource: resource}
+	if ask.Query.Cover {
+		answer.Coverage = coverage(r, &ask.Query, found, silent)
+	}
 	for i, h := range hits {
 		answer.Events[i] = h.Line
 	}

@@ -11,6 +11,7 @@ import (
 // listFolder serves the Vault door's listing of one folder.
 func listFolder(r *gate.Request, q *paging.FolderRequest) (any, error) {
 	r.ReplaceNote("delimiter", "/")
+	noteFolder(r, q.Prefix)
 	if err := allow(r, r.Op, q.Prefix); err != nil {
 		return nil, err
 	}

@@ -49,6 +49,24 @@ func Bind(t *gate.Table) {
 		eachVersion("secret.versions_destroyed", destroyValue), replayVersions(isDestroyed))
 	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replayEmpty)
 	t.Irreplaceable(nil, kms.OpPutSecret, kms.OpImportSecret)
+	for _, op := range []*kms.Operation{kms.OpGetSecret, kms.OpPutSecret, kms.OpImportSecret, kms.OpDescribeSecret,
+		kms.OpUpdateSecret, kms.OpDeleteSecretVersions, kms.OpUndeleteSecretVersions, kms.OpDestroySecretVersions,
+		kms.OpDestroySecret, kms.OpListSecrets} {
+		t.Handlers[op].NoteSubject = noteSubject
+	}
+}
+
+func noteSubject(r *gate.Request) {
+	if name := gate.FieldOf[string](r.Call.Request, "Name"); name != "" && parseName(r, "name", name) == nil {
+		r.NoteResource(arnOf(r, name), typeSecret)
+	} else if prefix := gate.FieldOf[string](r.Call.Request, "Prefix"); prefix != "" {
+		noteFolder(r, prefix)
+	}
+}
+
+// noteFolder adds the folder that contains a listing's prefix to the audit record.
+func noteFolder(r *gate.Request, prefix string) {
+	r.NoteResource(arnOf(r, prefix[:strings.LastIndexByte(prefix, '/')+1]), "Lockstep::SecretFolder")
 }
 
 // typeSecret is the resource type of a secret in audit records.
@@ -175,6 +193,7 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 // list returns a page of secret names. The caller's permission is checked for the requested prefix, not for each name.
 // A filter by key is applied after paging, so a filtered page may be short or empty.
 func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
+	noteFolder(r, q.Prefix)
 	if err := allow(r, r.Op, q.Prefix); err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func keepSecrets(w *walk) {
 	w.click("Undelete")
 	w.run(w.offered()...)
 	w.sees("can be read again")
-	w.click("Who read secrets")
+	w.click("Activity")
 	w.sees("secret/kv/shop/db")
 }
 

@@ -136,7 +136,7 @@ func TestEveryPage(t *testing.T) {
 
 	b.click("Trail")
 	page("trail")
-	b.fill("Key", "alias/invoices")
+	b.fill("Resource", "alias/invoices")
 	b.click("Filter")
 	b.click("Encrypt")
 	b.lacks(">Decrypt<")

@@ -31,6 +31,7 @@ type event struct {
 	Name      string    `json:"eventName"`
 	Source    string    `json:"sourceIPAddress"`
 	ErrorCode string    `json:"errorCode"`
+	ReadOnly  bool      `json:"readOnly"`
 	Account   string    `json:"recipientAccountId"`
 	Identity  struct {
 		Type        string `json:"type"`
@@ -71,13 +72,21 @@ func (e *event) principal() string {
 	return cmp.Or(e.Identity.ARN, e.Identity.AccessKeyID, e.Identity.PrincipalID, e.Identity.Type)
 }
 
+// isUnknown reports whether the call neither succeeded nor failed, as far as the node knows.
+func (e *event) isUnknown() bool { return e.ErrorCode == string(kms.CodeOutcomeUnknown) }
+
 // filters holds the flags that select records.
 type filters struct {
 	request      kms.LookupEventsRequest
 	since, until string
 	readOnly     bool
 	now          func() time.Time
+	resource     *kms.AuditResource // what the resource's name stands for; nil until a node has said so
 }
+
+const resourceHelp = `A resource is a key, a secret (kv/shop/db), a folder with everything below it (kv/shop/), or a
+KMIP object (ID or SCOPE/NAME), even a deleted one. You can omit the mount kv/ and a folder's trailing slash. A name
+that is also an alias means the key: name the secret by its ARN, arn:aws:kv:REGION:ACCOUNT:secret/NAME.`
 
 // timeHelp describes the accepted time formats.
 const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, from its beginning in UTC), or how long ago (90s, 1h, 30d)."
@@ -87,6 +96,8 @@ func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
 	flags.StringVar(&q.Principal, "principal", "", "who called: a user, role or person, by name, ARN or access key id")
 	cli.KeyVar(cmd, &q.KeyID, "key", "the key (id, ARN or alias), key store or KMIP object that the call was about")
+	flags.StringVar(&q.Resource, "resource", "", "the key, secret, folder or KMIP object, by name or ARN")
+	cmd.MarkFlagsMutuallyExclusive("key", "resource")
 	flags.StringVar(&q.EventName, "event", "", "name of the operation or event, such as Decrypt")
 	flags.StringVar(&q.SourceIPAddress, "source", "", "address that the call came from")
 	flags.StringVar(&q.ErrorCode, "error", "", "code of the refusal, such as access_denied")
@@ -128,12 +139,27 @@ func (c commands) resolve(cmd *cobra.Command, f *filters) error {
 	if err := f.completeRequest(cmd); err != nil {
 		return err
 	}
-	err := c.Resolver(cmd.Context()).Trail(&f.request)
+	if cli.HasShare(f.request.Resource) { // The name would be written to the audit log.
+		return cli.UsageErrorf("that is a key share, not the name of a resource")
+	}
+	r := c.Resolver(cmd.Context())
+	var err error
+	if f.resource, err = r.AuditResource(&f.request); err != nil {
+		return err
+	}
+	err = r.Trail(&f.request)
 	if errors.As(err, &names.UnknownCallerError{}) {
 		c.Say("Warning: " + kms.AsError(err).Message) // Not a remark, because 'audit tail' does not end.
 		return nil
 	}
 	return err
+}
+
+// sayNotes prints what the user should know about the resource of a search, which may be nil.
+func sayNotes(say func(string), r *kms.AuditResource) {
+	if r != nil && len(r.Notes) > 0 {
+		say(fmt.Sprintf("Showing the %s %s. %s", r.Type, r.ARN, strings.Join(r.Notes, " ")))
+	}
 }
 
 // hides reports whether a table leaves a record out. The trail's own signatures would crowd out everything else.
@@ -144,6 +170,8 @@ func (c commands) hides(q *kms.LookupEventsRequest, raw json.RawMessage) bool {
 	e, err := readEvent(raw)
 	return err == nil && e.Name == names.HeadEvent
 }
+
+const timeLayout = "2006-01-02T15:04:05.999Z07:00"
 
 // parseTime parses an RFC 3339 time, a date, or an age such as "90s" or "30d". It returns the time in RFC 3339 format.
 func parseTime(flag, text string, now time.Time) (string, error) {
@@ -172,7 +200,7 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 		}
 		t = now.Add(-ago)
 	}
-	return t.UTC().Format("2006-01-02T15:04:05.999Z07:00"), nil
+	return t.UTC().Format(timeLayout), nil
 }
 
 // eachPage runs the audit search q and passes each page of results to the callback. It stops when the callback returns

@@ -11,18 +11,22 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // report is the output of 'audit report'.
 type report struct {
-	Key         string            `json:"key"`
-	Since       string            `json:"since,omitempty"`
-	Until       string            `json:"until,omitempty"`
-	Records     int               `json:"records"`
-	Principals  []*principalUsage `json:"principals"` // sorted by number of calls, highest first
-	SilentNodes int               `json:"silent_nodes,omitempty"`
+	Key         string             `json:"key"` // the argument, whatever it names
+	Resource    *kms.AuditResource `json:"resource,omitempty"`
+	Since       string             `json:"since,omitempty"`
+	Until       string             `json:"until,omitempty"`
+	Records     int                `json:"records"`
+	Principals  []*principalUsage  `json:"principals"` // sorted by number of calls, highest first
+	SilentNodes int                `json:"silent_nodes,omitempty"`
+	Coverage    *kms.AuditCoverage `json:"coverage,omitempty"`
+	Complete    bool               `json:"complete"` // every node responded, and none has a gap in the period
 }
 
 // principalUsage summarizes the calls of one principal.
@@ -30,6 +34,9 @@ type principalUsage struct {
 	Principal  string         `json:"principal"`
 	Calls      int            `json:"calls"`
 	Refused    int            `json:"refused"` // number of the calls that were refused
+	Unknown    int            `json:"outcome_unknown"`
+	ValueReads int            `json:"value_reads"` // successful reads of a secret's or KMIP object's value
+	Changes    int            `json:"changes"`     // successful changes
 	First      time.Time      `json:"first"`
 	Last       time.Time      `json:"last"`
 	Operations map[string]int `json:"operations"`
@@ -46,8 +53,16 @@ func (u *principalUsage) add(e *event) {
 	if e.Time.After(u.Last) {
 		u.Last = e.Time
 	}
-	if u.Calls++; e.ErrorCode != "" {
+	u.Calls++
+	switch {
+	case e.isUnknown():
+		u.Unknown++
+	case e.ErrorCode != "":
 		u.Refused++
+	case e.Name == kms.OpGetSecret.Name || e.Name == kms.OpGetObject.Name:
+		u.ValueReads++
+	case !e.ReadOnly:
+		u.Changes++
 	}
 	u.Operations[e.Name]++
 	u.Sources[e.Source]++
@@ -56,15 +71,20 @@ func (u *principalUsage) add(e *event) {
 func (c commands) report() *cobra.Command {
 	f := &filters{now: c.now}
 	cmd := &cobra.Command{
-		Use: "report KEY", Short: "Say who used a key, when, how often and from where", Args: cli.Exactly("KEY"),
-		Long: `Lists a key's callers, with first and last call, number of calls and refusals, and source addresses. It reads
-the audit trails of all nodes, and shows progress on standard error if that takes long.
+		Use: "report RESOURCE", Short: "Show who used a key, secret, folder or KMIP object",
+		Args: cli.Exactly("RESOURCE"),
+		Long: `Lists the callers of a resource, with their numbers of calls and refusals, first and last call, and
+source addresses. VALUE READS counts the calls that returned the value of a secret or KMIP object.
 
-` + cli.KeyHelp + " The key or its alias may have been deleted.\n" + timeHelp,
-		Example: "  lockstep audit report alias/payments\n  lockstep audit report alias/payments --since 2026-01-01 -o json",
+The report reads the audit logs of all nodes, by default for the last 30 days. It ends with the period that it covers,
+and names any part of it for which records are missing. The exit status is 0 either way: check "complete" in JSON.
+
+` + resourceHelp + "\n\n" + timeHelp,
+		Example: "  lockstep audit report kv/shop/db\n  lockstep audit report kv/shop/ --since 90d\n" +
+			"  lockstep audit report alias/payments --since 2026-01-01 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.request.KeyID = args[0]; args[0] == "" {
-				return cli.UsageErrorf("KEY is empty")
+			if f.request.Resource = args[0]; args[0] == "" {
+				return cli.UsageErrorf("RESOURCE is empty")
 			}
 			if err := c.resolve(cmd, f); err != nil {
 				return err
@@ -74,11 +94,16 @@ the audit trails of all nodes, and shows progress on standard error if that take
 				return err
 			}
 			f.request.Limit = pageSize
-			r := &report{Key: args[0], Since: f.request.StartTime, Until: f.request.EndTime,
-				Principals: []*principalUsage{}}
+			r := &report{Key: args[0], Resource: f.resource, Since: f.request.StartTime,
+				Principals: []*principalUsage{}, Until: cmp.Or(f.request.EndTime, c.now().UTC().Format(timeLayout))}
+			if f.request.KeyID != "" {
+				r.Key = names.Key(args[0])
+			}
 			byName := map[string]*principalUsage{}
 			scan := scanProgress{out: c.Err, now: c.now, lastReportAt: c.now()}
 			r.SilentNodes, err = eachPage(cmd.Context(), client, f.request, func(a *kms.LookupEventsAnswer) (bool, error) {
+				r.Resource = cmp.Or(r.Resource, a.Resource)
+				r.Coverage = cmp.Or(r.Coverage, a.Coverage)
 				for _, raw := range a.Events {
 					e, err := readEvent(raw)
 					if err != nil {
@@ -104,7 +129,10 @@ the audit trails of all nodes, and shows progress on standard error if that take
 			slices.SortFunc(r.Principals, func(a, b *principalUsage) int {
 				return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Principal, b.Principal))
 			})
-			warnSilentNodes(c.Err, r.SilentNodes)
+			r.Complete = len(r.gaps()) == 0
+			if c.Width() == 0 || c.WantsJSON() { // On a terminal, the table says it.
+				warnSilentNodes(c.Err, r.SilentNodes)
+			}
 			return c.Print(r, r.printTable)
 		},
 	}
@@ -112,13 +140,60 @@ the audit trails of all nodes, and shows progress on standard error if that take
 	return cli.Calls(cmd, "LookupEvents")
 }
 
-func (r *report) printTable(w io.Writer) {
-	cli.Row(w, "PRINCIPAL", "CALLS", "REFUSED", "FIRST", "LAST", "OPERATIONS", "SOURCES")
-	cli.Spare(w, "FIRST", "SOURCES")
-	for _, u := range r.Principals {
-		cli.Row(w, u.Principal, u.Calls, u.Refused, u.First, u.Last, formatTopCounts(u.Operations),
-			formatTopCounts(u.Sources))
+func (r *report) gaps() []string {
+	all := names.Gaps(r.Coverage)
+	if r.SilentNodes > 0 {
+		all = append(all, fmt.Sprintf("%d of the nodes did not respond, or could not read all audit files. Run "+
+			"'lockstep status'.", r.SilentNodes))
 	}
+	return all
+}
+
+func (r *report) printTable(w io.Writer) {
+	about := cmp.Or(r.Resource, &kms.AuditResource{ARN: r.Key, Type: kms.AuditResourceKey})
+	row := func(cells ...any) {
+		switch about.Type {
+		case kms.AuditResourceKey, kms.AuditResourceOther:
+			cells = cells[:len(cells)-2]
+		}
+		cli.Row(w, cells...)
+	}
+	row("PRINCIPAL", "CALLS", "REFUSED", "FIRST", "LAST", "OPERATIONS", "SOURCES", "VALUE READS", "CHANGES")
+	if about.Type == kms.AuditResourceKey {
+		cli.Spare(w, "FIRST", "SOURCES")
+	} else {
+		cli.Spare(w, "FIRST", "SOURCES", "OPERATIONS", "LAST")
+	}
+	for _, u := range r.Principals {
+		row(u.Principal, u.Calls, u.Refused, u.First, u.Last, formatTopCounts(u.Operations),
+			formatTopCounts(u.Sources), u.ValueReads, u.Changes)
+	}
+	say := func(format string, args ...any) { fmt.Fprintln(w, cli.Cell(fmt.Sprintf(format, args...))) }
+	fmt.Fprintln(w)
+	say("Resource: %s", about.ARN)
+	say("Period: %s to %s", cmp.Or(wholeSeconds(r.Since), "the first record"), wholeSeconds(r.Until))
+	if r.Records == 0 {
+		say("No calls were found in this period.")
+	}
+	for _, note := range about.Notes {
+		say("Note: %s", note)
+	}
+	for _, u := range r.Principals {
+		if u.Unknown > 0 {
+			say("The outcome is unknown for %d of the calls by %s. %s", u.Unknown, u.Principal, names.UnknownOutcome)
+		}
+	}
+	for _, gap := range r.gaps() {
+		say("Incomplete: %s", gap)
+	}
+}
+
+// wholeSeconds removes the fraction from a time in timeLayout.
+func wholeSeconds(t string) string {
+	if seconds, _, cut := strings.Cut(t, "."); cut {
+		return seconds + "Z"
+	}
+	return t
 }
 
 // formatTopCounts formats the five names with the highest counts, and the number of other names.

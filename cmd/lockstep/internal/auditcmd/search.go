@@ -2,6 +2,7 @@ package auditcmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -28,8 +29,10 @@ You see the calls of your own account. Of calls by other accounts on your keys y
 operator account that may lockstep:ReadAudit see the records of all accounts, and of calls without an identity.
 The table shows the trail's own signatures only with --event AuditHead.
 
-` + timeHelp,
-		Example: "  lockstep audit search --key alias/payments --since 1h\n  lockstep audit search --error " +
+The result outcome_unknown means that a change may or may not have been applied.
+
+` + resourceHelp + "\n\n" + timeHelp,
+		Example: "  lockstep audit search --resource kv/shop/db --since 1h\n  lockstep audit search --error " +
 			"access_denied --since 2026-11-26 --all\n  lockstep audit search --principal shop --event Decrypt -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
@@ -47,10 +50,10 @@ The table shows the trail's own signatures only with --event AuditHead.
 			silent, err := eachPage(cmd.Context(), client, withLimit(f.request, limit, all), func(a *kms.LookupEventsAnswer) (bool, error) {
 				hidden := func(raw json.RawMessage) bool { return c.hides(&f.request, raw) }
 				a.Events = slices.DeleteFunc(a.Events, hidden)
+				out.Resource = cmp.Or(out.Resource, f.resource, a.Resource)
+				out.Coverage = cmp.Or(out.Coverage, a.Coverage)
 				if !all {
-					if c.Width() > 0 && (len(a.Events) > left || len(a.Events) == left && a.NextMarker != "") {
-						c.Remark("There may be older records: raise --limit, or use --all.")
-					}
+					out.Truncated = len(a.Events) > left || len(a.Events) == left && a.NextMarker != ""
 					a.Events = a.Events[:min(len(a.Events), left)]
 					left -= len(a.Events)
 				}
@@ -62,8 +65,13 @@ The table shows the trail's own signatures only with --event AuditHead.
 			if out.recordCount == 0 && (c.Width() > 0 || names.Doubts(&f.request) != nil) {
 				c.Remark(strings.Join(append([]string{"No record matches."}, names.Doubts(&f.request)...), " "))
 			}
+			isNew := cmd.Flags().Changed("resource") // Scripts that use the other flags expect no remarks.
+			if c.Width() > 0 || isNew && !c.WantsJSON() {
+				out.remark(c.Remark)
+			}
 			warnSilentNodes(c.Err, silent)
-			return out.end(silent)
+			out.SilentNodes = silent
+			return out.end()
 		},
 	}
 	f.addFlags(cmd)
@@ -89,6 +97,27 @@ type recordPrinter struct {
 	asJSON      bool
 	recordCount int
 	table       eventTable
+	searchSummary
+}
+
+// searchSummary holds the fields that follow the events in JSON.
+type searchSummary struct {
+	SilentNodes int                `json:"silent_nodes,omitempty"`
+	Resource    *kms.AuditResource `json:"resource,omitempty"`
+	Coverage    *kms.AuditCoverage `json:"coverage,omitempty"`
+	Truncated   bool               `json:"truncated,omitempty"` // --limit ended the search
+}
+
+func (s *searchSummary) remark(say func(string)) {
+	sayNotes(say, s.Resource)
+	if s.Coverage != nil {
+		for _, gap := range names.Gaps(s.Coverage) {
+			say("Warning: " + gap)
+		}
+	}
+	if s.Truncated {
+		say("There may be older records: raise --limit, or use --all.")
+	}
 }
 
 func (c commands) newRecordPrinter() *recordPrinter {
@@ -126,7 +155,7 @@ func (l *recordPrinter) add(records []json.RawMessage) error {
 }
 
 // end writes the end of a JSON listing. It does nothing for a table.
-func (l *recordPrinter) end(silent int) error {
+func (l *recordPrinter) end() error {
 	if !l.asJSON {
 		return nil
 	}
@@ -134,9 +163,13 @@ func (l *recordPrinter) end(silent int) error {
 	if l.recordCount == 0 {
 		begin, end = "{\n  \"events\": [", "]"
 	}
-	if silent > 0 {
-		end += fmt.Sprintf(",\n  \"silent_nodes\": %d", silent)
+	rest, err := json.MarshalIndent(l.searchSummary, "", "  ")
+	if err != nil {
+		return err
 	}
-	_, err := io.WriteString(l.out, begin+end+"\n}\n")
+	if l.searchSummary != (searchSummary{}) {
+		end += "," + strings.TrimSuffix(string(text.EscapeInvisible(rest[1:])), "\n}")
+	}
+	_, err = io.WriteString(l.out, begin+end+"\n}\n")
 	return err
 }

@@ -24,7 +24,10 @@ func (c commands) tail() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "tail", Short: "Show the newest audit records and follow new ones", Args: cobra.NoArgs,
 		Long: `Show the newest records of the audit trail of all nodes, newest last, and then each new one, until it is interrupted. When a node does
-not answer, another one is asked; what a node recorded while it could not be asked is shown once it can. With -o json each record is one line.`,
+not answer, another one is asked; what a node recorded while it could not be asked is shown once it can.
+With -o json each record is one line.
+
+` + resourceHelp,
 		Example: "  lockstep audit tail\n  lockstep audit tail --error access_denied --lines 0\n  lockstep audit tail --key alias/payments -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lines < 0 || lines > pageSize || interval < 100*time.Millisecond {
@@ -37,6 +40,7 @@ not answer, another one is asked; what a node recorded while it could not be ask
 			if err != nil {
 				return err
 			}
+			sayNotes(c.Say, f.resource)
 			t := &tailer{commands: c, client: client, query: f.request, nodes: map[string]nodeCursor{},
 				table: eventTable{out: c.Out, width: c.Width()}}
 			return t.run(cmd.Context(), lines, interval)
@@ -68,6 +72,7 @@ type tailer struct {
 
 	ownRequestIDs  []string // ids of this command's recent requests, whose audit records are hidden
 	nodes          map[string]nodeCursor
+	unknown        []string  // ids of the events with an unknown outcome that were seen
 	startTime      time.Time // for a node without a cursor yet, only records after this time are new
 	newestTime     time.Time // time of the newest record seen
 	completeUpTo   time.Time // value of newestTime when all nodes last responded
@@ -175,6 +180,9 @@ func (t *tailer) poll(ctx context.Context) (fresh []event, err error) {
 func (t *tailer) forEachPage(ctx context.Context, take func([]event) bool) (silent int, err error) {
 	q, meta := t.query, client.Meta{}
 	q.Limit = pageSize
+	if q.Resource != "" && !t.startTime.IsZero() { // A folder has no index, so a poll must not read the entire log.
+		q.StartTime = t.startTime.Add(-clockSkewMargin).UTC().Format(timeLayout)
+	}
 	return eachPage(ctx, t.client, q, func(a *kms.LookupEventsAnswer) (bool, error) {
 		const kept = 100
 		t.ownRequestIDs = append(t.ownRequestIDs[max(0, len(t.ownRequestIDs)-kept):], meta.RequestID)
@@ -194,6 +202,9 @@ func (t *tailer) forEachPage(ctx context.Context, take func([]event) bool) (sile
 // records are recognized by their time.
 func (t *tailer) isNew(e *event) bool {
 	last, known := t.nodes[e.Additional.Node]
+	if e.isUnknown() { // An interrupted call is found only later, under its earlier number.
+		return !slices.Contains(t.unknown, e.ID) && e.Time.After(t.startTime.Add(-clockSkewMargin))
+	}
 	if !known {
 		return e.Time.After(t.startTime)
 	}
@@ -201,6 +212,9 @@ func (t *tailer) isNew(e *event) bool {
 }
 
 func (t *tailer) markSeen(e *event) {
+	if e.isUnknown() {
+		t.unknown = append(t.unknown, e.ID)
+	}
 	last := t.nodes[e.Additional.Node]
 	if e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin)) {
 		last.seq = e.Additional.Seq

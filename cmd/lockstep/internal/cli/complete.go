@@ -62,6 +62,9 @@ func (a *App) AddCompletion(cmd *cobra.Command) {
 		}
 	})
 	names := argumentsOf(cmd)
+	if i := slices.Index(names, "RESOURCE"); i >= 0 {
+		names[i] = "KEY"
+	}
 	if cmd.ValidArgsFunction != nil || !slices.Contains(names, "KEY") && !slices.Contains(names, aliasPlaceholder) {
 		return
 	}

@@ -20,8 +20,8 @@ var guardFlags = []string{"account-id", "attempt", "before", "beside", "boundary
 var notGuards = map[string][]string{
 	// Filters and other inputs of commands that only read.
 	"alias list":      {"key"},
-	"audit search":    {"key", "principal"},
-	"audit tail":      {"key", "principal"},
+	"audit search":    {"key", "principal", "resource"},
+	"audit tail":      {"key", "principal", "resource"},
 	"grant list":      {"grantee"},
 	"policy explain":  {"principal", "resource"},
 	"policy simulate": {"principal", "resource"},
