@@ -74,6 +74,11 @@ func TestMergeUndoesARestore(t *testing.T) {
 	if n := strings.Count(string(w.node.Lines()), `"eventName":"MergeKey"`); n != 4 {
 		t.Errorf("%d keys are on the trail, want 4", n)
 	}
+	merged := w.do(kms.OpLookupEvents, &kms.LookupEventsRequest{EventName: "MergeResource", Limit: 1})
+	if e := merged.(*kms.LookupEventsAnswer).Events; len(e) != 1 ||
+		!strings.Contains(string(e[0]), `kv/db","accountId":"`+servicetest.Operator+`","type":"Lockstep::Secret"`) {
+		t.Errorf("the secret's audit event: %s", e)
+	}
 }
 
 func TestMergeOfAKeyThatBothHistoriesRotated(t *testing.T) {
