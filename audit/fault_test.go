@@ -246,7 +246,7 @@ func TestRestartInTheMiddleOfABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1, 1, FileOptions{})
 		must(t, r.call(), r.call())
-		for _, torn := range []string{`{"eventVersion":"1.11","eventTi`, "", "{}\n{", strings.Repeat("x", 100<<10)} {
+		for _, torn := range []string{`{"eventVersion":"1.11","eventTi`, "", "{\n{", strings.Repeat("\x00", 100<<10)} {
 			last := r.trail(0)[len(r.trail(0))-1]
 			r.crash(func(_ int, text string) string { return text + torn })
 			must(t, r.call())

@@ -114,7 +114,7 @@ func (r *rig) step(s step) {
 		}
 		synctest.Wait()
 		r.crash(func(i int, text string) string {
-			if i == s.sink {
+			if i == s.sink && (text == "" || text[len(text)-1] == '\n') {
 				text += `{"eventVersion":"1.11"`[:s.n%23]
 			}
 			return text

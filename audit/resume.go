@@ -1,6 +1,9 @@
 package audit
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // These errors explain the gaps that are found at startup.
 var (
@@ -28,8 +31,13 @@ func (l *Log) resumeChain() {
 	}
 	l.resumedFrom, l.seq, l.hash = end, end.Seq, end.Hash
 	for _, m := range files {
+		saved := l.state.previous.sink(m.name)
 		switch last := m.lastAccepted; {
-		case last.seq < l.state.previous.sink(m.name).accepted.seq:
+		case m.index > 0 && saved.accepted.seq < last.seq && last.seq < end.Seq &&
+			slices.Contains(l.state.previous.sinks, saved):
+			// The file ends within a failed batch, perhaps before the notice of its gap, so the gap is still open.
+			m.lastAccepted, m.gapStart, m.gapErr = saved.accepted, saved.accepted.seq+1, errBehind
+		case last.seq < saved.accepted.seq:
 			m.gapStart, m.gapErr = last.seq+1, errUnsynced
 		case last.seq < end.Seq:
 			m.gapStart, m.gapErr = last.seq+1, errBehind

@@ -66,11 +66,12 @@ func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
 // signNoticeEvery limits the heads that a flapping sink causes, because each leads to a sync and an anchor.
 const signNoticeEvery = 10 * time.Second
 
-// signNotice requests a head after a stream has accepted a notice. The verifier trusts a notice only once it is signed,
-// and the stream may lose the records that link it to a later head. The caller must hold mu.
+// signNotice requests a head after a sink has accepted a notice. The verifier trusts a notice only once it is signed,
+// and a stream may lose the records that link it to a later head. A file beside another one may have missed an anchored
+// record, and then needs the signature before the next restart. The caller must hold mu.
 func (l *Log) signNotice(m *sinkQueue) {
 	now := l.options.Now()
-	if !m.file && l.signer != nil && !l.closed && l.hungErr == nil && !now.Before(m.signAfter) {
+	if (!m.file || !l.hasSingleSink()) && l.signer != nil && !l.closed && l.hungErr == nil && !now.Before(m.signAfter) {
 		m.signAfter = now.Add(signNoticeEvery)
 		l.pending.wantHead = true
 		l.wake()

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/verify"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
@@ -270,32 +268,5 @@ func TestTrailOfCrashes(t *testing.T) {
 			}
 		}
 		verifyTrail(t, c, n)
-	}
-}
-
-// verifyTrail verifies a node's trail against the cluster's checkpoint.
-func verifyTrail(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
-	t.Helper()
-	answer, err := c.Leader().Client().GetAuditCheckpoint(background(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	raw, err := json.Marshal(answer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	checkpoint, err := verify.ParseCheckpoint(raw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := verify.File{Name: "audit.jsonl", Open: func() (io.ReadCloser, error) { return os.Open(filepath.Join(n.Dir, "audit.jsonl")) }}
-	report, err := verify.Files([]verify.File{file}, verify.Options{Checkpoint: checkpoint})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, node := range report.Nodes {
-		if node.Fault != nil {
-			t.Errorf("%+v", *node.Fault)
-		}
 	}
 }

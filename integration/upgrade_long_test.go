@@ -324,4 +324,7 @@ func (u *upgrade) end() {
 		}
 	}
 	sameState(u.t, u.c)
+	for _, n := range u.c.Nodes {
+		verifyTrail(u.t, u.c, n)
+	}
 }

@@ -102,6 +102,8 @@ type (
 	AuditCheckpointAnswer struct {
 		ClusterID string             `json:"cluster_id"` // the id of the cluster, in hexadecimal
 		Anchors   []AuditAnchorEntry `json:"anchors"`    // the head of each node's trail, ordered by node
+		// the last heads of nodes that were replaced under the same name
+		Former []AuditAnchorEntry `json:"former,omitempty"`
 	}
 
 	// AuditAnchorEntry identifies the newest signed record (the head) of one node's audit trail.

@@ -160,7 +160,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	s.startUsageWriter()
 	s.startActivator()
 	s.closeOnShutdown("audit anchors", n.anchors.Start(anchor.Node{Name: cfg.Name, Audit: auditLog, Catalog: n.catalog,
-		Service: svc, Log: s.log,
+		Service: svc, Log: s.log, ID: n.dir.NodeID(),
 		CanWrite: func() bool { return n.cluster.Status().CanWrite }}))
 	s.openAutoUnseal(cfg, unsealing)
 	if err := s.openAPI(cfg, hooks, svc); err != nil {

@@ -98,6 +98,11 @@ func (s *Service) AuditAnchor(ctx context.Context) (*kms.AuditAnchor, error) {
 	return operator.AuditAnchor(ctx, s.Gate)
 }
 
+// RetireAuditAnchor sets aside the anchor of the node that this one has replaced, and returns that node's last head.
+func (s *Service) RetireAuditAnchor(ctx context.Context, id string, at int64) (chain.Head, error) {
+	return operator.RetireAuditAnchor(ctx, s.Gate, id, at)
+}
+
 // AnchorAudit stores a newer head of this node's audit trail in the replicated state. A head is the signed position of
 // an audit record.
 func (s *Service) AnchorAudit(ctx context.Context, head chain.Head) error {

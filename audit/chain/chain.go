@@ -215,7 +215,12 @@ func (h Head) Verify(key ed25519.PublicKey, sig []byte) bool {
 type Checkpoint struct {
 	ClusterID string   `json:"cluster_id"`
 	Anchors   []Anchor `json:"anchors"`
+	Former    []Anchor `json:"former,omitempty"` // the last anchors of nodes that were replaced under the same name
 }
+
+// FormerSeparator joins a node's name and id to the name under which the anchor of a replaced node is stored. No node
+// name contains it. Releases 1 to 4 list such a name in Checkpoint.Anchors.
+const FormerSeparator = "/"
 
 // Anchor is the latest signed head of one node's chain, as stored in the cluster's replicated state.
 type Anchor struct {

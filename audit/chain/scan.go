@@ -8,7 +8,7 @@ import (
 
 // The errors for a line that is not a valid record.
 var (
-	ErrNoObject = errors.New("the line is not one JSON object without blanks")
+	ErrNoObject = errors.New("the line is not one JSON object without spaces")
 	ErrText     = errors.New("the line is not UTF-8")
 	ErrNames    = errors.New("the line names a member twice, or with an escape")
 )

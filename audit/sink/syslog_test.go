@@ -576,7 +576,7 @@ func TestSyslogTrailVerifies(t *testing.T) {
 	r, err := verify.Files([]verify.File{{Name: "collected", Open: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(lines.String())), nil }}},
 		verify.Options{Sink: sink.Name()})
 	must(t, err)
-	if len(r.Faults()) > 0 || len(r.Nodes[0].Remarks) == 0 || !strings.Contains(r.Nodes[0].Remarks[0].Text, "failed: record") {
+	if len(r.Faults()) > 0 || len(r.Nodes[0].Missing) == 0 {
 		t.Errorf("%+v", r)
 	}
 }

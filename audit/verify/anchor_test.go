@@ -21,6 +21,7 @@ func (t *trail) restart(anchored *trail, seq uint64) *trail {
 func TestRewrittenWhileDown(t *testing.T) {
 	const anchored = 29
 	tr := killedTrail()
+	holed := func(t *trail) string { return t.without(17, 49) }
 	whole := func(t *trail) string { return t.all() }
 	for name, c := range map[string]struct {
 		forged *trail
@@ -28,15 +29,19 @@ func TestRewrittenWhileDown(t *testing.T) {
 		seq    uint64
 		says   string
 	}{
-		"rewritten, and longer":            {tr.fork(14).calls(30), whole, anchored, "cut off or rewritten"},
-		"a forged loss of the sink":        {gapTo(tr.fork(16), 50), func(t *trail) string { return t.without(17, 49) }, anchored, "cut off or rewritten"},
-		"and a forged start":               {gapTo(tr.fork(16), 50).started(true, "b1"), func(t *trail) string { return t.without(17, 49) }, anchored, "cut off or rewritten"},
-		"a forged loss before a stop":      {gapTo(tr.fork(16), 50).stopped(), func(t *trail) string { return t.without(17, 49) }, anchored, "cut off or rewritten"},
-		"and the start of an orderly node": {gapTo(tr.fork(16), 50).startedFrom(49, true, "b1"), func(t *trail) string { return t.without(17, 49) }, anchored, "cut off or rewritten"},
-		"cut, and a forged call":           {tr.fork(16).calls(1), whole, 18, "cut off or rewritten"},
-		"cut":                              {tr.fork(16), whole, 17, "cut off or rewritten"},
-		"all before the end":               {tr.fork(33).removed(file, 30), func(t *trail) string { return t.text(31, t.seq) }, 1, "started again before that was signed"},
-		"and a forged sink that is new":    {tr.fork(33).missed(file, 0), func(t *trail) string { return t.text(31, t.seq) }, 1, "started again before that was signed"},
+		"rewritten, and longer":     {tr.fork(14).calls(30), whole, anchored, "rewritten"},
+		"a forged loss of the sink": {gapTo(tr.fork(16), 50), holed, 17, "while the node was stopped"},
+		"and a forged start": {gapTo(tr.fork(16), 50).started(true, "b1"), holed, 17,
+			"while the node was stopped"},
+		"a forged loss before a stop": {gapTo(tr.fork(16), 50).stopped(), holed, 17, "while the node was stopped"},
+		"and the start of an orderly node": {gapTo(tr.fork(16), 50).startedFrom(49, true, "b1"), holed, 17,
+			"while the node was stopped"},
+		"cut, and a forged call": {tr.fork(16).calls(1), whole, 18, "when it started"},
+		"cut":                    {tr.fork(16), whole, 17, "when it started"},
+		"all before the end": {tr.fork(33).removed(file, 30),
+			func(t *trail) string { return t.text(31, t.seq) }, 1, "while the node was stopped"},
+		"and a forged sink that is new": {tr.fork(33).missed(file, 0),
+			func(t *trail) string { return t.text(34, t.seq) }, 1, "while the node was stopped"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			again := c.forged.restart(tr, anchored)
@@ -80,34 +85,34 @@ func TestAnchorsOfHonestNodes(t *testing.T) {
 		gap := tr.fork(33).calls(1).head()
 		gap.calls(5).missed(file, anchored).head()
 		gap.restart(gap, anchored)
-		accepted(t, signed(gap), []string{gap.without(anchored+1, 40)}, "failed: records")
+		accepted(t, signed(gap), []string{gap.without(anchored+1, 40)}, "the sink was unavailable")
 		gap = tr.fork(33).calls(1).head()
 		gap.calls(5).missed(file, 28).head()
 		gap.restart(gap, anchored)
-		accepted(t, signed(gap), []string{gap.without(29, 40)}, "which the cluster anchored")
+		accepted(t, signed(gap), []string{gap.without(29, 40)}, "the sink was unavailable")
 	}
 	// A sink was behind when the node stopped, and the next start records the gap.
 	gap := tr.fork(33).head().stopped().missed(file, 20).startedFrom(35, false, "b1")
 	gap.missed(syslog, 36).startedFrom(35, false, "b1") // The start is repeated because no sink accepted it.
 	gap.found(33, gap.hash(33), 0)
-	accepted(t, signed(gap), []string{gap.without(21, 35)}, "which the cluster anchored")
+	accepted(t, signed(gap), []string{gap.without(21, 35)}, "the sink was unavailable")
 
 	// Retention deleted the file with the anchored record, before the start or long after it.
 	kept := tr.fork(33).removed(file, 21).head()
 	kept.restart(kept, 20)
-	accepted(t, signed(kept), []string{kept.text(22, kept.seq)}, "retention deleted")
+	accepted(t, signed(kept), []string{kept.text(22, kept.seq)}, "removed by retention")
 	later := tr.fork(33).restart(tr, 29)
 	later.removed(file, 30).head()
-	accepted(t, signed(later), []string{later.text(31, later.seq)}, "retention deleted")
+	accepted(t, signed(later), []string{later.text(31, later.seq)}, "removed by retention")
 	crashed := later.fork(later.seq - 1) // The node crashed before the removal was signed.
 	crashed.restart(crashed, crashed.seq-2)
 	text := func() []string { return []string{crashed.text(31, crashed.seq)} }
-	refused(t, signed(crashed), text(), 1, "started again before that was signed")
-	refused(t, Options{Checkpoint: later.checkpoint(29)}, text(), 1, "started again before that was signed")
-	accepted(t, Options{Partial: true}, text(), "the files begin here")
+	refused(t, signed(crashed), text(), 1, "while the node was stopped")
+	refused(t, Options{Checkpoint: later.checkpoint(29)}, text(), 1, "while the node was stopped")
+	accepted(t, Options{Partial: true}, text(), "(--partial)")
 	crashed.removed(file, 30).head() // Retention records the removal again, and this time it is signed.
-	accepted(t, signed(crashed), text(), "retention deleted")
-	accepted(t, Options{Partial: true}, []string{killed.text(31, killed.seq)}, "the files begin here")
+	accepted(t, signed(crashed), text(), "removed by retention")
+	accepted(t, Options{Partial: true}, []string{killed.text(31, killed.seq)}, "(--partial)")
 }
 
 // A start counts even if the sink missed its record, because the next head belongs to another run of the node.
@@ -122,7 +127,7 @@ func TestForgedExplanationBeforeAHiddenStart(t *testing.T) {
 		forged.run = "f"
 		forged.missed(syslog, 33).startedFrom(34, false, "b2").calls(1).missed(file, 34).head()
 		t.Run(name, func(t *testing.T) {
-			refused(t, Options{}, []string{forged.text(31, 34) + forged.text(38, forged.seq)}, 1, "started again before that was signed")
+			faultsAt(t, Options{Sink: file}, []string{forged.text(31, 34) + forged.text(38, forged.seq)}, 1)
 		})
 	}
 	// hidden appends a start that the sink missed. The sink has the records from 38 on.
@@ -131,9 +136,10 @@ func TestForgedExplanationBeforeAHiddenStart(t *testing.T) {
 		return t.missed(syslog, 33).startedFrom(34, false, "b2").calls(1).missed(file, 34)
 	}
 	anchored := hidden(tr.fork(33).missed(file, 25)).found(29, tr.hash(29), 0).calls(1).head()
-	refused(t, Options{}, []string{anchored.text(1, 25) + anchored.text(34, 34) + anchored.text(38, anchored.seq)}, 29, "the cluster anchored record 29")
+	refused(t, Options{}, []string{anchored.text(1, 25) + anchored.text(34, 34) + anchored.text(38, anchored.seq)},
+		26, "while the node was stopped")
 	hole := hidden(tr.fork(33).missed(file, 11)).removed(file, 11).head()
-	refused(t, Options{}, []string{hole.text(34, 34) + hole.text(38, hole.seq)}, 1, "nothing explains it")
+	refused(t, Options{}, []string{hole.text(34, 34) + hole.text(38, hole.seq)}, 1, "are missing")
 }
 
 // Records that the sink missed before the first record explain the gap after a long-deleted file only if the loss was
@@ -148,9 +154,9 @@ func TestForgedLossBeforeAHole(t *testing.T) {
 		gap.restart(tr, 29).removed(file, 11).head()
 		text, o := []string{gap.text(34, gap.seq)}, Options{Checkpoint: gap.checkpoint(gap.seq - 1)}
 		if honest {
-			accepted(t, o, text, "retention deleted")
+			accepted(t, o, text, "removed by retention")
 		} else {
-			refused(t, o, text, 1, "nothing explains it")
+			refused(t, o, text, 1, "are missing")
 		}
 	}
 }
@@ -162,23 +168,24 @@ func TestBranchThatWasSigned(t *testing.T) {
 	signed := tr.fork(52).head()
 	forged := tr.fork(50).started(false, "b2").removed(file, 11)
 	text := signed.text(12, 53) + forged.text(51, forged.seq)
-	refused(t, Options{}, []string{text}, 51, "would leave behind, are signed")
-	refused(t, Options{Checkpoint: signed.checkpoint(52)}, []string{text}, 51, "would leave behind, are signed")
+	faultsAt(t, Options{}, []string{text}, 1, 51)
+	faultsAt(t, Options{Checkpoint: signed.checkpoint(52)}, []string{text}, 1, 51)
 	again := forged.fork(52).restart(forged, 49)
-	refused(t, Options{}, []string{signed.text(12, 53) + again.text(51, again.seq)}, 51, "would leave behind, are signed")
+	faultsAt(t, Options{}, []string{signed.text(12, 53) + again.text(51, again.seq)}, 1, 51)
 
 	// The checkpoint vouches for records too.
 	ahead := tr.fork(52)
 	other := tr.fork(50).started(false, "b2").calls(3).head()
-	refused(t, Options{Checkpoint: ahead.checkpoint(51)}, []string{ahead.all() + other.text(51, other.seq)}, 51, "the checkpoint names record 51, which it would leave behind")
+	refused(t, Options{Checkpoint: ahead.checkpoint(51)}, []string{ahead.all() + other.text(51, other.seq)}, 51,
+		"out of order")
 
 	// Explanations in the abandoned records do not count, whatever is signed later.
 	left := tr.fork(51).removed(file, 11)
 	honest := tr.fork(51).started(false, "b2").calls(3).head()
-	refused(t, Options{}, []string{left.text(12, 52) + honest.text(52, honest.seq)}, 1, "nothing explains it")
+	refused(t, Options{}, []string{left.text(12, 52) + honest.text(52, honest.seq)}, 1, "are missing")
 	// The last head does not count either if the abandoned branch is the longer one.
 	short := tr.fork(50).started(false, "b2")
-	accepted(t, Options{}, []string{tr.all() + short.text(51, 51)}, "record 51 is not signed yet")
+	accepted(t, Options{}, []string{tr.all() + short.text(51, 51)}, "records 50 to 51: after the last")
 }
 
 // With a checkpoint, signatures of a key that it does not list are invalid, and every node that it lists must have
@@ -188,10 +195,11 @@ func TestCheckpointVouchesForEveryNode(t *testing.T) {
 	foreign := newTrail("n2")
 	foreign.key = testKey(2)
 	foreign.started(true, "b1").calls(3).head()
-	refused(t, Options{Checkpoint: tr.checkpoint(10)}, []string{tr.all(), foreign.all()}, 5, "the checkpoint does not name")
+	refused(t, Options{Checkpoint: tr.checkpoint(10)}, []string{tr.all(), foreign.all()}, 1,
+		"the checkpoint does not name")
 	unsigned := tr.fork(10).started(false, "b1").calls(3)
 	o := Options{Checkpoint: tr.checkpoint(5), Partial: true}
-	refused(t, o, []string{unsigned.text(8, unsigned.seq)}, unsigned.seq, "no head is signed")
+	refused(t, o, []string{unsigned.text(8, unsigned.seq)}, 8, "no record is signed")
 	accepted(t, Options{Partial: true}, []string{unsigned.text(8, unsigned.seq)})
 }
 
@@ -199,8 +207,8 @@ func TestCheckpointVouchesForEveryNode(t *testing.T) {
 func TestUnsignedLoss(t *testing.T) {
 	tr := base().calls(9).head().calls(5).missed(file, 16).calls(2)
 	text := tr.without(17, 26)
-	accepted(t, Options{}, []string{text}, "that the sink failed (record 27) is not signed yet")
-	accepted(t, Options{Checkpoint: tr.checkpoint(10)}, []string{text}, "not signed yet")
-	refused(t, Options{Checkpoint: tr.checkpoint(20)}, []string{text}, 20, "no head after it vouches")
+	accepted(t, Options{}, []string{text}, "records 27 to 29: after the last")
+	accepted(t, Options{Checkpoint: tr.checkpoint(10)}, []string{text}, "after the last verified signature")
+	refused(t, Options{Checkpoint: tr.checkpoint(20)}, []string{text}, 17, "no signature covers it")
 	accepted(t, Options{Checkpoint: tr.checkpoint(28)}, []string{text})
 }

@@ -15,6 +15,7 @@ type (
 		PreviousHash hash   `json:"previousHash"`
 		Found        uint64 `json:"foundSeq"`
 		Clean        bool   `json:"clean"`
+		Sinks        string `json:"sinks"`
 	}
 	stoppedEvent struct{}
 	headEvent    struct {
@@ -24,18 +25,18 @@ type (
 		Time      int64             `json:"headTime"` // Unix milliseconds
 		PublicKey ed25519.PublicKey `json:"publicKey"`
 		Signature []byte            `json:"signature"`
+		Primary   string            `json:"primarySink"`
 	}
 	missedEvent struct {
-		Sink      string `json:"sink"`
-		AfterSeq  uint64 `json:"afterSeq"`
-		AfterHash hash   `json:"afterHash"`
-		From      uint64 `json:"fromSeq"`
-		To        uint64 `json:"toSeq"`
-		recordSeq uint64 // sequence number of the AuditRecordsMissed record itself
+		Sink        string `json:"sink"`
+		AfterSeq    uint64 `json:"afterSeq"`
+		AfterHash   hash   `json:"afterHash"`
+		From        uint64 `json:"fromSeq"`
+		To          uint64 `json:"toSeq"`
+		Unconfirmed uint64 `json:"unconfirmedFromSeq"`
 	}
 	removedEvent struct {
 		Sink     string `json:"sink"`
-		File     string `json:"file"`
 		LastSeq  uint64 `json:"lastSeq"`
 		LastHash hash   `json:"lastHash"`
 	}
@@ -45,7 +46,21 @@ type (
 		Time    int64  `json:"anchorTime"` // Unix milliseconds
 		Missing uint64 `json:"missing"`
 	}
+	replacedEvent anchorFoundEvent // names the last anchor of the node's previous incarnation
+	sealedEvent   struct{}
+	droppedEvent  struct {
+		Records uint64 `json:"records"`
+		Events  uint64 `json:"events"`
+	}
 )
+
+// first returns the first record that the sink may lack.
+func (m *missedEvent) first() uint64 {
+	if m.Unconfirmed > 0 {
+		return min(m.Unconfirmed, m.From)
+	}
+	return m.From
+}
 
 // hash is a chain.Hash that can be decoded from JSON.
 type hash chain.Hash
@@ -71,11 +86,17 @@ func (l *line) event() (any, error) {
 	case "AuditHead":
 		e = &headEvent{}
 	case "AuditRecordsMissed":
-		e = &missedEvent{recordSeq: l.link.Seq}
+		e = &missedEvent{}
 	case "AuditFileRemoved":
 		e = &removedEvent{}
 	case "AuditAnchorFound":
 		e = &anchorFoundEvent{}
+	case "AuditNodeReplaced":
+		e = &replacedEvent{}
+	case "AuditRecordsDropped", "EventsDropped":
+		e = &droppedEvent{}
+	case "NodeSealed":
+		return &sealedEvent{}, nil
 	default:
 		return nil, nil
 	}

@@ -107,7 +107,8 @@ func TestSinksThatComeLate(t *testing.T) {
 			n.sign()
 			n.must(l.Close())
 			for _, name := range c.files {
-				r, err := verify.Files([]verify.File{{Name: name, Open: func() (io.ReadCloser, error) { return os.Open(at(name)) }}}, verify.Options{})
+				r, err := verify.Files([]verify.File{{Name: name,
+					Open: func() (io.ReadCloser, error) { return os.Open(at(name)) }}}, verify.Options{Sink: at(name)})
 				n.must(err)
 				if f := r.Faults(); len(f) != 0 {
 					t.Errorf("%s: %v", name, f)

@@ -1,9 +1,11 @@
 package verify
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -14,28 +16,35 @@ import (
 // These errors, in addition to those of chain.Record.Read, say why a line is not a record.
 var (
 	errTruncatedLine = errors.New("the line ends in the middle of a record")
-	errNoNodeName    = errors.New("the last member of the line names no node")
-	errUnchained     = errors.New("the line does not end with its place in the chain")
+	errNoNodeName    = errors.New("the line is not an audit record: it names no node")
+	errUnchained     = errors.New("the line is not part of the hash chain")
+	errAltered       = errors.New("the record was altered: it does not match its hash")
+	errEmptyLine     = errors.New("the line is empty")
+	errConverted     = errors.New("the line has a carriage return or a byte order mark: verify a byte-for-byte copy")
 	errLineTooLong   = errors.New("the line is longer than 1 MiB")
 )
 
 // line holds the parsed parts of a record.
 type line struct {
 	link           chain.Link
-	altered        bool // the line does not match its hash
 	node           string
 	id             string // eventID
 	name           string // eventName
 	time           time.Time
 	isServiceEvent bool   // an event about the trail itself, with eventSource lockstep and eventType AwsServiceEvent
-	details        []byte // a private copy of serviceEventDetails, if isServiceEvent is set
+	details        []byte // serviceEventDetails, if isServiceEvent is set; valid until the next line is read
 }
 
-// parse parses a line, given without its newline. If the error is errUnchained, l.node is still valid.
+// parse parses a line, given without its newline. If the error is errUnchained or errAltered, l.node is still valid.
 func parse(b []byte) (l line, err error) {
 	var r chain.Record
 	if err := r.Read(b); err != nil {
-		if isTruncated(b) {
+		switch {
+		case len(b) == 0:
+			err = errEmptyLine
+		case isConverted(b):
+			err = errConverted
+		case isTruncated(b):
 			err = errTruncatedLine
 		}
 		return l, err
@@ -53,22 +62,33 @@ func parse(b []byte) (l line, err error) {
 	if l.link, err = chain.ReadLink(b); err != nil {
 		return l, errUnchained
 	}
-	l.altered = !l.link.Fits(b)
+	if !l.link.Fits(b) {
+		return l, errAltered
+	}
 	if string(r.Source) == "lockstep" && string(r.Type) == "AwsServiceEvent" {
-		l.isServiceEvent, l.details = true, bytes.Clone(b[r.Details.From:r.Details.To])
+		l.isServiceEvent, l.details = true, b[r.Details.From:r.Details.To]
 	}
 	return l, nil
 }
 
-// isTruncated reports whether an unparsable line is the beginning of a record.
+// isTruncated reports whether an unparsable line is the beginning of a record. After a power loss, zeros can
+// take the place of the rest.
 func isTruncated(b []byte) bool {
+	if b = bytes.TrimRight(b, "\x00"); len(b) == 0 {
+		return true
+	}
 	var object json.RawMessage
 	return bytes.HasPrefix(b, []byte{'{'}) && !chain.Ended(b) && json.NewDecoder(bytes.NewReader(b)).Decode(&object) == io.ErrUnexpectedEOF
 }
 
-// runID identifies the run that wrote the line. A run lasts from a node's start to its next stop. The ID is valid only
-// if l.isServiceEvent is set. The eventID of such a line begins with a random number that the node chooses at each
-// start.
+// isConverted reports whether an editor or a transfer in text mode has changed the line.
+func isConverted(b []byte) bool {
+	return bytes.HasSuffix(b, []byte("\r")) || bytes.HasPrefix(b, []byte("\uFEFF")) ||
+		bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff"))
+}
+
+// runID identifies the run that wrote the line. A run lasts from a node's start to its next stop. An eventID begins
+// with a random number that the node chooses at each start.
 func (l *line) runID() string { return l.id[:max(0, strings.LastIndexByte(l.id, '-'))] }
 
 // isPrintable reports whether s is non-empty, printable ASCII without spaces, and within the given length. Text from a
@@ -80,4 +100,51 @@ func isPrintable(s string, most int) bool {
 		}
 	}
 	return s != "" && len(s) <= most
+}
+
+// rawLine is a line without its newline, truncated to maxLine bytes.
+type rawLine struct {
+	number    int
+	text      []byte // valid until the next line is read
+	long      bool   // whether the line had more than maxLine bytes
+	noNewline bool   // whether the file ends without a newline after this line
+}
+
+// lines iterates over the lines of in. A read error is stored in *failed.
+func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
+	return func(yield func(rawLine) bool) {
+		r := bufio.NewReaderSize(in, 16<<10)
+		var buf []byte
+		for number := 1; ; number++ {
+			l := rawLine{number: number}
+			buf = buf[:0]
+			for {
+				part, err := r.ReadSlice('\n')
+				if len(buf) <= maxLine {
+					buf = append(buf, part...)
+				}
+				if err == nil {
+					break
+				}
+				if err == io.EOF {
+					l.noNewline = true
+					break
+				}
+				if err != bufio.ErrBufferFull {
+					*failed = fmt.Errorf("the rest of the file cannot be read: %w", err)
+					return
+				}
+			}
+			if l.noNewline && len(buf) == 0 {
+				return
+			}
+			l.text = bytes.TrimSuffix(buf, []byte{'\n'})
+			if l.long = len(l.text) > maxLine; l.long {
+				l.text = l.text[:maxLine]
+			}
+			if !yield(l) || l.noNewline {
+				return
+			}
+		}
+	}
 }

@@ -381,7 +381,8 @@ func TestLogFindsWhatWasCut(t *testing.T) {
 	n.sign()
 	n.settle()
 	for i := range n.sinks {
-		if f := n.verify(i).Faults(); len(f) != 1 || f[0].Seq != found+1 || !strings.Contains(f[0].Text, "did not find it when it was started") {
+		if f := n.verify(i).Faults(); len(f) != 1 || f[0].Seq != found+1 ||
+			!strings.Contains(f[0].Text, "did not find them when it started") {
 			t.Errorf("sink %d: %v", i, f)
 		}
 	}
@@ -442,7 +443,8 @@ func TestLogGoesOnFromAForgedExplanation(t *testing.T) {
 			n.settle()
 			for _, head := range []chain.Head{n.head, early} {
 				n.head = head
-				if f := n.verify(0).Faults(); len(f) != 1 || f[0].Seq != 1 || !strings.Contains(f[0].Text, "started again before that was signed") {
+				if f := n.verify(0).Faults(); len(f) != 1 || f[0].Seq != 1 ||
+					!strings.Contains(f[0].Text, "are missing") {
 					t.Errorf("against record %d: %v", head.Seq, f)
 				}
 			}

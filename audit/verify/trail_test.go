@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -170,6 +171,12 @@ func accepted(t testing.TB, o Options, texts []string, remarks ...string) *Repor
 		for _, f := range n.Remarks {
 			fmt.Fprintln(&all, f)
 		}
+		for _, m := range slices.Concat(n.Missing, n.Unverified) {
+			fmt.Fprintln(&all, Range{From: m.From, To: m.To, Reason: m.Reason})
+		}
+	}
+	for _, a := range r.Absent {
+		fmt.Fprintln(&all, "absent:", a.Node)
 	}
 	for _, want := range append(remarks, r.Remarks...) {
 		if !strings.Contains(all.String()+strings.Join(r.Remarks, "\n"), want) {
@@ -179,11 +186,20 @@ func accepted(t testing.TB, o Options, texts []string, remarks ...string) *Repor
 	return r
 }
 
-// refused checks that the first fault of texts is at record seq and that its text contains says.
+// refused checks that the only fault of texts is at record seq and that its text contains says.
 func refused(t testing.TB, o Options, texts []string, seq uint64, says string) {
 	t.Helper()
 	faults := check(t, o, texts...).Faults()
 	if len(faults) != 1 || faults[0].Seq != seq || !strings.Contains(faults[0].Text, says) {
 		t.Errorf("%d faults, want record %d and %q; got %v", len(faults), seq, says, faults)
+	}
+}
+
+// faultsAt checks that texts have faults at exactly the given records, in this order.
+func faultsAt(t testing.TB, o Options, texts []string, want ...uint64) {
+	t.Helper()
+	faults := check(t, o, texts...).Faults()
+	if !slices.EqualFunc(faults, want, func(f Finding, seq uint64) bool { return f.Seq == seq }) {
+		t.Errorf("want faults at %v, got %v", want, faults)
 	}
 }

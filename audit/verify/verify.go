@@ -1,53 +1,38 @@
-// Package verify checks the files of an audit trail offline. It verifies that they hold everything that the nodes
-// wrote, unchanged and in order.
+// Package verify checks audit log files offline.
 //
-// If a node's audit key or a checkpoint vouches for a line, that line must be present byte for byte. Otherwise the
-// report names, for each node, the first record that is altered, missing, repeated, moved or foreign. The trail itself
-// explains some gaps: a sink that failed, a file that retention deleted, or an unclean stop. If the explanation is
-// consistent with the files, such a gap is a remark rather than a fault. Memory use is bounded however long the files
-// are.
-//
-// Each line has its own hash, so any changed bit in a complete line is detected. However, an attacker who can write the
-// files can replace some records together with their hashes. This is possible after the last signed head, and for the
-// record just before the gap that a failed sink leaves. Without a checkpoint, a truncated trail looks like a trail that
-// simply ended earlier, and the node's key is taken from the trail itself.
-//
-// The most important invariant concerns records that explain why signed records are missing, such as the report of a
-// deleted file or a failed sink. An attacker who can truncate a file can also append such an explanation, so it counts
-// only if a later head signs it. The rule is stricter if the beginning of the trail or the node's anchored record is
-// missing: the node must then have signed that head before its next restart.
+// Every record of a chain is verified (a signature reaches it through hashes), missing (a notice about the sink that
+// wrote the files accounts for it), or unverified (present, but out of a signature's reach). Anything else is a fault.
+// Memory use is bounded however long the files are. DESIGN.md has the rules, and what cannot be detected.
 package verify
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
-	"crypto/ed25519"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// Limits on the input and on memory use.
+// Limits on the input and on memory use. Those from maxSinks on apply to each chain.
 const (
 	maxLine     = 1 << 20 // bytes in a line; Lockstep's own records are under 64 KiB
-	maxNodes    = 64
-	maxNodeName = 255 // bytes of a node's name
-	maxID       = 64  // bytes of an eventID that are shown
-	maxSinks    = 16
-	maxGaps     = 1024    // explained gaps remembered per node
-	maxRemarks  = 100     // remarks per node; further remarks are only counted
-	recentSize  = 1 << 15 // number of recent record hashes kept; exceeds a sink's unacknowledged records
-	lookahead   = 16      // records read from each file to determine its position in the trail
+	maxChains   = 128
+	maxNodeName = 255  // bytes of a node's name
+	maxSinkName = 4096 // bytes of a sink's name
+	maxID       = 64   // bytes of an eventID that are shown
+	lookahead   = 16   // records read from each file to determine its position
+	maxSinks    = 64
+	maxOpen     = 1 << 13 // gaps, claims or bad lines that await a verdict
+	maxFindings = 100     // listed faults, and listed remarks
+	maxRanges   = 1000
+	recentSize  = 1 << 15 // recent record hashes kept; exceeds a sink's queue
 )
 
-// File is one file of a trail. Open is called twice: first to find where the file begins, and then to read all of it.
-// Only one file is open at a time.
+// File is one file of an audit log. Open is called several times, and only one file is open at a time.
 type File struct {
 	Name string
 	Open func() (io.ReadCloser, error)
@@ -55,151 +40,38 @@ type File struct {
 
 // Options says what the files are verified against.
 type Options struct {
-	// Checkpoint, if not nil, supplies each node's trusted public key, and the hash of one record that the node's trail
-	// must contain.
+	// Checkpoint, if not nil, supplies each node's public key, and one record that each chain must reach.
 	Checkpoint *chain.Checkpoint
-	// Sink names the sink that wrote the files, as listed in AuditStarted. If it is empty, the sink is inferred from
-	// the files' reports of missed records and deleted files.
+	// Sink is the URL of the sink that wrote the files, or a comma-separated list of the URLs that it has had. If it is
+	// empty, the files are the nodes' own.
 	Sink string
-	// Partial accepts files that begin in the middle of the trail.
+	// Partial accepts files that begin in the middle of a chain.
 	Partial bool
 }
 
-// Report is the result of verifying a set of files.
-type Report struct {
-	Nodes   []Node   `json:"nodes"` // sorted by name
-	Remarks []string `json:"remarks"`
-}
-
-// Node is the result for one node's trail.
-type Node struct {
-	Name      string    `json:"node"` // "" for lines that name no node
-	Files     int       `json:"files"`
-	Records   uint64    `json:"records"`   // number of chained records
-	Unchained uint64    `json:"unchained"` // number of lines written by a release that had no chain
-	Heads     uint64    `json:"heads"`
-	FirstSeq  uint64    `json:"first_seq"`
-	LastSeq   uint64    `json:"last_seq"`
-	FirstTime time.Time `json:"first_time"`
-	LastTime  time.Time `json:"last_time"`
-	// SignedSeq is the last record that a verified head covers, or 0 if there is none. SignedTime is when that head was
-	// signed.
-	SignedSeq  uint64    `json:"signed_seq"`
-	SignedTime time.Time `json:"signed_time"`
-	// Anchored reports whether the record named by the checkpoint is present.
-	Anchored bool      `json:"anchored"`
-	Fault    *Finding  `json:"fault"` // the first fault; nil if there is none
-	Remarks  []Finding `json:"remarks"`
-	// MoreRemarks counts the remarks beyond the first hundred.
-	MoreRemarks uint64 `json:"more_remarks"`
-}
-
-// Finding is a fault or a remark about a record. For missing records, it names the first missing record and the line
-// where that record should be.
-type Finding struct {
-	File    string `json:"file"`
-	Line    int    `json:"line"`     // starts at 1; 0 if the finding has no line
-	Seq     uint64 `json:"seq"`      // 0 if unknown
-	EventID string `json:"event_id"` // "" if unreadable
-	Text    string `json:"text"`
-}
-
-// String returns the finding on one line.
-func (f Finding) String() string {
-	s := f.File
-	if f.Line > 0 {
-		s += fmt.Sprintf(":%d", f.Line)
-	}
-	if f.Seq > 0 {
-		s += fmt.Sprintf(": record %d", f.Seq)
-	}
-	if f.EventID != "" {
-		s += " (" + f.EventID + ")"
-	}
-	return s + ": " + f.Text
-}
-
-// Faults returns the fault of each node that has one.
-func (r *Report) Faults() (all []Finding) {
-	for _, n := range r.Nodes {
-		if n.Fault != nil {
-			all = append(all, *n.Fault)
-		}
-	}
-	return all
-}
-
 // Files verifies the files, which may be in any order and from several nodes. It returns an error only if the files
-// cannot be read or the checkpoint is invalid. Problems with the trail itself are in the report.
+// cannot be opened or the checkpoint is invalid. Problems with the log itself are in the report.
 func Files(files []File, o Options) (*Report, error) {
-	v := &verifier{options: o, nodes: map[string]*node{}, anchors: map[string]*anchor{}}
-	if err := v.readCheckpoint(); err != nil {
-		return nil, err
-	}
-	ordered, err := sortFiles(files)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range ordered {
-		if err := v.verifyFile(f); err != nil {
+	starts := make([]fileStart, len(files))
+	for i, f := range files {
+		var err error
+		if starts[i], err = findStart(f); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
-	if len(v.nodes) == 0 {
-		return nil, errors.New("the files hold no record")
+	// Numbers begin again when a node is replaced, and a clock can be set back, so either order may be the right one.
+	// A wrong order can only add faults.
+	slices.SortFunc(starts, func(a, b fileStart) int {
+		return cmp.Or(a.time.Compare(b.time), cmp.Compare(a.seq, b.seq), cmp.Compare(a.Name, b.Name))
+	})
+	r, err := read(starts, o)
+	if err != nil || len(r.Faults()) == 0 || !sortByNumber(starts) {
+		return r, err
 	}
-	return v.report(), nil
-}
-
-// ParseCheckpoint reads a checkpoint, the JSON form of chain.Checkpoint.
-func ParseCheckpoint(text []byte) (*chain.Checkpoint, error) {
-	if len(text) > maxLine {
-		return nil, errors.New("a checkpoint has at most 1 MiB")
+	if other, err := read(starts, o); err == nil && len(other.Faults()) < len(r.Faults()) {
+		return other, nil
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	c := &chain.Checkpoint{}
-	if err := d.Decode(c); err != nil || d.Decode(&struct{}{}) != io.EOF {
-		return nil, errors.New("it is not a checkpoint: one JSON object with cluster_id and anchors")
-	}
-	return c, (&verifier{options: Options{Checkpoint: c}, anchors: map[string]*anchor{}}).readCheckpoint()
-}
-
-// anchor is a parsed chain.Anchor.
-type anchor struct {
-	seq  uint64
-	hash chain.Hash
-	key  ed25519.PublicKey
-	time time.Time
-}
-
-type verifier struct {
-	options Options
-	nodes   map[string]*node
-	anchors map[string]*anchor // by node
-	remarks []string
-}
-
-func (v *verifier) readCheckpoint() error {
-	c := v.options.Checkpoint
-	if c == nil {
-		return nil
-	}
-	if c.ClusterID == "" {
-		return errors.New("the checkpoint names no cluster (cluster_id)")
-	}
-	for _, a := range c.Anchors {
-		hash, err := chain.ParseHash(a.Hash)
-		switch {
-		case a.Node == "" || a.Seq == 0 || err != nil:
-			return fmt.Errorf("the checkpoint's anchor of node %q has no node, record or hash", a.Node)
-		case len(a.PublicKey) != ed25519.PublicKeySize:
-			return fmt.Errorf("the checkpoint's key of node %q is not one of Ed25519", a.Node)
-		case v.anchors[a.Node] != nil:
-			return fmt.Errorf("the checkpoint names node %q twice", a.Node)
-		}
-		v.anchors[a.Node] = &anchor{seq: a.Seq, hash: hash, key: a.PublicKey, time: a.Time}
-	}
-	return nil
+	return r, nil
 }
 
 // fileStart is a file together with the node, sequence number and time of its first record.
@@ -210,209 +82,187 @@ type fileStart struct {
 	time time.Time
 }
 
-// sortFiles sorts the files into reading order. The files of one node are ordered by the sequence number of their first
-// record. Files of different nodes are ordered by that record's time, which matters only if a file mixes nodes.
-func sortFiles(files []File) ([]fileStart, error) {
-	byNode := map[string][]fileStart{}
-	for _, f := range files {
-		s, err := findStart(f)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Name, err)
-		}
-		byNode[s.node] = append(byNode[s.node], s)
-	}
-	var lists [][]fileStart
-	for _, list := range byNode {
-		slices.SortFunc(list, func(a, b fileStart) int {
-			return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.Name, b.Name))
-		})
-		lists = append(lists, list)
-	}
-	var all []fileStart
-	for len(lists) > 0 {
-		next := 0
-		for i := range lists {
-			a, b := lists[i][0], lists[next][0]
-			if cmp.Or(a.time.Compare(b.time), cmp.Compare(a.node, b.node)) < 0 {
-				next = i
-			}
-		}
-		all = append(all, lists[next][0])
-		if lists[next] = lists[next][1:]; len(lists[next]) == 0 {
-			lists = slices.Delete(lists, next, next+1)
-		}
-	}
-	return all, nil
-}
-
-// findStart determines where f belongs in the trail. It uses the first record that a later record links to, so that a
-// damaged first line does not put the file in the wrong place.
+// findStart determines where f belongs. It uses the first record that a later record links to, so that a forged first
+// line does not put the file in the wrong place.
 func findStart(f File) (fileStart, error) {
-	s := fileStart{File: f}
 	in, err := f.Open()
 	if err != nil {
-		return s, err
+		return fileStart{}, err
 	}
 	defer in.Close()
 	var seen []line
-	for l := range lines(in, &err) {
-		got, bad := parse(l.text)
+	for raw := range lines(in, new(error)) { // readFile reports the error.
+		l, bad := parse(raw.text)
 		if bad != nil {
 			continue
 		}
-		for _, before := range seen {
-			if before.node == got.node && before.link.Seq+1 == got.link.Seq && before.link.Hash == got.link.Prev {
-				s.node, s.seq, s.time = before.node, before.link.Seq, before.time
-				return s, nil
-			}
+		if i := slices.IndexFunc(seen, func(before line) bool { return before.link.Hash == l.link.Prev }); i >= 0 {
+			seen = seen[i:]
+			break
 		}
-		if seen = append(seen, got); len(seen) == lookahead {
+		if seen = append(seen, l); len(seen) == lookahead {
 			break
 		}
 	}
-	if len(seen) > 0 {
-		s.node, s.seq, s.time = seen[0].node, seen[0].link.Seq, seen[0].time
+	if len(seen) == 0 {
+		return fileStart{File: f}, nil
 	}
-	return s, err
+	return fileStart{f, seen[0].node, seen[0].link.Seq, seen[0].time}, nil
 }
 
-// rawLine is a line without its newline, truncated to maxLine bytes.
-type rawLine struct {
-	number    int
-	text      []byte // valid until the next line is read
-	long      bool   // whether the line had more than maxLine bytes
-	noNewline bool   // whether the file ends without a newline after this line
+// sortByNumber sorts each node's files by number, within the places that they have. It reports whether any moved.
+func sortByNumber(files []fileStart) (moved bool) {
+	byNode := map[string][]fileStart{}
+	for _, f := range files {
+		byNode[f.node] = append(byNode[f.node], f)
+	}
+	for _, list := range byNode {
+		slices.SortStableFunc(list, func(a, b fileStart) int { return cmp.Compare(a.seq, b.seq) })
+	}
+	for i, f := range files {
+		files[i] = byNode[f.node][0]
+		byNode[f.node] = byNode[f.node][1:]
+		moved = moved || files[i].seq != f.seq
+	}
+	return moved
 }
 
-// lines iterates over the lines of in. A read error is stored in *failed.
-func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
-	return func(yield func(rawLine) bool) {
-		r := bufio.NewReaderSize(in, 16<<10)
-		var buf []byte
-		for number := 1; ; number++ {
-			l := rawLine{number: number}
-			buf = buf[:0]
-			for {
-				part, err := r.ReadSlice('\n')
-				if len(buf) <= maxLine {
-					buf = append(buf, part...)
-				}
-				if err == nil {
-					break
-				}
-				if err == io.EOF {
-					l.noNewline = true
-					break
-				}
-				if err != bufio.ErrBufferFull {
-					*failed = fmt.Errorf("line %d: %w", number, err)
-					return
-				}
-			}
-			if l.noNewline && len(buf) == 0 {
-				return
-			}
-			l.text = bytes.TrimSuffix(buf, []byte{'\n'})
-			if l.long = len(l.text) > maxLine; l.long {
-				l.text = l.text[:maxLine]
-			}
-			if !yield(l) || l.noNewline {
-				return
-			}
+// verifier is one pass over the files.
+type verifier struct {
+	Options
+	sinks     []string             // the names in Options.Sink
+	anchors   map[string][]*anchor // by node, oldest first
+	chains    map[string][]*node   // by node, in the order in which they appear
+	numChains int
+	numLines  uint64
+	bad       []*badLines // those that nothing has accounted for yet
+	seenSinks []string    // the sinks that the records name
+	remarks   []string
+}
+
+func read(files []fileStart, o Options) (*Report, error) {
+	anchors, err := readAnchors(o.Checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	v := &verifier{Options: o, sinks: sinkNames(o.Sink), anchors: anchors, chains: map[string][]*node{}}
+	for _, f := range files {
+		if err := v.readFile(f.File); err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
+	v.finishBadLines()
+	if len(v.chains) == 0 {
+		return nil, errors.New("the files contain no audit records")
+	}
+	return v.report(), nil
 }
 
-// verifyFile verifies one file. A line that is not a record is attributed to the node that wrote the previous record in
-// the file. If there is no previous record, the next record decides.
-func (v *verifier) verifyFile(f fileStart) (err error) {
+func (v *verifier) readFile(f File) error {
 	in, err := f.Open()
 	if err != nil {
 		return err
 	}
 	defer in.Close()
 	var current *node
-	var early *badLines
+	at := place{file: f.Name}
+	advance := func() {
+		v.numLines++
+		at = place{f.Name, at.number + 1, v.numLines}
+	}
 	for raw := range lines(in, &err) {
-		at := place{f.Name, raw.number}
-		got, bad := parse(raw.text)
+		advance()
+		l, bad := parse(raw.text)
 		if raw.long {
 			bad = errLineTooLong
 		}
-		if got.altered && current != nil && v.nodes[got.node] == nil {
-			got.node = current.result.Name // An unknown node name in an altered line may be the alteration itself.
+		if bad != nil {
+			v.addBadLine(at, l, bad, current)
+			continue
 		}
-		if bad == nil || bad == errUnchained && current == nil {
-			n, err := v.node(got.node)
-			if err != nil {
-				return err
-			}
-			if bad == errUnchained && n.last == nil {
-				n.noteUnchained(at, early)
-				early = nil
-				continue
-			}
-			if bad == nil {
-				n.bad, early = n.bad.join(early), nil
-				n.add(&record{place: at, line: got})
-				current = n
-				continue
-			}
+		r := &record{place: at, line: l}
+		event, unreadable := l.event()
+		if unreadable == nil {
+			r.event = event
 		}
-		lines := &badLines{place: at, why: bad, count: 1, noNewline: raw.noNewline, corrupt: bad != errTruncatedLine}
-		if current != nil {
-			current.bad = current.bad.join(lines)
-		} else {
-			early = early.join(lines)
+		n := v.chainOf(r)
+		if v.numChains > maxChains {
+			return fmt.Errorf("the files contain more than %d chains: verify fewer nodes at a time", maxChains)
+		}
+		for i := len(v.bad) - 1; current == nil && i >= 0 && v.bad[i].file == f.Name; i-- {
+			v.bad[i].near = n
+		}
+		current = n
+		if n.add(r); unreadable != nil {
+			n.failAt(r, "the details of this %s record are invalid", r.name)
 		}
 	}
-	switch {
-	case early == nil:
-	case early.unfinished():
-		v.remarks = append(v.remarks, fmt.Sprintf("%s: %v: it was being written, or the node died", f.Name, early.why))
-	default:
-		n, err := v.node("")
-		if err != nil {
-			return err
-		}
-		n.bad = n.bad.join(early)
+	if err != nil {
+		advance()
+		v.addBadLine(at, line{}, readError{err}, current)
 	}
-	return err
+	return nil
 }
 
-func (v *verifier) node(name string) (*node, error) {
-	n := v.nodes[name]
-	if n == nil {
-		if len(v.nodes) == maxNodes {
-			return nil, fmt.Errorf("the files name more than %d nodes: give fewer at once", maxNodes)
+// chainOf returns the chain that r belongs to. A wrong choice can only add faults, because every chain must account for
+// its own beginning and end.
+func (v *verifier) chainOf(r *record) *node {
+	all := v.chains[r.node]
+	for _, n := range all {
+		if n.last.link.Hash == r.link.Prev {
+			return n
 		}
-		n = &node{result: Node{Name: name, Remarks: []Finding{}}, options: &v.options, anchor: v.anchors[name]}
-		if n.anchor != nil {
-			n.key = n.anchor.key
-		}
-		if c := v.options.Checkpoint; c != nil {
-			n.cluster = c.ClusterID
-		}
-		v.nodes[name] = n
 	}
-	return n, nil
+	var latest *node
+	for _, n := range all {
+		if r.runID() == n.run || n.first.link.Hash == r.link.Hash || n.strayHash == r.link.Prev && r.seq() > 1 ||
+			n.recent.has(r.seq()-1, r.link.Prev) {
+			return n
+		}
+		if latest == nil || n.last.order > latest.last.order {
+			latest = n
+		}
+	}
+	if latest != nil && !latest.endsBefore(r) {
+		return latest
+	}
+	return v.newChain(r.node)
+}
+
+func (v *verifier) newChain(name string) *node {
+	n := &node{v: v, mayChangeKey: true, linkedFrom: 1,
+		Node: Node{Name: name, Missing: []Range{}, Unverified: []Range{}, Faults: []Finding{}, Remarks: []Finding{}}}
+	if n.anchors = v.anchors[name]; v.Checkpoint != nil {
+		n.cluster = v.Checkpoint.ClusterID
+	}
+	v.chains[name] = append(v.chains[name], n)
+	v.numChains++
+	return n
 }
 
 func (v *verifier) report() *Report {
-	r := &Report{Nodes: []Node{}, Remarks: append([]string{}, v.remarks...)}
-	for _, n := range v.nodes {
-		n.finish()
-		r.Nodes = append(r.Nodes, n.result)
-	}
-	slices.SortFunc(r.Nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
-	if v.options.Checkpoint == nil {
-		r.Remarks = append(r.Remarks, "nothing vouches for the end of the trail, nor for the nodes' keys: records cut off at the end are not missed; give a checkpoint")
-		return r
-	}
-	for _, a := range v.options.Checkpoint.Anchors {
-		if v.nodes[a.Node] == nil {
-			r.Remarks = append(r.Remarks, fmt.Sprintf("no file is of node %s, of which the checkpoint names record %d", a.Node, a.Seq))
+	r := &Report{Complete: true, Absent: []chain.Anchor{}, Remarks: append([]string{}, v.remarks...)}
+	for _, name := range slices.Sorted(maps.Keys(v.chains)) {
+		// Later chains go first, so that an earlier one is not asked for their anchors.
+		for _, n := range slices.Backward(v.chains[name]) {
+			n.finish()
 		}
+		for _, n := range v.chains[name] {
+			r.Nodes = append(r.Nodes, n.Node)
+			r.Complete = r.Complete && n.Complete
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.anchors)) {
+		for _, a := range v.anchors[name] {
+			if a.owner == nil {
+				r.Absent = append(r.Absent, a.Anchor)
+				r.Complete = false
+			}
+		}
+	}
+	r.Remarks = append(r.Remarks, v.unknownSinks()...)
+	if v.Checkpoint == nil {
+		r.Remarks = append(r.Remarks, "without --checkpoint, a truncated or entirely forged log is not detected")
 	}
 	return r
 }

@@ -33,7 +33,7 @@ func TestWholeTrail(t *testing.T) {
 	if again := accepted(t, Options{Checkpoint: tr.checkpoint(28)}, texts); again.Nodes[0].Files != 2 {
 		t.Errorf("in another order: %+v", again)
 	}
-	accepted(t, Options{}, texts, "nothing vouches for the end", "nobody vouches for the key")
+	accepted(t, Options{}, texts, "without --checkpoint", "no checkpoint confirms")
 	accepted(t, Options{}, []string{"", tr.all()})
 	accepted(t, Options{}, []string{strings.TrimSuffix(tr.all(), "\n")})
 }
@@ -46,7 +46,7 @@ func TestEveryBit(t *testing.T) {
 	texts := []string{tr.text(1, 3), tr.text(4, 5) + tr.text(8, tr.seq)}
 	numbers := [][]uint64{{1, 2, 3}, {4, 5, 8, 9, 10, 11}}
 	o := Options{Checkpoint: tr.checkpoint(8)}
-	accepted(t, o, texts, "records 6 to 7 are not in these files")
+	accepted(t, o, texts, "records 6 to 7: the sink was unavailable")
 	for which, text := range texts {
 		name := files(texts...)[which].Name
 		t.Run(name, func(t *testing.T) {
@@ -55,8 +55,8 @@ func TestEveryBit(t *testing.T) {
 			number, first := 1, 0
 			for i := range len(text) {
 				seq := numbers[which][number-1]
-				// The file then begins with another node.
-				inNode := number == 1 && strings.Contains(text[max(first, i-9):i], `"node":"`)
+				// Damage to the notice also leaves its gap unexplained.
+				inNotice := seq == 8 || seq == 5 && text[i] == '\n'
 				for k := range effort.Pick(1, 8) {
 					bit := (i + k) % 8
 					changed := []byte(text)
@@ -67,7 +67,7 @@ func TestEveryBit(t *testing.T) {
 						// After a gap, only the record itself gives its number.
 						return f.File == name && f.Line == number && (f.Seq == seq || seq == 8)
 					})
-					if !named || len(faults) != 1 && !inNode {
+					if !named || len(faults) != 1 && !inNotice {
 						t.Fatalf("record %d, byte %d, bit %d: %v", seq, i-first, bit, faults)
 					}
 				}
@@ -90,8 +90,8 @@ func TestEveryRecord(t *testing.T) {
 	for i := range l {
 		seq := uint64(i + 1)
 		if i < len(l)-1 {
-			refused(t, o, join(l[:i], l[i+1:]), seq, "missing here")
-			refused(t, o, join(l[:i], l[i+1:i+2], l[i:i+1], l[i+2:]), seq, "missing here")
+			refused(t, o, join(l[:i], l[i+1:]), seq, "missing")
+			refused(t, o, join(l[:i], l[i+1:i+2], l[i:i+1], l[i+2:]), seq, "out of order")
 		}
 		refused(t, o, join(l[:i+1], l[i:]), seq, "twice")
 		for j := range l {
@@ -138,7 +138,7 @@ func TestTruncated(t *testing.T) {
 		}
 	}
 	// Without a checkpoint the truncation goes unnoticed, and the report warns of this.
-	accepted(t, Options{}, []string{tr.text(1, 7)}, "nothing vouches for the end", "does not end with AuditStopped", "no head is signed")
+	accepted(t, Options{}, []string{tr.text(1, 7)}, "without --checkpoint", "records 1 to 7: after the last")
 }
 
 func TestFileMissingOrTwice(t *testing.T) {
@@ -146,15 +146,15 @@ func TestFileMissingOrTwice(t *testing.T) {
 	texts := []string{tr.text(1, 10), tr.text(11, 20), tr.text(21, tr.seq)}
 	o := Options{Checkpoint: tr.checkpoint(29)}
 	accepted(t, o, texts)
-	refused(t, o, texts[1:], 1, "records 1 to 10 are missing here, and nothing explains it")
-	refused(t, o, []string{texts[0], texts[2]}, 11, "records 11 to 20 are missing here")
-	refused(t, o, texts[:2], 21, "missing at the end: the checkpoint names record 29")
+	refused(t, o, texts[1:], 1, "records 1 to 10 are missing at the beginning")
+	refused(t, o, []string{texts[0], texts[2]}, 11, "records 11 to 20 are missing")
+	refused(t, o, texts[:2], 21, "21 to 29 are missing at the end")
 	for i := range texts {
 		refused(t, o, append([]string{texts[i]}, texts...), uint64(10*i+1), "twice")
 	}
 	o.Partial = true
-	accepted(t, o, texts[1:], "the files begin here")
-	refused(t, o, []string{texts[0], texts[2]}, 11, "records 11 to 20 are missing here")
+	accepted(t, o, texts[1:], "(--partial)")
+	refused(t, o, []string{texts[0], texts[2]}, 11, "records 11 to 20 are missing")
 	refused(t, o, texts[:2], 21, "missing at the end")
 }
 
@@ -166,15 +166,15 @@ func TestHeads(t *testing.T) {
 		says  string
 	}{
 		"another key":     {func(tr *trail) { tr.headOf(cluster, "n1", testKey(2)) }, "another key"},
-		"another node":    {func(tr *trail) { tr.headOf(cluster, "n2", own) }, "signature of this head is wrong"},
-		"another cluster": {func(tr *trail) { tr.headOf("c0", "n1", own) }, "of another cluster"},
+		"another node":    {func(tr *trail) { tr.headOf(cluster, "n2", own) }, "signature is invalid"},
+		"another cluster": {func(tr *trail) { tr.headOf("c0", "n1", own) }, "another cluster"},
 		"another record": {func(tr *trail) {
 			f := tr.fork(tr.seq - 1).head()
 			details := f.lines[f.seq-1]
 			details = details[strings.Index(details, `,"serviceEventDetails"`):strings.Index(details, `,"additionalEventData"`)]
 			tr.write("AuditHead", "AwsServiceEvent", "lockstep", details)
 		}, "does not cover"},
-		"no details": {func(tr *trail) { tr.event("AuditHead", `"headSeq":"x"`) }, "not those of AuditHead"},
+		"no details": {func(tr *trail) { tr.event("AuditHead", `"headSeq":"x"`) }, "AuditHead record are invalid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr := base()
@@ -189,7 +189,7 @@ func TestHeads(t *testing.T) {
 	forged := newTrail("n1")
 	forged.key = testKey(2)
 	forged.started(true, "b1").calls(3).head()
-	accepted(t, Options{}, []string{forged.all()}, "nobody vouches for the key")
+	accepted(t, Options{}, []string{forged.all()}, "no checkpoint confirms")
 	checkpoint := forged.checkpoint(4)
 	checkpoint.Anchors[0].PublicKey = newTrail("n1").checkpoint(0).Anchors[0].PublicKey
 	refused(t, Options{Checkpoint: checkpoint}, []string{forged.all()}, 5, "another key")
@@ -206,7 +206,7 @@ func TestRewrittenTrail(t *testing.T) {
 	for cut := uint64(1); cut < 28; cut++ {
 		forged := tr.fork(cut)
 		forged.calls(40)
-		refused(t, Options{Checkpoint: tr.checkpoint(28)}, []string{forged.all()}, 28, "the checkpoint names another record 28")
+		refused(t, Options{Checkpoint: tr.checkpoint(28)}, []string{forged.all()}, 28, "record 28 differs")
 	}
 }
 
@@ -220,7 +220,7 @@ func TestSeveralNodes(t *testing.T) {
 	if len(r.Nodes) != 2 || r.Nodes[0].Files != 2 || r.Nodes[1].Records != 7 {
 		t.Errorf("%+v", r)
 	}
-	accepted(t, o, []string{a.all()}, "no file is of node n2")
+	accepted(t, o, []string{a.all()}, "absent: n2")
 	// A collector interleaves the nodes' records across its files.
 	var mixed []string
 	for i := range a.lines {
@@ -249,10 +249,10 @@ func TestLines(t *testing.T) {
 		line string
 		want error
 	}{
-		"empty":             {"", chain.ErrNoObject},
+		"empty":             {"", errEmptyLine},
 		"blank":             {" ", chain.ErrNoObject},
 		"indented":          {" " + good, chain.ErrNoObject},
-		"carriage return":   {good + "\r", chain.ErrNoObject},
+		"carriage return":   {good + "\r", errConverted},
 		"two":               {good + good, chain.ErrNoObject},
 		"a list":            {"[" + good + "]", chain.ErrNoObject},
 		"torn":              {good[:40], errTruncatedLine},
@@ -275,7 +275,7 @@ func TestLines(t *testing.T) {
 			t.Errorf("%s: %v, want %v (%+v)", name, err, c.want, l)
 		}
 	}
-	if l, err := parse([]byte(strings.Replace(good, `"e-1"`, `"\u001b[2J"`, 1))); err != nil || l.id != "" {
+	if l, err := parse([]byte(tamper(good, `"e-1"`, `"\u001b[2J"`))); err != nil || l.id != "" {
 		t.Errorf("%+v, %v", l, err)
 	}
 }
@@ -305,19 +305,33 @@ func TestErrors(t *testing.T) {
 		says  string
 	}{
 		"open":  {[]File{{"x", func() (io.ReadCloser, error) { return nil, broken }}}, Options{}, "x: it is broken"},
-		"read":  {[]File{{"x", func() (io.ReadCloser, error) { return io.NopCloser(&half{}), nil }}}, Options{}, "x: line 1: half is gone"},
-		"empty": {files("", ""), Options{}, "no record"},
+		"empty": {files("", ""), Options{}, "no audit records"},
 		"nodes": {files(func() (s string) {
-			for i := range maxNodes + 1 {
+			for i := range maxChains + 1 {
 				s += newTrail(fmt.Sprint("n", i)).calls(1).all()
 			}
 			return s
-		}()), Options{}, "more than 64 nodes"},
+		}()), Options{}, "more than 128 chains"},
 		"checkpoint": {files(), Options{Checkpoint: &chain.Checkpoint{}}, "names no cluster"},
 	} {
 		if _, err := Files(c.files, c.o); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// The files after an unreadable one are still checked.
+func TestUnreadableFile(t *testing.T) {
+	tr := base().calls(9).head()
+	broken := File{"x", func() (io.ReadCloser, error) {
+		return io.NopCloser(io.MultiReader(strings.NewReader(tr.text(1, 3)), &half{})), nil
+	}}
+	r, err := Files(append(files(tr.text(12, 14)+tr.text(16, 21)), broken), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f := r.Faults(); len(f) != 2 || !strings.Contains(f[0].Text, "half is gone") || f[1].Seq != 15 {
+		t.Error(f)
 	}
 }
 
@@ -360,7 +374,7 @@ func FuzzFiles(f *testing.F) {
 			return
 		}
 		for _, n := range r.Nodes {
-			if n.Records == 0 && n.Fault == nil || n.Anchored && n.Records == 0 || len(n.Remarks) > maxRemarks {
+			if n.Records == 0 && n.Fault == nil || n.Anchored && n.Records == 0 || len(n.Remarks) > maxFindings {
 				t.Errorf("%+v", n)
 			}
 			for _, l := range n.Remarks {

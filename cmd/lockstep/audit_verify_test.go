@@ -79,9 +79,9 @@ func TestAuditVerify(t *testing.T) {
 		}
 	}
 	stdout, _ := verify(0, "", "--checkpoint", checkpoint, dir)
-	has(stdout, "NODE", "SIGNED UP TO", "n1", "whole, as the checkpoint says")
+	has(stdout, "NODE", "SIGNED UP TO", "n1", "complete\n", "is complete up to the checkpoint")
 	stdout, _ = verify(0, "", dir)
-	has(stdout, "remark: nothing vouches for the end of the trail", "give a checkpoint")
+	has(stdout, "intact\n", "remark: without --checkpoint", "not known to be complete")
 	text, err := os.ReadFile(checkpoint)
 	if err != nil {
 		t.Fatal(err)
@@ -128,9 +128,14 @@ func TestAuditVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	verify(0, "", "--checkpoint", checkpoint, archive, dir)
+	if err := os.WriteFile(filepath.Join(archive, "backup.jsonl"), first[:len(first)/2], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	stdout, _ = verify(0, "", "--checkpoint", checkpoint, archive, dir)
+	has(stdout, "backup.jsonl contains only the beginning of")
 	compress(first[:len(first)/2])
 	_, stderr := verify(1, "", dir)
-	has(stderr, "not whole")
+	has(stderr, "failed verification")
 	compress(first)
 	if err := os.Remove(files[0]); err != nil {
 		t.Fatal(err)
@@ -140,22 +145,25 @@ func TestAuditVerify(t *testing.T) {
 	verify(0, "", append([]string{"--checkpoint", checkpoint, active}, files...)...)
 	compress(bytes.Replace(first, []byte("Encrypt"), []byte("Decrypt"), 1))
 	stdout, stderr = verify(1, "", dir)
-	has(stdout, "NOT WHOLE", "fault: "+files[0]+".gz:2: record 2 (", "it was altered")
-	has(stderr, "lockstep: the audit trail is not whole: "+files[0]+".gz:2: record 2 (")
+	has(stdout, "FAILED", "fault: "+files[0]+".gz:2: record 2 (", "was altered")
+	has(stderr, "lockstep: the audit log failed verification: "+files[0]+".gz:2: record 2 (")
 	stdout, stderr = verify(1, "", "-o", "json", dir)
 	has(stdout, `"whole": false`, `"seq": 2`)
-	has(stderr, "not whole")
+	has(stderr, "failed verification")
 	if err := os.WriteFile(files[0]+".gz", []byte("no gzip, whatever its name says"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, stderr = verify(1, "", dir)
-	has(stderr, files[0]+".gz: gzip: invalid header")
+	has(stderr, files[0]+".gz:1:", "gzip: invalid header")
 	if err := os.Remove(files[0] + ".gz"); err != nil {
 		t.Fatal(err)
 	}
 	_, stderr = verify(1, "", dir)
-	has(stderr, "missing here")
-	verify(0, "", "--partial", dir)
+	has(stderr, "missing at the beginning")
+	stdout, _ = verify(0, "", "--partial", "--checkpoint", checkpoint, dir)
+	has(stdout, "intact but incomplete\n", "missing: n1: records 1 to ")
+	stdout, _ = verify(0, "", "--partial", "--checkpoint", checkpoint, "-o", "json", dir)
+	has(stdout, `"whole": true`, `"complete": false`, `"from_seq": 1,`, `"reason": "not_given"`)
 
 	for _, c := range []struct {
 		code int
@@ -167,10 +175,10 @@ func TestAuditVerify(t *testing.T) {
 		{2, "unknown flag", []string{"--frob", dir}},
 		{1, "no such file", []string{filepath.Join(dir, "none.jsonl")}},
 		{1, "no such file", []string{filepath.Join(dir, "none*")}},
-		{1, "there is no such file", []string{t.TempDir()}},
+		{1, "contains no *.jsonl files", []string{t.TempDir()}},
 		{1, "the checkpoint " + active, []string{"--checkpoint", active, dir}},
 		{1, "no such file", []string{"--checkpoint", "/nowhere/checkpoint", dir}},
-		{1, "hold no record", []string{os.DevNull}},
+		{1, "no audit records", []string{os.DevNull}},
 	} {
 		_, stderr := verify(c.code, "", c.args...)
 		has(stderr, c.says)

@@ -6,6 +6,7 @@ package anchor
 import (
 	"context"
 	"crypto/ed25519"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -29,11 +31,14 @@ const (
 	// trail the cluster had stored. It is signed along with the rest of the trail, so it is lasting evidence if the
 	// trail was rewritten while the node was down.
 	eventAnchor = "AuditAnchorFound"
+	// eventReplaced takes the place of eventAnchor on a node that has replaced another of the same name.
+	eventReplaced = "AuditNodeReplaced"
 )
 
 // Node holds the parts of a node that a Keeper needs.
 type Node struct {
 	Name     string
+	ID       string // of this incarnation
 	Audit    *audit.Log
 	Catalog  *catalog.Catalog
 	Service  *service.Service
@@ -190,12 +195,21 @@ func (a *Keeper) loadSigner(ctx context.Context) error {
 	if known {
 		return nil
 	}
+	former, err := a.retirePredecessor(ctx)
+	if err != nil {
+		return err
+	}
 	anchor, err := a.node.Service.AuditAnchor(ctx)
 	if err != nil {
 		return err
 	}
 	defer clear(anchor.Seed)
 	if a.startupAnchor == nil {
+		if anchor.Seq == 0 && former.Seq > 0 {
+			if err := a.node.Audit.Event(eventReplaced, describe(former)...); err != nil {
+				return err
+			}
+		}
 		a.startupAnchor = &chain.Head{Seq: anchor.Seq, Hash: hashOf(anchor), Time: anchor.Signed}
 	}
 	if err := a.checkStartupTrail(); err != nil {
@@ -218,6 +232,29 @@ func (a *Keeper) loadSigner(ctx context.Context) error {
 	a.anchored = chain.Head{Cluster: signer.cluster, Node: anchor.Node, Seq: anchor.Seq, Hash: hashOf(anchor), Time: anchor.Signed}
 	a.node.Audit.SetSigner(signer)
 	return nil
+}
+
+// retirePredecessor sets aside the anchor of the node that this one has replaced, and returns that node's last head.
+// Only the cluster's membership says that a node was replaced. Missing files must not, because anyone can delete them.
+func (a *Keeper) retirePredecessor(ctx context.Context) (chain.Head, error) {
+	view := a.node.Catalog.View()
+	if view == nil {
+		return chain.Head{}, kms.Errorf(kms.CodeSealed, "The node is sealed.")
+	}
+	member, _, _ := membership.Find(view.State(), a.node.Name)
+	switch {
+	case member.NodeID != "" && member.NodeID != a.node.ID:
+		return chain.Head{}, errors.New("this node has not joined the cluster yet, or was replaced")
+	case len(member.Retired) == 0:
+		return chain.Head{}, nil
+	}
+	last := member.Retired[len(member.Retired)-1]
+	return a.node.Service.RetireAuditAnchor(ctx, last.ID, last.At)
+}
+
+func describe(anchor chain.Head) []audit.Pair {
+	return []audit.Pair{audit.Int("anchorSeq", int64(anchor.Seq)), {Key: "anchorHash", Value: anchor.Hash.String()},
+		audit.Int("anchorTime", anchor.Time)}
 }
 
 func hashOf(a *kms.AuditAnchor) (h chain.Hash) {
@@ -253,9 +290,7 @@ func (a *Keeper) checkStartupTrail() error {
 		a.node.Log.Error("audit records that this node had signed are not in its audit file: they were cut off or rewritten",
 			"records", missing, "up_to", a.startupAnchor.Seq, "signed", kms.Time(a.startupAnchor.Time))
 	}
-	err := a.node.Audit.Event(eventAnchor, audit.Int("anchorSeq", int64(a.startupAnchor.Seq)),
-		audit.Pair{Key: "anchorHash", Value: a.startupAnchor.Hash.String()},
-		audit.Int("anchorTime", a.startupAnchor.Time), audit.Int("missing", int64(missing)))
+	err := a.node.Audit.Event(eventAnchor, append(describe(*a.startupAnchor), audit.Int("missing", int64(missing)))...)
 	a.startupChecked = err == nil
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -164,6 +165,12 @@ func (v *View) AuditAnchors() (all []*kms.AuditAnchor, err error) {
 	return all, err
 }
 
+// Stamp returns the log time at which a record was last written, or 0 if it does not exist.
+func (v *View) Stamp(ref fsm.Ref) int64 {
+	r, _ := v.get(ref)
+	return r.Stamp
+}
+
 func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 	body, err := recordCodec.open(v.session.barrier, ref, r)
 	if err != nil {
@@ -171,8 +178,8 @@ func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 	}
 	a := body.(*kms.AuditAnchor)
 	// The record comes from a restored backup. Its signing key is still valid, but its position in the trail is
-	// outdated, so clear the position.
-	if r.Stamp <= v.state.RestoredAt() {
+	// outdated, so clear the position. That of a replaced node is final.
+	if r.Stamp <= v.state.RestoredAt() && !strings.Contains(a.Node, chain.FormerSeparator) {
 		a.Seq, a.Hash, a.Signed = 0, nil, 0
 	}
 	return a, nil

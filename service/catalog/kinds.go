@@ -226,7 +226,7 @@ var kinds = []*Kind{
 		ID:         fsm.KindAuditAnchor,
 		Unreported: "it permits nothing",
 		Merge:      Merge{Adds: never, Uncompared: "it permits nothing"},
-		Limit:      Limit{Few: "one for each node"},
+		Limit:      Limit{Few: "one for each incarnation of a node"},
 	}, body[kms.AuditAnchor]{
 		check: checkAnchor,
 	}),

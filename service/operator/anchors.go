@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -28,7 +29,12 @@ func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	for _, a := range anchors {
 		if a.Seq > 0 {
 			key := a.Key()
-			answer.Anchors = append(answer.Anchors, kms.AuditAnchorEntry{Node: a.Node, PublicKey: key.Public().(ed25519.PublicKey),
+			list := &answer.Anchors
+			name, _, former := strings.Cut(a.Node, chain.FormerSeparator)
+			if former {
+				list = &answer.Former
+			}
+			*list = append(*list, kms.AuditAnchorEntry{Node: name, PublicKey: key.Public().(ed25519.PublicKey),
 				Seq: a.Seq, Hash: chain.Hash(a.Hash).String(), Time: kms.Time(a.Signed)})
 			clear(key)
 		}
@@ -69,6 +75,50 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 		return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key is gone.")
 	}
 	return a, err
+}
+
+// RetireAuditAnchor sets aside the anchor of this node's predecessor, which had the given id and was replaced at the
+// given log time. The node keeps the key, and starts without an anchored record. The result is the predecessor's last
+// head, whose Seq is 0 if it has none. Later calls return the same head and change nothing.
+func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64) (last chain.Head, err error) {
+	r, err := s.Background(ctx)
+	if err != nil {
+		return last, err
+	}
+	defer r.Release()
+	name := s.NodeName + chain.FormerSeparator + id
+	plan := func() (*gate.Change, error) {
+		last = chain.Head{}
+		a, err := r.View.AuditAnchor(name)
+		retired := a != nil
+		if !retired && err == nil {
+			a, err = r.View.AuditAnchor(s.NodeName)
+		}
+		if a == nil {
+			return nil, err
+		}
+		defer clear(a.Seed)
+		// Under releases 1 to 4, this node has overwritten the anchor. Neither time alone shows that: a rekey renews
+		// the record's, and the predecessor's clock may have been ahead.
+		ref := r.View.IDs().AuditAnchor(s.NodeName)
+		if a.Seq == 0 || !retired && min(a.Signed, r.View.Stamp(ref)) > at {
+			return nil, nil
+		}
+		if last = (chain.Head{Seq: a.Seq, Hash: chain.Hash(a.Hash), Time: a.Signed}); retired {
+			return nil, nil
+		}
+		c, err := anchorChange(r, "audit.anchor_retired", &kms.AuditAnchor{Schema: 1, Node: s.NodeName, Seed: a.Seed})
+		if err != nil {
+			return nil, err
+		}
+		a.Node = name
+		return c, c.Put(r, r.View.IDs().AuditAnchor(name), a)
+	}
+	if c, err := plan(); c == nil || err != nil {
+		return last, err // A node signs its trail even without a leader.
+	}
+	_, err = r.Commit(ctx, plan)
+	return last, err
 }
 
 // AnchorAudit stores head, the latest position and hash of this node's audit trail, in the replicated state.

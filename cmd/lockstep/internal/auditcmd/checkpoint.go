@@ -28,6 +28,9 @@ compares the files with it to detect a truncated or rewritten trail.`,
 				for _, a := range answer.Anchors {
 					cli.Row(w, a.Node, a.Seq, a.Hash, a.Time)
 				}
+				for _, a := range answer.Former {
+					cli.Row(w, a.Node+" (replaced)", a.Seq, a.Hash, a.Time)
+				}
 			})
 		},
 	}

@@ -4,65 +4,70 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"path/filepath"
-	"strings"
-
-	"github.com/lockstep-kms/lockstep/audit/chain"
+	"os"
 )
 
-// withoutCopies keeps only one of several files with the same name and contents. An audit file exists twice if the node
-// died while compressing it. It also exists twice after it is copied to an archive, until the original is removed.
-func withoutCopies(all []*inputFile) (rest []*inputFile, err error) {
-	named := map[string][]*inputFile{} // keyed by the name of the uncompressed file
+// withoutCopies leaves out the files whose contents another file has. A file exists twice while it is compressed or
+// archived, and a backup can hold the beginning of the current file. A truncated copy of a rotated file is damaged, so
+// it stays and fails verification.
+func withoutCopies(all []*inputFile) (rest []*inputFile, remarks []string) {
+	byStart := map[[256]byte][]int{} // indexes in rest
 next:
 	for _, in := range all {
-		name := strings.TrimSuffix(filepath.Base(in.path), chain.Compressed)
-		for _, other := range named[name] {
-			same, err := sameContents(in, other)
-			if err != nil {
-				return nil, err
-			}
-			if same {
-				continue next
-			}
+		var start [256]byte
+		if r, err := in.open(); err == nil { // Verification reports any error.
+			_, _ = io.ReadFull(r, start[:])
+			r.Close()
 		}
-		named[name] = append(named[name], in)
+		for _, i := range byStart[start] {
+			shorter, longer, agree := compareFiles(in, rest[i])
+			if !agree || shorter != nil && shorter.isRotated() {
+				continue
+			}
+			if shorter != nil {
+				rest[i] = longer
+				remarks = append(remarks, fmt.Sprintf("%s contains only the beginning of %s", shorter.path,
+					longer.path))
+			}
+			continue next
+		}
+		byStart[start] = append(byStart[start], len(rest))
 		rest = append(rest, in)
 	}
-	return rest, nil
+	return rest, remarks
 }
 
-// sameContents reports whether two files have the same uncompressed contents. A file that cannot be read to its end
-// counts as different.
-func sameContents(a, b *inputFile) (bool, error) {
+// compareFiles reports whether the uncompressed contents of two files agree as far as both go. The files are nil if
+// they also have the same length. An unreadable file agrees with no other.
+func compareFiles(a, b *inputFile) (shorter, longer *inputFile, agree bool) {
+	if os.SameFile(a.info, b.info) {
+		return nil, nil, true
+	}
 	var readers [2]io.Reader
 	for i, in := range []*inputFile{a, b} {
 		r, err := in.open()
 		if err != nil {
-			return false, fmt.Errorf("%s: %w", in.path, err)
+			return nil, nil, false
 		}
 		defer r.Close()
 		readers[i] = r
 	}
-	for bufs := [2][]byte{make([]byte, 64<<10), make([]byte, 64<<10)}; ; {
-		var got [2][]byte
+	const chunk = 64 << 10
+	var got [2]bytes.Buffer
+	for {
 		for i, r := range readers {
-			n, err := 0, error(nil)
-			for n < len(bufs[i]) && err == nil {
-				var more int
-				more, err = r.Read(bufs[i][n:])
-				n += more
+			got[i].Reset()
+			if _, err := io.CopyN(&got[i], r, chunk); err != nil && err != io.EOF {
+				return nil, nil, false
 			}
-			if err != nil && err != io.EOF {
-				return false, nil
-			}
-			got[i] = bufs[i][:n]
 		}
-		if !bytes.Equal(got[0], got[1]) {
-			return false, nil
-		}
-		if len(got[0]) < len(bufs[0]) {
-			return true, nil
+		switch x, y := got[0].Bytes(), got[1].Bytes(); {
+		case len(x) < len(y):
+			return a, b, bytes.HasPrefix(y, x)
+		case len(x) > len(y):
+			return b, a, bytes.HasPrefix(x, y)
+		case len(x) < chunk || !bytes.Equal(x, y):
+			return nil, nil, bytes.Equal(x, y)
 		}
 	}
 }

@@ -8,34 +8,33 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
-// FindDamage verifies a node's audit file and the rotated files next to it, and returns the faults that it finds.
+// FindDamage verifies a node's audit file and the rotated files next to it, and returns the first fault of each chain.
 func FindDamage(path string) ([]string, error) {
-	entries, err := os.ReadDir(filepath.Dir(path))
-	if err != nil {
-		return nil, err
-	}
-	var files []string
-	for _, e := range entries {
-		info, err := e.Info()
-		if _, _, rotated := chain.Rotated(path, e.Name()); err == nil && info.Size() > 0 && (rotated || e.Name() == filepath.Base(path)) {
-			files = append(files, filepath.Join(filepath.Dir(path), e.Name()))
+	in, err := openInputs(func(l *listing) error {
+		entries, err := os.ReadDir(filepath.Dir(path))
+		for _, e := range entries {
+			info, err := e.Info()
+			_, _, rotated := chain.Rotated(path, e.Name())
+			if err == nil && info.Size() > 0 && (rotated || e.Name() == filepath.Base(path)) {
+				l.paths = append(l.paths, filepath.Join(filepath.Dir(path), e.Name()))
+			}
 		}
-	}
-	if len(files) == 0 {
-		return nil, nil
-	}
-	inputs, err := findInputs(files)
-	if err != nil {
+		return err
+	})
+	if err != nil || len(in.files) == 0 {
 		return nil, err
 	}
+	defer in.close()
 	// Accept a trail that lacks its beginning, because old files may have been moved elsewhere.
-	r, err := verify.Files(toVerifyFiles(inputs), verify.Options{Partial: true})
+	r, err := in.verify(verify.Options{Partial: true})
 	if err != nil {
 		return []string{err.Error()}, nil // The error names the unreadable file.
 	}
 	var damage []string
-	for _, f := range r.Faults() {
-		damage = append(damage, f.String())
+	for _, n := range r.Nodes {
+		if n.Fault != nil {
+			damage = append(damage, n.Fault.String())
+		}
 	}
 	return damage, nil
 }

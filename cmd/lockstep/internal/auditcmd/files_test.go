@@ -2,11 +2,16 @@ package auditcmd
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
 // TestProgress checks that the bytes of a file count once, however often it is read and even if readers stop early.
@@ -15,10 +20,7 @@ func TestProgress(t *testing.T) {
 	if err := os.WriteFile(path, make([]byte, 3e6), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	inputs, err := findInputs([]string{path, path})
-	if err != nil || len(inputs) != 1 {
-		t.Fatalf("%v, %v", inputs, err)
-	}
+	inputs := mustOpen(t, path).files
 	if got, want := formatProgress(inputs, 0), "0.0 of 3.0 MB (0%)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -44,34 +46,67 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// TestExpand checks that a directory expands to its trail files, even if its name contains glob characters.
-func TestExpand(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "a[1]*")
-	if err := os.Mkdir(dir, 0o700); err != nil {
+func mustOpen(t *testing.T, args ...string) *inputs {
+	t.Helper()
+	in, err := openInputs(func(l *listing) error { return l.addAll(args) })
+	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"audit.jsonl", "audit-1.jsonl.gz", "notes.txt"} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+	t.Cleanup(in.close)
+	return in
+}
+
+// Each entry of a directory is read, named as not read, or known to hold no records of its own.
+func TestListing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	read := []string{"a[1]/audit-1.jsonl.gz", "a[1]/audit.jsonl", "a[1]/audit.jsonl-20261126", "a[1]/audit.jsonl.2.gz",
+		"b/audit.jsonl"}
+	for _, name := range append([]string{"a[1]/audit.jsonl.3.xz", "b/audit.jsonl.index/copy.jsonl.gz",
+		"b/audit-1.jsonl.shipped", "b/second/audit.jsonl"}, read...) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got, err := expandFileArg(dir)
-	if err != nil || len(got) != 2 || got[0] != filepath.Join(dir, "audit-1.jsonl.gz") || got[1] != filepath.Join(dir, "audit.jsonl") {
-		t.Errorf("%q, %v", got, err)
+	for _, args := range [][]string{{"."}, {"*"}, {"a[1]", "b", "b/audit.jsonl.index"}} {
+		var l listing
+		if err := l.addAll(args); err != nil || !slices.Equal(l.paths, read) ||
+			!slices.Equal(l.skipped, []string{"a[1]/audit.jsonl.3.xz", "b/second"}) {
+			t.Errorf("%q: %q, %v", args, l, err)
+		}
 	}
-	index := filepath.Join(dir, "audit.jsonl.index")
-	if err := os.Mkdir(index, 0o700); err != nil {
+	for _, bad := range []string{"nowhere", "nowhere/*", "[", t.TempDir()} {
+		if err := new(listing).addAll([]string{bad}); err == nil {
+			t.Errorf("%s is accepted", bad)
+		}
+	}
+}
+
+// The node rotates its file between the listing and the opening, and removes everything before it is read.
+func TestFilesThatChangeDuringTheCheck(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "audit.jsonl")
+	var seq uint64
+	var prev chain.Hash
+	write := func() error {
+		var line []byte
+		seq++
+		line, prev = chain.AppendLink([]byte(`{"additionalEventData":{"node":"n1"`), 0, seq, prev)
+		return os.WriteFile(path, append(line, '\n'), 0o600)
+	}
+	if err := write(); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := expandFileArg(index); err != nil || len(got) != 0 {
-		t.Errorf("the index: %q, %v", got, err)
-	}
-	if got, err := expandFileArg(escapeGlob(dir) + "/audit*"); err != nil || len(got) != 2 {
-		t.Errorf("a pattern: %q, %v", got, err)
-	}
-	for _, bad := range []string{"/nowhere", "/nowhere/*", "[", t.TempDir()} {
-		if got, err := expandFileArg(bad); err == nil {
-			t.Errorf("%s: %q", bad, got)
+	in, err := openInputs(func(l *listing) error {
+		if err := l.add(dir); err != nil || seq == 4 {
+			return err
 		}
+		return errors.Join(os.Rename(path, chain.RotatedName(path, time.Unix(int64(seq), 0))), write())
+	})
+	if err := errors.Join(err, os.RemoveAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	defer in.close()
+	if r, err := in.verify(verify.Options{}); err != nil || len(r.Faults()) > 0 || r.Nodes[0].Records != 4 {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -1,16 +1,17 @@
 package auditcmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/verify"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // verifyResult is the JSON output of 'audit verify'.
@@ -23,19 +24,22 @@ func (c commands) verify() *cobra.Command {
 	var o verify.Options
 	var checkpoint string
 	cmd := &cobra.Command{
-		Use: "verify FILE...", Short: "Check that files hold the whole audit trail, offline", Args: cli.AtLeast("FILE"),
-		Long: `Checks audit files offline: the hash chain of each node, and the signatures of its heads. It finds records that were cut, edited,
-moved, dropped or repeated, and names the first bad record of each node.
+		Use: "verify FILE...", Short: "Verify audit log files offline", Args: cli.AtLeast("FILE"),
+		Long: `Verify the hash chain and signatures of audit log files, and report records that were changed, removed,
+inserted or reordered.
 
-FILE is a file, a pattern, or a directory (its *.jsonl and *.jsonl.gz). Files may come in any order, from several nodes, and
-compressed. Give the files of one sink at a time, since two sinks hold the same records.
+FILE is a file, a pattern, or a directory with its subdirectories. Files can be compressed, in any order, and from
+several nodes. They are treated as the nodes' own files (audit.file) or archived copies of them. To verify the copy
+of another sink, such as a syslog collector, name it with --sink.
 
-With --checkpoint the trail must also reach the checkpoint's record, and be signed with the keys that it names. Without one,
-records missing at the end are not detected. A gap that the trail explains (a failed sink, a file deleted by retention, an unclean
-stop) is only a remark. Exit status: 0 intact, 1 a fault or an unreadable file, 2 wrong use.`,
-		Example: `  lockstep audit verify /var/log/lockstep
-  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep/audit.jsonl /backup/audit-*.jsonl.gz
-  lockstep audit verify --partial --sink file:/var/log/lockstep/audit.jsonl -o json audit-20261126T000000.000Z.jsonl`,
+The log is complete if every record up to the checkpoint is present and signed. It is intact but incomplete if it
+accounts for all missing records, for example by a sink outage or retention. Without --checkpoint, truncation is
+not detected.
+
+Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.`,
+		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/kms1
+  lockstep audit verify --checkpoint checkpoint.json --sink syslog+tls://logs.example.com:6514 lockstep.jsonl
+  lockstep audit verify --partial -o json audit-20261126T000000.000Z.jsonl`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := c.CheckOutput(); err != nil {
 				return err
@@ -53,76 +57,125 @@ stop) is only a remark. Exit status: 0 intact, 1 a fault or an unreadable file, 
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&checkpoint, "checkpoint", "", "file with what 'lockstep audit checkpoint -o json' printed (-: standard input)")
-	f.StringVar(&o.Sink, "sink", "", "name of the sink that wrote the files, as AuditStarted lists it (default: the one whose losses they show)")
-	f.BoolVar(&o.Partial, "partial", false, "the files begin in the middle of the trail")
+	f.StringVar(&checkpoint, "checkpoint", "",
+		"file with the output of 'lockstep audit checkpoint -o json' (-: standard input)")
+	f.StringVar(&o.Sink, "sink", "",
+		"URL of the sink that wrote the files; comma-separated if it has changed (default: each node's audit.file)")
+	f.BoolVar(&o.Partial, "partial", false, "accept files that begin in the middle of the log")
 	return cmd
 }
 
 func (c commands) verifyFiles(args []string, o verify.Options) error {
-	inputs, err := findInputs(args)
+	in, err := openInputs(func(l *listing) error { return l.addAll(args) })
 	if err != nil {
 		return err
 	}
-	stop := showProgress(c.Err, inputs)
-	r, err := verify.Files(toVerifyFiles(inputs), o)
+	defer in.close()
+	stop := showProgress(c.Err, in.files)
+	r, err := in.verify(o)
 	stop()
 	if err != nil {
 		return err
 	}
 	faults := r.Faults()
-	if err := c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r) }); err != nil {
-		return err
+	err = c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r, o.Checkpoint) })
+	if err == nil && len(faults) > 0 {
+		err = fmt.Errorf("the audit log failed verification: %v", faults[0])
+	}
+	return err
+}
+
+func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoint) {
+	cli.Row(w, "NODE", "FILES", "RECORDS", "HEADS", "FIRST", "LAST", "SIGNED UP TO", "RESULT")
+	cli.Spare(w, "HEADS", "FILES", "FIRST", "LAST")
+	for i, n := range r.Nodes {
+		signed := ""
+		if n.SignedSeq > 0 {
+			signed = fmt.Sprintf("record %d, %s", n.SignedSeq, formatTime(n.SignedTime))
+		}
+		cli.Row(w, chainName(r, i), n.Files, n.Records, n.Heads, formatTime(n.FirstTime), formatTime(n.LastTime),
+			signed, verdict(n))
+	}
+	var hints []string
+	for i, n := range r.Nodes {
+		printFindings(w, chainName(r, i), n)
+		hints = append(hints, n.SinkHints...)
+	}
+	for _, a := range r.Absent {
+		fmt.Fprintf(w, "missing: %s: no files for the log that reached record %d at %s\n", cli.Cell(a.Node), a.Seq,
+			formatTime(a.Time))
+	}
+	for _, remark := range r.Remarks {
+		fmt.Fprintln(w, "remark:", remark)
+	}
+	if len(hints) > 0 {
+		fmt.Fprintln(w, "The gaps match those of the following sink. Use this flag only if the files are that sink's "+
+			"copy; in any other copy, the records were removed.")
+		for _, sink := range slices.Compact(slices.Sorted(slices.Values(hints))) {
+			fmt.Fprintln(w, "  --sink", cli.Cell(text.ShellQuoted(sink)))
+		}
 	}
 	switch {
-	case len(faults) == 1:
-		return fmt.Errorf("the audit trail is not whole: %v", faults[0])
-	case len(faults) > 1:
-		return fmt.Errorf("the audit trail is not whole, of %d nodes; first: %v", len(faults), faults[0])
+	case len(r.Faults()) > 0:
+	case r.Complete:
+		anchors := slices.Concat(checkpoint.Anchors, checkpoint.Former)
+		latest := slices.MaxFunc(anchors, func(a, b chain.Anchor) int { return a.Time.Compare(b.Time) })
+		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n", formatTime(latest.Time))
+	case len(r.Absent) > 0 || slices.ContainsFunc(r.Nodes, lacksRecords):
+		fmt.Fprintln(w, "The audit log is intact but incomplete.")
+	default:
+		fmt.Fprintln(w, "No faults were found, but the audit log is not known to be complete.")
 	}
-	return nil
 }
 
-func toVerifyFiles(inputs []*inputFile) []verify.File {
-	files := make([]verify.File, len(inputs))
-	for i, in := range inputs {
-		files[i] = verify.File{Name: in.path, Open: in.open}
+// chainName returns the name of r.Nodes[i], with a number if it is not the node's first chain.
+func chainName(r *verify.Report, i int) string {
+	name := r.Nodes[i].Name
+	if first := slices.IndexFunc(r.Nodes, func(n verify.Node) bool { return n.Name == name }); first < i {
+		return fmt.Sprintf("%s#%d", name, i-first+1)
 	}
-	return files
+	return name
 }
 
-func printVerifyReport(w io.Writer, r *verify.Report) {
-	cli.Row(w, "NODE", "FILES", "RECORDS", "HEADS", "FIRST", "LAST", "SIGNED UP TO", "RESULT")
-	cli.Spare(w, "HEADS", "FILES", "FIRST")
-	for _, n := range r.Nodes {
-		signed, result := "", "whole"
-		if n.SignedSeq > 0 {
-			signed = fmt.Sprintf("record %d, %s", n.SignedSeq, n.SignedTime.Format(time.RFC3339))
-		}
-		switch {
-		case n.Fault != nil:
-			result = "NOT WHOLE"
-		case n.Anchored:
-			result = "whole, as the checkpoint says"
-		case n.Heads == 0:
-			result = "whole, not signed"
-		}
-		cli.Row(w, n.Name, n.Files, n.Records, n.Heads, formatTime(n.FirstTime), formatTime(n.LastTime), signed, result)
+func lacksRecords(n verify.Node) bool { return len(n.Missing) > 0 || n.Dropped > 0 }
+
+func verdict(n verify.Node) string {
+	switch {
+	case n.Fault != nil:
+		return "FAILED"
+	case n.Complete && len(n.Unverified) > 0:
+		return "complete as signed"
+	case n.Complete:
+		return "complete"
+	case n.Heads == 0 && !n.Anchored:
+		return "not verified"
+	case lacksRecords(n):
+		return "intact but incomplete"
 	}
-	for _, n := range r.Nodes {
-		if n.Fault != nil {
-			fmt.Fprintln(w, "fault:", n.Fault)
-		}
-		for _, f := range n.Remarks {
-			fmt.Fprintln(w, "remark:", f)
-		}
-		if n.MoreRemarks > 0 {
-			fmt.Fprintf(w, "remark: %d more on node %s\n", n.MoreRemarks, n.Name)
+	return "intact"
+}
+
+func printFindings(w io.Writer, name string, n verify.Node) {
+	more := func(label string, count uint64, what string) {
+		if count > 0 {
+			fmt.Fprintf(w, "%s: %s: %d more %s are not listed\n", label, name, count, what)
 		}
 	}
-	for _, text := range r.Remarks {
-		fmt.Fprintln(w, "remark:", text)
+	for _, f := range n.Faults {
+		fmt.Fprintln(w, "fault:", f)
 	}
+	more("fault", n.MoreFaults, "faults")
+	for _, r := range n.Missing {
+		fmt.Fprintf(w, "missing: %s: %v\n", name, r)
+	}
+	for _, r := range n.Unverified {
+		fmt.Fprintf(w, "unverified: %s: %v\n", name, r)
+	}
+	more("remark", n.MoreRanges, "ranges")
+	for _, f := range n.Remarks {
+		fmt.Fprintln(w, "remark:", f)
+	}
+	more("remark", n.MoreRemarks, "remarks")
 }
 
 func formatTime(t time.Time) string {
@@ -130,33 +183,4 @@ func formatTime(t time.Time) string {
 		return ""
 	}
 	return t.UTC().Format(time.RFC3339)
-}
-
-// findInputs returns the files that the arguments name, without duplicates.
-func findInputs(args []string) ([]*inputFile, error) {
-	var all []*inputFile
-	for _, arg := range args {
-		paths, err := expandFileArg(arg)
-		if err != nil {
-			return nil, err
-		}
-		for _, path := range paths {
-			path = currentPath(path)
-			info, err := os.Stat(path)
-			if err != nil {
-				return nil, err
-			}
-			twice := false
-			for _, in := range all {
-				twice = twice || os.SameFile(in.info, info)
-			}
-			if !twice {
-				all = append(all, &inputFile{path: path, info: info})
-			}
-		}
-	}
-	if len(all) == 0 {
-		return nil, errors.New("there is no file to verify")
-	}
-	return withoutCopies(all)
 }
