@@ -46,7 +46,13 @@ func (r *Resolver) AuditResource(q *kms.LookupEventsRequest) (*kms.AuditResource
 		return page.Resource, nil
 	}
 	if alias := Key(typed); !isARN(typed) && strings.HasPrefix(alias, kms.AliasPrefix) {
-		switch key, noAlias := r.recordedKey(alias); {
+		find := r.recordedKey
+		if !older { // The node has ruled out an existing alias. Asking again would put a refusal into the audit log.
+			find = func(alias string) (string, error) {
+				return r.formerKey(alias, kms.Errorf(kms.CodeNotFound, "There is no such alias."))
+			}
+		}
+		switch key, noAlias := find(alias); {
 		case noAlias == nil && err != nil:
 			useKey(key)
 			return nil, nil

@@ -77,6 +77,11 @@ func (r *Resolver) recordedKey(key string) (string, error) {
 	if !isMissing(missing) {
 		return key, missing
 	}
+	return r.formerKey(key, missing)
+}
+
+// formerKey returns the key of a deleted alias, or the error missing if the audit log has no such alias.
+func (r *Resolver) formerKey(key string, missing error) (string, error) {
 	// An alias that ended with its key has no record of a deletion.
 	for _, op := range []*kms.Operation{kms.OpDeleteAlias, kms.OpUpdateAlias, kms.OpCreateAlias, kms.OpCreateKey} {
 		arns, err := r.resourcesOf(op, func(alias, arn string) bool {

@@ -115,6 +115,7 @@ func TestReportHasEveryCallOnASecretAndNoOther(t *testing.T) {
 	auditor.gets(0, "audit report kv/shop/db", "does not exist")
 	auditor.gets(0, "audit report "+arn+"kv/shop", "trailing slash")
 	auditor.gets(0, "audit search --resource shop --limit 1", "raise --limit")
+	auditor.gets(0, "audit search --event LookupEvents --error not_found -o json", `"events": []`)
 	auditor.gets(1, "audit report kv/sho", "not_found")
 	bob.gets(1, "audit report kv/shop/db2", "not_found")
 }
