@@ -91,13 +91,18 @@ func (n *node) beganAfter(a *anchor) bool {
 
 // continuesAfter reports whether the chain goes on into the incarnation after a's.
 func (n *node) continuesAfter(a *anchor) bool {
+	if next := slices.Index(n.anchors, a) + 1; next < len(n.anchors) && !n.SignedTime.Before(n.anchors[next].Time) {
+		if n.gapFor(n.anchors[next].Seq) != nil && n.anchors[next].Seq > a.Seq {
+			return true // The sink may have missed AuditNodeReplaced.
+		}
+	}
 	return n.replaced != nil && !fromMillis(n.replaced.Time).Before(a.Time)
 }
 
 // checkAnchors requires the anchor of each incarnation that wrote a part of the chain.
 func (n *node) checkAnchors() {
 	for _, a := range n.anchors {
-		g := n.gapAt(a.Seq)
+		g := n.gapFor(a.Seq)
 		switch {
 		case a.owner == n:
 		case a.owner != nil:
@@ -172,7 +177,7 @@ func (v *verifier) isNewer(n *node) (newer bool) {
 // readAnchorFound requires the record that the cluster had anchored when the node started. That record was on a disk,
 // so only retention or a failure of this sink can account for its absence.
 func (n *node) readAnchorFound(r *record, e *anchorFoundEvent) {
-	g := n.gapAt(e.Seq)
+	g := n.gapFor(e.Seq)
 	switch {
 	case e.Seq == 0:
 	case n.recent.has(e.Seq, chain.Hash(e.Hash)) || n.heads.has(e.Seq, chain.Hash(e.Hash)):

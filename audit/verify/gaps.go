@@ -19,6 +19,7 @@ type gap struct {
 	prev          chain.Hash // of the record before it
 	run           string     // of the record before it
 	linked        bool       // the record reuses a number, and links to an earlier record
+	vouchedSeq    uint64     // the last record before it that a signature covers
 
 	excuses []*claim // about any sink
 	filled  []filling
@@ -58,6 +59,7 @@ func (n *node) addGap(r *record, from uint64, prev chain.Hash) {
 }
 
 func (n *node) await(g *gap) {
+	g.vouchedSeq = n.vouchedSeq
 	if len(n.gaps) == maxOpen {
 		n.gaps[0].checkpointed = true // Later records cannot vouch for it any more.
 		n.judge(n.gaps[0])
@@ -74,6 +76,22 @@ func (n *node) gapAt(seq uint64) *gap {
 	i := sort.Search(len(n.gaps), func(i int) bool { return n.gaps[i].to >= seq })
 	if i < len(n.gaps) && n.gaps[i].from <= seq {
 		return n.gaps[i]
+	}
+	return nil
+}
+
+// gapFor is like gapAt, for a record that is known to be absent. A collector may have an unsigned record of the same
+// number, which the node lost in a crash. The next run's notice then covers that number too.
+func (n *node) gapFor(seq uint64) *gap {
+	if g := n.gapAt(seq); g != nil || !n.v.isStream() {
+		return g
+	}
+	for _, g := range n.gaps {
+		if g.vouchedSeq < seq && seq < g.from && !g.linked && slices.ContainsFunc(g.excuses, func(c *claim) bool {
+			return c.from <= seq && c.binds < seq && c.run != g.run && n.isAboutTheseFiles(c, g)
+		}) {
+			return g
+		}
 	}
 	return nil
 }

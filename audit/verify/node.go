@@ -236,7 +236,7 @@ func (n *node) endsBefore(r *record) bool {
 		return false
 	case r.seq() <= n.vouchedSeq:
 		return true
-	case notice && m.first() > 1:
+	case notice && (m.first() > 1 || m.AfterSeq > n.vouchedSeq || n.recent.has(m.AfterSeq, chain.Hash(m.AfterHash))):
 		return false
 	}
 	return slices.ContainsFunc(n.anchors, func(a *anchor) bool {

@@ -96,6 +96,16 @@ func TestUnconfirmedRecords(t *testing.T) {
 		n2.text(2, 3) + tr.text(23, 26)})
 }
 
+// After a power loss, the node anchors a record that the collector misses. It has an abandoned one of that number.
+func TestAnchorWithAReusedNumber(t *testing.T) {
+	dead, tr := base().calls(9), base()
+	tr.run = "f"
+	o := tr.started(false, "b2").calls(2).head().atEnd(syslog)
+	tr.calls(9)
+	accepted(t, o, []string{dead.all() + tr.fork(24).lost(11, 11).head().text(25, 26)}, "12 to 20: between")
+	refused(t, o, []string{dead.all() + tr.lost(21, 22).head().text(25, 26)}, 14, "rewritten")
+}
+
 func TestEveryFaultIsReportedOnce(t *testing.T) {
 	tr := base().calls(30).head()
 	l := strings.SplitAfter(tr.all(), "\n")
@@ -170,6 +180,12 @@ func TestReplacedNode(t *testing.T) {
 	for _, cut := range []uint64{5, 30} {
 		fresh, after := succeed(newTrail("n1"), time.Hour)
 		accepted(t, after, []string{old.all(), fresh.removed(file, cut).head().text(cut+1, 46)}, "by retention")
+	}
+	// The collector loses the records around the replacement of a node that keeps its files.
+	gap, o := succeed(old.fork(21), time.Hour)
+	o.Sink = syslog
+	if r := accepted(t, o, []string{gap.lost(1, 22).head().without(22, 65)}); len(r.Nodes) != 1 || len(r.Absent) > 0 {
+		t.Errorf("%+v", r)
 	}
 	kept, after := succeed(old.fork(21), time.Hour)
 	if r := accepted(t, after, []string{kept.all()}); !r.Complete {

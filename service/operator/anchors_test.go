@@ -89,3 +89,21 @@ func TestAuditKeyThatIsGone(t *testing.T) {
 		t.Errorf("another one: %+v, %v", a, err)
 	}
 }
+
+// An anchor is set aside once, and only if it is older than the replacement.
+func TestRetireAuditAnchor(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	_, err := w.AuditAnchor(t.Context())
+	servicetest.Want(t, "key", err, "")
+	for _, c := range []struct {
+		replacedAt             int64
+		anchored, former, left uint64
+	}{{4, 7, 0, 7}, {5, 8, 8, 0}, {5, 9, 8, 9}} {
+		servicetest.Want(t, "anchor", w.AnchorAudit(t.Context(), chain.Head{Seq: c.anchored, Time: 5}), "")
+		former, err := w.RetireAuditAnchor(t.Context(), "00ff", c.replacedAt)
+		servicetest.Want(t, "retire", err, "")
+		if a, err := w.AuditAnchor(t.Context()); err != nil || a.Seq != c.left || former.Seq != c.former {
+			t.Errorf("%+v: former %d, anchor %+v, %v", c, former.Seq, a, err)
+		}
+	}
+}

@@ -80,7 +80,9 @@ func (l *listing) add(path string) error {
 func (l *listing) addDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	// Below a node's own directory, there may be the files of its other sinks.
-	own := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".index") })
+	own := slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() == "audit.jsonl" || strings.HasSuffix(e.Name(), ".index")
+	})
 	for _, e := range entries {
 		switch path := filepath.Join(dir, e.Name()); {
 		case sideName.MatchString(e.Name()):

@@ -28,7 +28,8 @@ func (c commands) verify() *cobra.Command {
 		Long: `Verify the hash chain and signatures of audit log files, and report records that were changed, removed,
 inserted or reordered.
 
-FILE is a file, a pattern, or a directory with its subdirectories. Files can be compressed, in any order, and from
+FILE is a file, a pattern, or a directory, such as an archive with a subdirectory for each node.
+Files can be compressed, in any order, and from
 several nodes. They are treated as the nodes' own files (audit.file) or archived copies of them. To verify the copy
 of another sink, such as a syslog collector, name it with --sink.
 
@@ -37,7 +38,7 @@ accounts for all missing records, for example by a sink outage or retention. Wit
 not detected.
 
 Exit status: 0 complete or intact, 1 verification failed or a file is unreadable, 2 usage error.`,
-		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/kms1
+		Example: `  lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep /mnt/archive/lockstep/kms1
   lockstep audit verify --checkpoint checkpoint.json --sink syslog+tls://logs.example.com:6514 lockstep.jsonl
   lockstep audit verify --partial -o json audit-20261126T000000.000Z.jsonl`,
 		RunE: func(_ *cobra.Command, args []string) error {
