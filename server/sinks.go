@@ -105,8 +105,8 @@ func (s *Server) openAuditFile(c config.Audit, path string) (audit.Sink, error) 
 }
 
 const (
-	noAuditFileWarning = "no audit sink is a regular file, so records can be lost: set audit.file to a file on a " +
-		"disk, or accept the risk with audit.require_file: false"
+	noAuditFileWarning = "no audit sink is a regular file, so records can be lost: copy the collected records to " +
+		"a file and set audit.file to it, or accept the risk with audit.require_file: false"
 	sharedSinkWarning = "an audit sink is not used, because it is another node's file: give each node its own " +
 		"directory, and restart this node"
 	auditStateWarning = "the audit state cannot be saved, so a restart can reuse record numbers: free space in the " +
