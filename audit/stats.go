@@ -53,3 +53,11 @@ func (l *Log) Stats() Stats {
 	}
 	return s
 }
+
+// FileIsBehind reports whether the first sink, which searches read, is failing while other sinks accept records.
+func (l *Log) FileIsBehind() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own := l.sinks[0]
+	return (own.gapStart != 0 || own.hung) && own.lastAccepted.seq < l.ackedSeq
+}

@@ -175,7 +175,8 @@ func (s *Server) openAuditIndex(cfg config.Node) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}
-	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit"), Running: s.audit.Running})
+	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit"), Running: s.audit.Running,
+		Behind: s.audit.FileIsBehind})
 	s.closeOnShutdown("index of the audit trail", trail.Close)
 	return trail
 }

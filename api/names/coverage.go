@@ -32,8 +32,8 @@ func Gaps(c *kms.AuditCoverage) (all []string) {
 			all = append(all, fmt.Sprintf("%s lacks records from before %s: its older files were removed, or the "+
 				"node was replaced. Check your archive.", g.Node, until))
 		default:
-			all = append(all, fmt.Sprintf("%s lacks records between %s and %s. Another sink may have them.", g.Node,
-				g.Since.UTC().Format(time.RFC3339), until))
+			all = append(all, fmt.Sprintf("%s may lack records between %s and %s. Another sink may have them.",
+				g.Node, g.Since.UTC().Format(time.RFC3339), until))
 		}
 	}
 	return all

@@ -210,7 +210,7 @@ func (r *Resolver) resourcesOf(op *kms.Operation, wanted func(alias, arn string)
 				RequestParameters struct{ AliasName string }
 				Resources         []struct{ ARN string }
 			}
-			if json.Unmarshal(line, &e) != nil || e.ErrorCode != "" {
+			if json.Unmarshal(line, &e) != nil || e.ErrorCode != "" && e.ErrorCode != string(kms.CodeOutcomeUnknown) {
 				continue
 			}
 			for _, one := range e.Resources {

@@ -49,7 +49,7 @@ func (r *Record) HoldsEvent() bool {
 	return (string(r.Name) == EventIntent || string(r.Name) == EventWithdrawn) && string(r.Source) == "lockstep"
 }
 
-// AppendIntended appends the event that a line holds (see HoldsEvent), with an unknown outcome. The event has the line's
+// AppendIntended appends the event that a line holds (see HoldsEvent), with an unknown outcome. It has the line's
 // sequence number but no hashes, because it is not itself a line of the log. Check the result with Record.Read.
 func AppendIntended(b, line []byte) []byte {
 	var values [len(intentFields)][]byte

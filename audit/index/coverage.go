@@ -3,9 +3,11 @@ package index
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
@@ -22,6 +24,16 @@ type Gap struct{ From, To int64 }
 
 // maxGaps bounds Coverage.Gaps. Further gaps extend the last one.
 const maxGaps = 5
+
+// coverTimeout leaves most of a search's time to the search. Index.prepareCoverage does the slow part beforehand.
+const coverTimeout = 300 * time.Millisecond
+
+// prepareCoverage computes the coverage of the chunks that lack it.
+func (x *Index) prepareCoverage(ctx context.Context) {
+	if files, _, err := x.snapshot(ctx); err == nil {
+		(&search{ctx: ctx}).cover(files)
+	}
+}
 
 // A sink's first record after an outage or a restart is always one of the first two events.
 var coverageEvents = newEventSet("AuditRecordsMissed", "AuditStarted", "AuditAnchorFound", "MemberRemoved",
@@ -106,8 +118,10 @@ func (s *search) coverChunk(c *chunk) (*chunkCoverage, error) {
 	}
 	part := &chunkCoverage{departed: map[string]int64{}}
 	var stopped int64 // the time of the last record before the latest start
+	var known mark    // of the last row that was read
+	knownRow := 0
 	for i := range c.rows {
-		if i < c.rows-1 && !coverageEvents.has(columnValue(events, i)) { // Reading the last row opens the file.
+		if 0 < i && i < c.rows-1 && !coverageEvents.has(columnValue(events, i)) {
 			continue
 		}
 		offset := c.start + int64(columnValue(offsets, i))
@@ -120,17 +134,24 @@ func (s *search) coverChunk(c *chunk) (*chunkCoverage, error) {
 			return nil, err
 		}
 		here := s.markOf(line)
+		if known.seq > 0 && before.seq >= known.seq+uint64(i-knownRow) { // Lines in between are damaged or gone.
+			part.gaps = append(part.gaps, Gap{known.at, before.at})
+		}
+		known, knownRow = here, i
 		if before.seq > 0 && here.seq > before.seq+1 {
 			part.gaps = append(part.gaps, Gap{before.at, here.at})
 		}
 		var details struct {
-			Member  string
-			Missing int64
+			Member       string
+			Missing      int64
+			PossibleLoss bool
 		}
 		_ = json.Unmarshal(line[s.rec.Details.From:s.rec.Details.To], &details) // Not every record has details.
 		switch name := string(s.rec.Name); {
 		case name == "AuditStarted":
-			stopped = before.at
+			if stopped = before.at; details.PossibleLoss { // A power loss leaves no gap in the numbers.
+				part.gaps = append(part.gaps, Gap{stopped, here.at})
+			}
 		case name == "AuditAnchorFound" && details.Missing > 0: // The files were cut or lost while the node was down.
 			part.gaps = append(part.gaps, Gap{stopped, here.at})
 		case name == "MemberRemoved", name == "MemberReplaced":

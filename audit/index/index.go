@@ -40,6 +40,7 @@ type Options struct {
 	Logger *slog.Logger  // nil disables logging
 	// Running is audit.Log.Running. If it is nil, every intent without an outcome counts as interrupted.
 	Running func() func(eventID []byte) bool
+	Behind  func() bool // audit.Log.FileIsBehind; may be nil
 }
 
 // Index is the index of one file sink's trail. It is safe for concurrent use.
@@ -47,6 +48,7 @@ type Index struct {
 	path, dir  string // immutable; the active file, and the directory of the index files
 	log        *slog.Logger
 	running    func() func(eventID []byte) bool
+	behind     func() bool
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when the run goroutine has exited
 	sawNewData atomic.Bool   // a poll has found new data
@@ -74,7 +76,7 @@ func Open(o Options) *Index {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	x := &Index{path: o.Path, dir: o.Path + ".index", log: o.Logger, cancel: cancel, done: make(chan struct{}),
-		lock: make(chan struct{}, 1), running: o.Running}
+		lock: make(chan struct{}, 1), running: o.Running, behind: o.Behind}
 	go x.run(ctx, o.Every)
 	return x
 }
@@ -98,6 +100,7 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 	defer close(x.done)
 	x.removePartialCopies()
 	var said string
+	var covered time.Time
 	for {
 		err := x.update(ctx)
 		if err != nil && ctx.Err() == nil && err.Error() != said {
@@ -114,6 +117,9 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 		period := every
 		if !x.sawNewData.Swap(false) {
 			period *= idlePollFactor
+		} else if time.Since(covered) > time.Minute {
+			x.prepareCoverage(ctx)
+			covered = time.Now()
 		}
 		select {
 		case <-ctx.Done():

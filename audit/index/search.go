@@ -97,9 +97,12 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 		if err != nil {
 			return Page{}, err
 		}
+		whole = whole && (x.behind == nil || !x.behind())
 		s := &search{ctx: ctx, q: q, predicates: q.compile(), page: Page{Partial: !whole}, running: running}
 		if q.Cover {
+			ctx, cancel := context.WithTimeout(ctx, coverTimeout)
 			s.page.Coverage = (&search{ctx: ctx, q: q}).cover(files)
+			cancel()
 		}
 		err = s.searchFiles(files)
 		if err == nil {

@@ -162,7 +162,10 @@ func TestReportSaysWhatItDoesNotKnow(t *testing.T) {
 		n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&c.page, &c.page}}}
 		p := person{t: t, env: serve(t, n)}
 		line := fmt.Sprintf("audit report %s --since 2026-01-01", testARN)
-		p.gets(0, line, c.table)
+		code, rows, summary := lockstep(t, p.env, "", strings.Fields(line)...)
+		if code != 0 || !strings.Contains(summary, c.table) || strings.Count(rows, "\n") != 1+len(c.page.Events) {
+			t.Errorf("exit status %d, want %q after the rows:\n%s%s", code, c.table, rows, summary)
+		}
 		if got := strings.Join(strings.Fields(p.does(line+" -o json")), ""); !strings.Contains(got, c.json) {
 			t.Errorf("%s lacks %s", got, c.json)
 		}

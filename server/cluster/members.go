@@ -408,7 +408,8 @@ func raftError(err error) error {
 func (n *Node) reconcile(g *leadership) {
 	base := n.raft.ConfigIndex()
 	changes := n.pendingChanges(g)
-	if len(changes) == 0 || n.checkCanPropose() != nil || !g.reconciling.CompareAndSwap(false, true) {
+	if len(changes) == 0 || n.checkCanPropose() != nil || n.cfg.UnfitReason() != "" ||
+		!g.reconciling.CompareAndSwap(false, true) {
 		return
 	}
 	n.tasks.Go(func() {

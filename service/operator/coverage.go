@@ -5,8 +5,10 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -45,8 +47,16 @@ func gapsSince(since int64, found []eventsAnswer, silent int, lastSeen map[strin
 			departed[node] = max(departed[node], at)
 		}
 	}
+	for anchor, at := range lastSeen {
+		if node, _, replaced := strings.Cut(anchor, chain.FormerSeparator); replaced && departed[node] == 0 {
+			departed[node] = at
+		}
+	}
 	absent := maps.Clone(departed)
 	for node, at := range lastSeen {
+		if strings.Contains(node, chain.FormerSeparator) {
+			continue
+		}
 		if departed[node] < at-time.Minute.Milliseconds() { // No removal is recorded after the last anchor.
 			absent[node] = at
 		}

@@ -20,6 +20,7 @@ func TestGapsOfACluster(t *testing.T) {
 		"added":          {b: files{Begins: 20}},
 		"replaced":       {a: files{Departed: times{"b": 21}}, b: files{Begins: 20}, want: "b missing 20;"},
 		"kept its files": {a: files{Departed: times{"b": 21}}},
+		"former anchor":  {b: files{Begins: 20}, lastSeen: times{"b/1": 90000}, want: "b missing 20;"},
 		"retention":      {b: files{Begins: 20, Gaps: []index.Gap{{To: 20}}}, want: "b missing 20;"},
 		"removed":        {a: files{Departed: times{"c": 21}}, lastSeen: times{"c": 30}, want: "c removed 21;"},
 		"removed before": {a: files{Departed: times{"c": 9}}},

@@ -93,3 +93,16 @@ func TestLastUseNamesNobodyElses(t *testing.T) {
 		}
 	}
 }
+
+func TestNameIsNotRuledOutWhileANodeIsSilent(t *testing.T) {
+	p := servicetest.NewPair(t)
+	p.Second.SetFaults(servicetest.Faults{IgnoreMembers: true})
+	_, err := p.Do(p.Alice, kms.OpLookupEvents, &kms.LookupEventsRequest{Resource: "kv/gone"})
+	if err == nil || !strings.Contains(err.Error(), ":secret/kv/gone or") {
+		t.Errorf("a secret: %v", err)
+	}
+	_, a := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{Resource: "11111111-2222-4333-8444-555555555555"})
+	if notes := strings.Join(a.Resource.Notes, " "); !strings.Contains(notes, ":object/") {
+		t.Errorf("an id: %s", notes)
+	}
+}

@@ -50,10 +50,16 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 		return nil, err
 	}
 	known := all
+	var unchecked []string
 	if len(all) > 1 {
-		if known, err = l.knownMeanings(r, ask, all); err != nil {
+		if known, unchecked, err = l.knownMeanings(r, ask, all); err != nil {
 			return nil, err
 		}
+	}
+	doubt := "Not all audit records could be searched for a deleted resource of this name. To mean one, use its ARN: " +
+		strings.Join(unchecked, " or ")
+	if len(known) == 0 && all[0].kind != kms.AuditResourceKey && len(unchecked) > 0 {
+		return nil, kms.Errorf(kms.CodeNotFound, "Nothing named %s exists now. %s", kms.Printable(name), doubt)
 	}
 	if len(known) == 0 && all[0].kind != kms.AuditResourceKey { // A key id needs no proof.
 		return nil, kms.Errorf(kms.CodeNotFound, "No key, secret, folder or KMIP object named %s was found in %s. "+
@@ -61,9 +67,14 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 			r.Scope.Region, secrets.ARN(r.Partition, r.Scope, "MOUNT/PATH"))
 	} else if len(known) == 0 {
 		known = all[:1]
+	} else {
+		unchecked = nil
 	}
 	known[0].narrow(&ask.Query)
 	found := known[0].describe(r, ask.Query.All)
+	if len(unchecked) > 0 {
+		found.Notes = append(found.Notes, doubt)
+	}
 	for _, other := range known[1:] {
 		found.Notes = append(found.Notes, fmt.Sprintf("The name means this %s. It also matches a %s, which is not "+
 			"included. For that, use %s", found.Type, other.kind, other.arn))
@@ -86,7 +97,9 @@ func (m meaning) describe(r *gate.Request, seesAll bool) *kms.AuditResource {
 }
 
 // knownMeanings returns the meanings that exist or once existed. If there are none, it returns those that a call named.
-func (l *lookupQueues) knownMeanings(r *gate.Request, ask *eventsQuestion, all []meaning) (known []meaning, _ error) {
+// It also returns the ARNs for which the search ended early or missed a node.
+func (l *lookupQueues) knownMeanings(r *gate.Request, ask *eventsQuestion, all []meaning) (
+	known []meaning, unchecked []string, _ error) {
 	anyExists := slices.ContainsFunc(all, func(m meaning) bool { return m.exists })
 	for _, succeeded := range []bool{true, false} {
 		for _, m := range all {
@@ -99,19 +112,22 @@ func (l *lookupQueues) knownMeanings(r *gate.Request, ask *eventsQuestion, all [
 			probe := &eventsQuestion{Account: ask.Account,
 				Query: index.Query{All: ask.Query.All, Visible: ask.Query.Visible, Succeeded: succeeded, Limit: 100}}
 			m.narrow(&probe.Query)
-			found, _, err := l.find(r, probe)
+			found, silent, err := l.find(r, probe)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			if slices.ContainsFunc(found, func(a eventsAnswer) bool { return len(a.Page.Hits) > 0 }) {
 				known = append(known, m)
+			} else if succeeded && m.kind != kms.AuditResourceKey &&
+				(silent > 0 || slices.ContainsFunc(found, func(a eventsAnswer) bool { return a.Page.More != nil })) {
+				unchecked = append(unchecked, m.arn)
 			}
 		}
 		if len(known) > 0 {
 			break
 		}
 	}
-	return known, nil
+	return known, unchecked, nil
 }
 
 // meaningsOf returns what a name could stand for, in order of precedence.

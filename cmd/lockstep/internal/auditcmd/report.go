@@ -78,6 +78,7 @@ source addresses. VALUE READS counts the calls that returned the value of a secr
 
 The report reads the audit logs of all nodes, by default for the last 30 days. It ends with the period that it covers,
 and names any part of it for which records are missing. The exit status is 0 either way: check "complete" in JSON.
+If the report of a key goes to a pipe or a file, that summary goes to standard error.
 
 ` + resourceHelp + "\n\n" + timeHelp,
 		Example: "  lockstep audit report kv/shop/db\n  lockstep audit report kv/shop/ --since 90d\n" +
@@ -130,10 +131,17 @@ and names any part of it for which records are missing. The exit status is 0 eit
 				return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Principal, b.Principal))
 			})
 			r.Complete = len(r.gaps()) == 0
-			if c.Width() == 0 || c.WantsJSON() { // On a terminal, the table says it.
+			if c.Width() == 0 || c.WantsJSON() { // On a terminal, the summary says it.
 				warnSilentNodes(c.Err, r.SilentNodes)
 			}
-			return c.Print(r, r.printTable)
+			if c.Width() == 0 && !c.WantsJSON() && r.about().Type == kms.AuditResourceKey {
+				defer r.printSummary(c.Err) // Scripts for releases 1 to 4 take every line for a caller.
+				return c.Print(r, r.printTable)
+			}
+			return c.Print(r, func(w io.Writer) {
+				r.printTable(w)
+				r.printSummary(w)
+			})
 		},
 	}
 	f.addTimeFlags(cmd, "30d")
@@ -149,8 +157,12 @@ func (r *report) gaps() []string {
 	return all
 }
 
+func (r *report) about() *kms.AuditResource {
+	return cmp.Or(r.Resource, &kms.AuditResource{ARN: r.Key, Type: kms.AuditResourceKey})
+}
+
 func (r *report) printTable(w io.Writer) {
-	about := cmp.Or(r.Resource, &kms.AuditResource{ARN: r.Key, Type: kms.AuditResourceKey})
+	about := r.about()
 	row := func(cells ...any) {
 		switch about.Type {
 		case kms.AuditResourceKey, kms.AuditResourceOther:
@@ -168,6 +180,10 @@ func (r *report) printTable(w io.Writer) {
 		row(u.Principal, u.Calls, u.Refused, u.First, u.Last, formatTopCounts(u.Operations),
 			formatTopCounts(u.Sources), u.ValueReads, u.Changes)
 	}
+}
+
+func (r *report) printSummary(w io.Writer) {
+	about := r.about()
 	say := func(format string, args ...any) { fmt.Fprintln(w, cli.Cell(fmt.Sprintf(format, args...))) }
 	fmt.Fprintln(w)
 	say("Resource: %s", about.ARN)

@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,9 @@ With -o json each record is one line.
 // that is this much earlier than the records already seen from other nodes.
 const clockSkewMargin = 10 * time.Second
 
+// slowCallMargin allows for slow calls, whose records have their start time, and for this machine's clock.
+const slowCallMargin = 15 * time.Minute
+
 // nodeCursor identifies the latest audit record that has been seen from one node.
 type nodeCursor struct {
 	seq  uint64
@@ -75,6 +79,7 @@ type tailer struct {
 	unknown        []string  // ids of the events with an unknown outcome that were seen
 	startTime      time.Time // for a node without a cursor yet, only records after this time are new
 	newestTime     time.Time // time of the newest record seen
+	polledAt       time.Time // when all nodes last responded, by this machine's clock
 	completeUpTo   time.Time // value of newestTime when all nodes last responded
 	silentNodes    int       // number of nodes whose records may be missing from the last poll
 	lastPollFailed bool      // no node responded to the last poll
@@ -181,7 +186,7 @@ func (t *tailer) forEachPage(ctx context.Context, take func([]event) bool) (sile
 	q, meta := t.query, client.Meta{}
 	q.Limit = pageSize
 	if q.Resource != "" && !t.startTime.IsZero() { // A folder has no index, so a poll must not read the entire log.
-		q.StartTime = t.startTime.Add(-clockSkewMargin).UTC().Format(timeLayout)
+		q.StartTime = cmp.Or(t.polledAt, t.startTime).Add(-slowCallMargin).UTC().Format(timeLayout)
 	}
 	return eachPage(ctx, t.client, q, func(a *kms.LookupEventsAnswer) (bool, error) {
 		const kept = 100
@@ -235,7 +240,7 @@ func (t *tailer) noteSilentNodes(silent int) {
 		warnSilentNodes(t.Err, silent)
 	}
 	if t.silentNodes = silent; silent == 0 {
-		t.completeUpTo = t.newestTime
+		t.completeUpTo, t.polledAt = t.newestTime, t.now()
 	}
 }
 
