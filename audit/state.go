@@ -20,13 +20,13 @@ import (
 
 // The state file has this format, with big-endian numbers. Anything after the checksum is ignored.
 //
-//	"LSA1" | node 8 | seq 8 | hash 32 | clean 1 | count 2 | count * sink | CRC-32 4
+//	"LSA1" | node 8 | seq 8 | hash 32 | clean 1 | count 2 | boot 8 | count * sink | CRC-32 4
 //	sink:    name 8 | accepted seq 8 | accepted hash 32 | confirmed seq 8
 //
-// It is overwritten in place, which needs no free space. Up to eight sinks fit into one disk sector.
+// It is overwritten in place, which needs no free space. Up to seven sinks fit into one disk sector.
 const (
 	stateMagic     = "LSA1"
-	stateHeaderLen = 55
+	stateHeaderLen = 63
 	stateSinkLen   = 56
 	maxStateLen    = 1 << 20
 )
@@ -44,7 +44,8 @@ func idOf(name string) nameID {
 // state is what a Log remembers across restarts.
 type state struct {
 	node  nameID
-	end   Found // the last record that was offered to any sink
+	end   Found  // the last record that was offered to any sink
+	boot  nameID // the kernel whose page cache held the run's records; zero if each write was synced
 	sinks []sinkState
 }
 
@@ -72,6 +73,7 @@ func (s *state) encode(buf []byte) []byte {
 		clean = 1
 	}
 	b = binary.BigEndian.AppendUint16(append(b, clean), uint16(len(s.sinks)))
+	b = append(b, s.boot[:]...)
 	for _, k := range s.sinks {
 		b = binary.BigEndian.AppendUint64(append(b, k.name[:]...), k.accepted.seq)
 		b = binary.BigEndian.AppendUint64(append(b, k.accepted.hash[:]...), k.confirmed)
@@ -85,6 +87,7 @@ func decodeState(b []byte) (state, error) {
 	}
 	number := binary.BigEndian.Uint64
 	s := state{node: nameID(b[4:]), end: Found{Seq: number(b[12:]), Hash: chain.Hash(b[20:]), Clean: b[52] == 1}}
+	s.boot = nameID(b[55:])
 	size := stateHeaderLen + stateSinkLen*int(binary.BigEndian.Uint16(b[53:]))
 	if len(b) < size || s.end.Seq >= 1<<62 {
 		return state{}, errStateDamaged
@@ -145,11 +148,20 @@ func openState(o Options) *stateFile {
 		f.previous = previous
 	}
 	f.current = state{node: idOf(o.Node), end: f.previous.end}
+	if own, ok := o.Sinks[0].(*FileSink); !ok || !own.syncsEachWrite() {
+		f.current.boot = idOf(platform.BootID())
+	}
 	for _, s := range o.Sinks {
 		f.current.sinks = append(f.current.sinks, f.previous.sink(s.Name()))
 	}
 	f.report(f.write()) // Allocate the file before records can fill the disk.
 	return f
+}
+
+// cacheWasLost reports whether the previous run left records to the page cache of a kernel that has since stopped.
+func (f *stateFile) cacheWasLost() bool {
+	boot := platform.BootID()
+	return f.previous.boot != nameID{} && (boot == "" || f.previous.boot != idOf(boot))
 }
 
 // advance saves the end of the chain and the progress of sink i. No value ever moves backwards.

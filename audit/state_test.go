@@ -427,7 +427,7 @@ func TestOnlyUninterruptedOutputConfirmsRecords(t *testing.T) {
 func FuzzState(f *testing.F) {
 	golden, err := hex.DecodeString(strings.TrimSpace(content(f, "testdata/state-v1.hex")))
 	must(f, err)
-	want := state{idOf("n1"), Found{Seq: 9, Hash: chain.Hash{1}, Clean: true},
+	want := state{idOf("n1"), Found{Seq: 9, Hash: chain.Hash{1}, Clean: true}, nameID{3},
 		[]sinkState{{idOf("stdout:"), chainPos{7, chain.Hash{2}}, 5}}}
 	if _, err := decodeState(golden); err != nil || !bytes.Equal(want.encode(nil), golden) {
 		f.Fatalf("the format has changed: %v", err)
@@ -447,4 +447,31 @@ func FuzzState(f *testing.F) {
 			t.Errorf("read as %+v", s)
 		}
 	})
+}
+
+func TestStartSaysWhetherRecordsMayBeLost(t *testing.T) {
+	for name, c := range map[string]struct{ fsync, clean, reboot, want bool }{
+		"power loss": {reboot: true, want: true}, "with fsync": {fsync: true, reboot: true},
+		"crash": {want: platform.BootID() == ""}, "reboot": {clean: true, reboot: true},
+	} {
+		onHost(t, name, func(t *testing.T, h *host) {
+			h.fsync, h.noCollector = c.fsync, true
+			h.start()
+			h.calls(1, nil)
+			if c.clean {
+				h.stop()
+			} else {
+				h.kill()
+			}
+			s, err := readState(h.options.StateFile)
+			if c.reboot && s.boot == idOf(platform.BootID()) {
+				s.boot = idOf("an earlier boot")
+			}
+			must(t, err, os.WriteFile(h.options.StateFile, s.encode(nil), 0o600))
+			h.start()
+			if got := strings.Contains(content(t, h.path), `"possibleLoss":true`); got != c.want {
+				t.Errorf("possibleLoss is %t", got)
+			}
+		})
+	}
 }

@@ -46,7 +46,8 @@ func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
 		Pair{Key: "previousHash", Value: prev.String()},
 		Int("foundSeq", int64(l.resumedFrom.Seq)), Bool("clean", seq == l.cleanStart &&
 			(l.resumedFrom.Clean || l.resumedFrom.Seq == 0)), Pair{Key: "bootId", Value: platform.BootID()},
-		Pair{Key: "sinks", Value: strings.Join(names, ",")})
+		Pair{Key: "sinks", Value: strings.Join(names, ",")},
+		Bool("possibleLoss", !l.resumedFrom.Clean && l.state.cacheWasLost()))
 }
 
 func (l *Log) stoppedRecord(uint64, chain.Hash) Record { return l.serviceRecord(eventStopped) }

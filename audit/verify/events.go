@@ -16,6 +16,7 @@ type (
 		Found        uint64 `json:"foundSeq"`
 		Clean        bool   `json:"clean"`
 		Sinks        string `json:"sinks"`
+		PossibleLoss bool   `json:"possibleLoss"`
 	}
 	stoppedEvent struct{}
 	headEvent    struct {

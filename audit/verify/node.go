@@ -284,7 +284,11 @@ func (n *node) readStart(r *record, e *startedEvent) {
 			g.settled = g.settled || g.linked
 		}
 	}
-	if !e.Clean {
+	if e.PossibleLoss {
+		n.PowerLosses++
+		n.remark(r.place, r.seq(), "the machine restarted after an unclean stop, so its last records may be lost; "+
+			"'audit.durability: fsync' prevents that")
+	} else if !e.Clean {
 		n.remark(r.place, r.seq(), "the node restarted after an unclean stop, or with a sink that had failed")
 	}
 	for name := range strings.SplitSeq(e.Sinks, ",") {
@@ -301,7 +305,7 @@ func (n *node) finish() {
 		n.checkAnchors()
 		n.finishGaps()
 		n.checkSigned()
-		n.Complete = n.Anchored && len(n.Faults)+len(n.Missing)+len(n.Unverified) == 0 && n.Dropped == 0
+		n.Complete = n.Anchored && len(n.Faults)+len(n.Missing)+len(n.Unverified) == 0 && n.Dropped+n.PowerLosses == 0
 		n.listUnsigned()
 	}
 	if len(n.Faults) > 0 {

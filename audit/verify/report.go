@@ -35,9 +35,10 @@ type Node struct {
 	// Complete reports whether the chain is anchored, and every record up to SignedSeq is present and verified.
 	Complete bool `json:"complete"`
 
-	Missing    []Range `json:"missing"`    // absent records that the log accounts for
-	Unverified []Range `json:"unverified"` // present records that no signature covers
-	Dropped    uint64  `json:"dropped"`    // records that the node could not write at all
+	Missing     []Range `json:"missing"`      // absent records that the log accounts for
+	Unverified  []Range `json:"unverified"`   // present records that no signature covers
+	Dropped     uint64  `json:"dropped"`      // records that the node could not write at all
+	PowerLosses uint64  `json:"power_losses"` // crashes of the machine that may have lost unsynced records
 	// SinkHints lists the values of Options.Sink with which the chain would have no fault.
 	SinkHints []string `json:"sink_hints,omitempty"`
 

@@ -138,7 +138,9 @@ func TestWhatIsNotComplete(t *testing.T) {
 		"absent node":   accepted(t, both, []string{tr.all()}, "absent: n2"),
 		"newer node":    accepted(t, tr.atEnd(""), []string{tr.all(), newer.all()}, "no checkpoint confirms"),
 		"records":       accepted(t, tr.atEnd(""), []string{base().event("AuditRecordsDropped", `"records":2`).all()}),
-		"events":        accepted(t, tr.atEnd(""), []string{base().event("EventsDropped", `"events":2`).all()}),
+		"power loss": accepted(t, tr.atEnd(""), []string{base().event("AuditStarted",
+			`"previousSeq":%d,"previousHash":"%s","possibleLoss":true`, tr.seq, tr.prev).all()}, "may be lost"),
+		"events": accepted(t, tr.atEnd(""), []string{base().event("EventsDropped", `"events":2`).all()}),
 	} {
 		if r.Complete {
 			t.Errorf("%s: %+v", name, r)
