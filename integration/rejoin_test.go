@@ -128,6 +128,9 @@ func TestRejoin(t *testing.T) {
 	w.says("lockstep key describe "+w.revoked, nil, "Enabled")
 	w.mustRun("lockstep operator site switchover a", nil)
 	check(t, w.decryptLate(w.a[0]))
+	for _, n := range w.c.Nodes {
+		verifyTrail(t, w.c, n)
+	}
 
 	left, err := w.b.Client().DestructionStatus(background(t), &ceremony.DestructionStatusRequest{})
 	check(t, err)

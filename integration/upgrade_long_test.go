@@ -323,8 +323,8 @@ func (u *upgrade) end() {
 			}
 		}
 	}
-	sameState(u.t, u.c)
 	for _, n := range u.c.Nodes {
 		verifyTrail(u.t, u.c, n)
 	}
+	sameState(u.t, u.c)
 }

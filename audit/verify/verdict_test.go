@@ -227,3 +227,32 @@ func TestClockSetBack(t *testing.T) {
 	}
 	refused(t, tr.atEnd(""), []string{tr.text(1, 11)}, 12, "missing at the end")
 }
+
+// The node's files are gone at a start. Whether they were deleted or audit.file was changed, they are required.
+func TestFilesThatTheNodeDidNotFind(t *testing.T) {
+	for _, notice := range []bool{false, true} {
+		tr := base()
+		if tr.run = "f"; notice {
+			tr.missed(file, 0)
+		}
+		o := tr.startedFrom(11, false, "b1").found(10, tr.hash(10), 10).atEnd("")
+		rest := []string{tr.text(12, tr.seq)}
+		refused(t, o, rest, 1, "did not find them")
+		accepted(t, o, append(rest, tr.text(1, 11)), "did not find record 10")
+		if o.Partial = true; (len(check(t, o, rest...).Faults()) == 0) != notice {
+			t.Errorf("--partial, with a notice: %v", notice)
+		}
+	}
+}
+
+func TestOnlyCollectorsGetRecordsLate(t *testing.T) {
+	tr := base().calls(2).missed(file, 11).head()
+	refused(t, tr.atEnd(""), []string{tr.without(12, 13) + tr.text(12, 13)}, 12, "out of order")
+}
+
+// A forged replacement in front of an unconfirmed gap does not release a chain from its anchor.
+func TestForgedReplacement(t *testing.T) {
+	tr := base().lost(1, 11).head().calls(5).head()
+	forged := tr.fork(1).event("AuditNodeReplaced", `"anchorSeq":99,"anchorTime":%d`, tr.now.UnixMilli())
+	refused(t, tr.atEnd(syslog), []string{forged.all() + tr.text(12, 13)}, 14, "missing at the end")
+}
