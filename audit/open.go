@@ -184,6 +184,9 @@ func (l *Log) beginChain() {
 		l.skipTo(max(l.seq+1, uint64(l.options.Now().UnixMicro())))
 		l.resumedFrom = Found{Seq: l.seq, Hash: l.hash} // All later records belong to this run.
 	}
+	if l.seq == 0 {
+		l.state.began.Store(l.options.Now().UnixMilli())
+	}
 }
 
 // skipTo skips the sequence numbers up to and including the given number. Every sink treats the skipped numbers as

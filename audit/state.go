@@ -20,13 +20,13 @@ import (
 
 // The state file has this format, with big-endian numbers. Anything after the checksum is ignored.
 //
-//	"LSA1" | node 8 | seq 8 | hash 32 | clean 1 | count 2 | boot 8 | count * sink | CRC-32 4
+//	"LSA1" | node 8 | seq 8 | hash 32 | clean 1 | count 2 | boot 8 | began 8 | count * sink | CRC-32 4
 //	sink:    name 8 | accepted seq 8 | accepted hash 32 | confirmed seq 8
 //
 // It is overwritten in place, which needs no free space. Up to seven sinks fit into one disk sector.
 const (
 	stateMagic     = "LSA1"
-	stateHeaderLen = 63
+	stateHeaderLen = 71
 	stateSinkLen   = 56
 	maxStateLen    = 1 << 20
 )
@@ -46,6 +46,7 @@ type state struct {
 	node  nameID
 	end   Found  // the last record that was offered to any sink
 	boot  nameID // the kernel whose page cache held the run's records; zero if each write was synced
+	began int64  // when the chain began, in Unix ms; 0 if it is older than the state file
 	sinks []sinkState
 }
 
@@ -73,7 +74,7 @@ func (s *state) encode(buf []byte) []byte {
 		clean = 1
 	}
 	b = binary.BigEndian.AppendUint16(append(b, clean), uint16(len(s.sinks)))
-	b = append(b, s.boot[:]...)
+	b = binary.BigEndian.AppendUint64(append(b, s.boot[:]...), uint64(s.began))
 	for _, k := range s.sinks {
 		b = binary.BigEndian.AppendUint64(append(b, k.name[:]...), k.accepted.seq)
 		b = binary.BigEndian.AppendUint64(append(b, k.accepted.hash[:]...), k.confirmed)
@@ -87,7 +88,7 @@ func decodeState(b []byte) (state, error) {
 	}
 	number := binary.BigEndian.Uint64
 	s := state{node: nameID(b[4:]), end: Found{Seq: number(b[12:]), Hash: chain.Hash(b[20:]), Clean: b[52] == 1}}
-	s.boot = nameID(b[55:])
+	s.boot, s.began = nameID(b[55:]), int64(number(b[63:]))
 	size := stateHeaderLen + stateSinkLen*int(binary.BigEndian.Uint16(b[53:]))
 	if len(b) < size || s.end.Seq >= 1<<62 {
 		return state{}, errStateDamaged
@@ -125,7 +126,8 @@ type stateFile struct {
 	logger   *slog.Logger
 	previous state // immutable: what the previous run left; zero if that is unknown
 	err      atomic.Pointer[error]
-	synced   atomic.Bool // the file and its name have been synced in this run
+	began    atomic.Int64 // current.began, for callers that must not wait for a write
+	synced   atomic.Bool  // the file and its name have been synced in this run
 
 	mu      sync.Mutex // not held during a sync
 	current state      // guarded by mu; its sinks are in the order of Options.Sinks
@@ -148,6 +150,7 @@ func openState(o Options) *stateFile {
 		f.previous = previous
 	}
 	f.current = state{node: idOf(o.Node), end: f.previous.end}
+	f.began.Store(f.previous.began)
 	if own, ok := o.Sinks[0].(*FileSink); !ok || !own.syncsEachWrite() {
 		f.current.boot = idOf(platform.BootID())
 	}
@@ -196,6 +199,7 @@ func (f *stateFile) write() (err error) {
 			return err
 		}
 	}
+	f.current.began = f.began.Load()
 	f.buf = f.current.encode(f.buf)
 	_, err = f.out.WriteAt(f.buf, 0)
 	return err

@@ -427,7 +427,7 @@ func TestOnlyUninterruptedOutputConfirmsRecords(t *testing.T) {
 func FuzzState(f *testing.F) {
 	golden, err := hex.DecodeString(strings.TrimSpace(content(f, "testdata/state-v1.hex")))
 	must(f, err)
-	want := state{idOf("n1"), Found{Seq: 9, Hash: chain.Hash{1}, Clean: true}, nameID{3},
+	want := state{idOf("n1"), Found{Seq: 9, Hash: chain.Hash{1}, Clean: true}, nameID{3}, 4,
 		[]sinkState{{idOf("stdout:"), chainPos{7, chain.Hash{2}}, 5}}}
 	if _, err := decodeState(golden); err != nil || !bytes.Equal(want.encode(nil), golden) {
 		f.Fatalf("the format has changed: %v", err)

@@ -422,7 +422,7 @@ func TestSyslogReconnectsWithANotice(t *testing.T) {
 	d.each(func(c net.Conn) { c.Close() })
 	<-s.conn.ended
 	must(t, l.Append(call()))
-	for _, want := range []string{`"fromSeq":3,"toSeq":2,`, `"unconfirmedFromSeq":1}`} {
+	for _, want := range []string{`"fromSeq":3,"toSeq":2,`, `"unconfirmedFromSeq":1,`} {
 		if got := d.wait(3)[2]; !strings.Contains(got, want) {
 			t.Errorf("no %s in %s", want, got)
 		}

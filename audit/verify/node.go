@@ -236,8 +236,8 @@ func (n *node) endsBefore(r *record) bool {
 		return false
 	case r.seq() <= n.vouchedSeq:
 		return true
-	case notice && (m.first() > 1 || m.AfterSeq > n.vouchedSeq || n.recent.has(m.AfterSeq, chain.Hash(m.AfterHash))):
-		return false
+	case notice:
+		return fromMillis(m.ChainStart).After(n.first.time)
 	}
 	return slices.ContainsFunc(n.anchors, func(a *anchor) bool {
 		return a.former && !n.beganAfter(a) && !n.continuesAfter(a) && r.time.After(a.Time)

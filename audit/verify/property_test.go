@@ -159,10 +159,14 @@ type sinkCopy struct {
 	confirmed map[string]bool
 }
 
-func writeHistory(t *testing.T, random *rand.Rand) (copies []sinkCopy) {
-	h := &history{Rand: random, confirmed: [3]map[string]bool{{}, {}}, node: node{t: t, sinks: []*faulty{{}, {}},
+func newHistory(t *testing.T, random *rand.Rand) *history {
+	return &history{Rand: random, confirmed: [3]map[string]bool{{}, {}}, node: node{t: t, sinks: []*faulty{{}, {}},
 		dir: filepath.Join(t.TempDir(), "n1"), key: ed25519.NewKeyFromSeed(make([]byte, 32)),
 		clock: &clock{now: time.Now().AddDate(30, 0, 0)}}}
+}
+
+func writeHistory(t *testing.T, random *rand.Rand) (copies []sinkCopy) {
+	h := newHistory(t, random)
 	h.collector.down = h.IntN(4) == 0
 	h.start(false)
 	h.call(1)
@@ -377,4 +381,27 @@ func outline(lines []string) string {
 			line[r.Details.From:r.Details.To])
 	}
 	return b.String()
+}
+
+// A node is replaced and restarted while its collector is down. The notice shows whether the chain is a new one.
+func TestCollectorMissesAReplacement(t *testing.T) {
+	for i, lost := range []string{"audit.state", "."} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHistory(t, nil)
+			h.start(false)
+			h.sign()
+			h.must(errors.Join(h.log.Close(), os.RemoveAll(filepath.Join(h.dir, lost))))
+			h.head, h.collector.down = chain.Head{}, true
+			h.start(false)
+			h.call(9)
+			h.must(h.log.Close())
+			h.collector.down = false
+			h.start(false)
+			h.must(h.log.Close())
+			c := sinkCopy{options: verify.Options{Sink: h.collector.Name()}}
+			if r := c.verify(t, []string{string(h.collector.text)}); len(r.Faults()) > 0 || len(r.Nodes) != i+1 {
+				t.Errorf("without %s: %+v", lost, r)
+			}
+		})
+	}
 }
