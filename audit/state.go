@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/platform"
@@ -31,7 +32,10 @@ const (
 	maxStateLen    = 1 << 20
 )
 
-var errStateDamaged = errors.New("the file is damaged")
+var (
+	errStateDamaged = errors.New("the file is damaged")
+	errStateHung    = errors.New("the disk of the data directory does not respond")
+)
 
 // nameID stands for a name in the state file, because the data directory must not reveal paths or addresses.
 type nameID [8]byte
@@ -126,8 +130,10 @@ type stateFile struct {
 	logger   *slog.Logger
 	previous state // immutable: what the previous run left; zero if that is unknown
 	err      atomic.Pointer[error]
-	began    atomic.Int64 // current.began, for callers that must not wait for a write
-	synced   atomic.Bool  // the file and its name have been synced in this run
+	began    atomic.Int64  // current.began, for callers that must not wait for a write
+	synced   atomic.Bool   // the file and its name have been synced in this run
+	patience time.Duration // immutable: how long a sink waits for the file
+	overdue  atomic.Int32  // operations that have exceeded patience and still run
 
 	mu      sync.Mutex // not held during a sync
 	current state      // guarded by mu; its sinks are in the order of Options.Sinks
@@ -137,7 +143,7 @@ type stateFile struct {
 }
 
 func openState(o Options) *stateFile {
-	f := &stateFile{path: o.StateFile, logger: o.Logger}
+	f := &stateFile{path: o.StateFile, logger: o.Logger, patience: o.Timeout / 4}
 	if f.path == "" {
 		return f
 	}
@@ -169,9 +175,32 @@ func (f *stateFile) cacheWasLost() bool {
 
 // advance saves the end of the chain and the progress of sink i. No value ever moves backwards.
 func (f *stateFile) advance(end Found, i int, accepted chainPos, confirmed uint64) {
-	if f.path == "" {
+	f.unlessHung(func() { f.save(end, i, accepted, confirmed) })
+}
+
+// unlessHung runs an operation on the file, but does not let a hung data disk block the sinks.
+func (f *stateFile) unlessHung(operation func()) {
+	if f.path == "" || f.overdue.Load() > 0 {
 		return
 	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		operation()
+	}()
+	select {
+	case <-done:
+	case <-time.After(f.patience):
+		f.overdue.Add(1)
+		f.report(errStateHung)
+		go func() {
+			<-done
+			f.overdue.Add(-1)
+		}()
+	}
+}
+
+func (f *stateFile) save(end Found, i int, accepted chainPos, confirmed uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	k := &f.current.sinks[i]
@@ -205,7 +234,9 @@ func (f *stateFile) write() (err error) {
 	return err
 }
 
-func (f *stateFile) sync() {
+func (f *stateFile) sync() { f.unlessHung(f.syncFile) }
+
+func (f *stateFile) syncFile() {
 	f.mu.Lock()
 	out := f.out
 	f.mu.Unlock()

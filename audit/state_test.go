@@ -475,3 +475,26 @@ func TestStartSaysWhetherRecordsMayBeLost(t *testing.T) {
 		})
 	}
 }
+
+func TestHungDataDiskBlocksNoSink(t *testing.T) {
+	onHost(t, "sync", func(t *testing.T, h *host) {
+		repaired := make(chan struct{})
+		defer func(sync func(*os.File) error) { platform.Sync = sync }(platform.Sync)
+		platform.Sync = func(f *os.File) error {
+			if f.Name() == h.options.StateFile {
+				<-repaired
+			}
+			return nil
+		}
+		h.options.Require = 2
+		h.start()
+		h.calls(3, nil)
+		if err := h.Stats().StateError; !errors.Is(err, errStateHung) {
+			t.Errorf("while the disk hangs: %v", err)
+		}
+		close(repaired)
+		synctest.Wait()
+		h.calls(1, nil)
+		must(t, h.Stats().StateError)
+	})
+}
