@@ -33,7 +33,7 @@ func (l *Log) resumeChain() {
 	for _, m := range files {
 		saved := l.state.previous.sink(m.name)
 		switch last := m.lastAccepted; {
-		case m.index > 0 && saved.accepted.seq < last.seq && last.seq < end.Seq &&
+		case !l.hasSingleSink() && saved.accepted.seq < last.seq && last.seq < end.Seq &&
 			slices.Contains(l.state.previous.sinks, saved):
 			// The file ends within a failed batch, perhaps before the notice of its gap, so the gap is still open.
 			m.lastAccepted, m.gapStart, m.gapErr = saved.accepted, saved.accepted.seq+1, errBehind

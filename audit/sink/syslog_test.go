@@ -554,7 +554,7 @@ func TestSyslogTrailVerifies(t *testing.T) {
 	d.close()
 	<-sink.conn.ended // A record written before the sink sees the close is lost undetectably.
 	healthy := func() bool { return l.Stats().Sinks[1].Healthy }
-	wait.Until(t, "the sink misses records", func() bool { append3(); return !healthy() })
+	wait.Until(t, "the sink misses records", func() bool { append3(); return l.Stats().Sinks[1].Missed > 0 })
 	d = listen(t, "tcp", d.addr, nil)
 	wait.Until(t, "the sink takes records again", func() bool { append3(); return healthy() })
 	append3()
