@@ -84,7 +84,8 @@ const (
 	// a majority of the nodes cannot be reached; nothing was changed
 	CodeNoQuorum      Code = "no_quorum"
 	CodeCannotConfirm Code = "cannot_confirm" // the node could not confirm that its state is up to date
-	CodeAuditBlocked  Code = "audit_blocked"  // the audit record could not be written, so nothing was done
+	// the audit record could not be written; nothing was changed unless the message says so
+	CodeAuditBlocked Code = "audit_blocked"
 	// the node is starting, stopping or quarantined, or a record is unreadable; the reason says which
 	CodeUnavailable Code = "unavailable"
 	// the change may or may not have been made; retry with the same Idempotency-Key

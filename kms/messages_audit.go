@@ -59,8 +59,8 @@ type (
 		Resource string `json:"-" query:"resource" is:"Filter"`
 	}
 
-	// LookupEventsAnswer is one page of audit records. Each record appears exactly as its node wrote it to the audit
-	// file: as a CloudTrail event, in camelCase.
+	// LookupEventsAnswer is one page of audit records. Each is a CloudTrail event, in camelCase. A change whose outcome
+	// was not recorded has the errorCode outcome_unknown.
 	LookupEventsAnswer struct {
 		Events     []json.RawMessage `json:"events"`
 		NextMarker string            `json:"next_marker,omitempty"`
@@ -69,8 +69,7 @@ type (
 		SilentNodes int `json:"silent_nodes,omitempty"`
 		// what the filter resource or key stands for; pass its ARN when asking for further pages
 		Resource *AuditResource `json:"resource,omitempty"`
-		// which records of the period could not be searched; only on the first page of a search with a start time, a
-		// key or a resource
+		// which records of the period could not be searched; only on the first page
 		Coverage *AuditCoverage `json:"coverage,omitempty"`
 	}
 

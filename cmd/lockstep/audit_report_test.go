@@ -171,3 +171,19 @@ func TestReportSaysWhatItDoesNotKnow(t *testing.T) {
 		}
 	}
 }
+
+func TestSearchWarnsOfGapsInItsResult(t *testing.T) {
+	event := json.RawMessage(`{"eventTime":"2026-01-02T00:00:00Z"}`)
+	page := &kms.LookupEventsAnswer{Events: []json.RawMessage{event, event}, Coverage: &kms.AuditCoverage{
+		Gaps: []kms.AuditGap{{Node: "a", Reason: kms.AuditGapMissing, Until: kms.When(1500)}}}}
+	for flags, want := range map[string]string{
+		"--all": "a lacks records", "--limit 1": "",
+		"--since 2026-01-02 --until 2026-01-02": "period is empty", "--since 2999-01-01": "period is empty",
+	} {
+		n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {page}}}
+		code, _, said := lockstep(t, serve(t, n), "", strings.Fields("audit search "+flags)...)
+		if code != 0 || !strings.Contains(said, want) || want == "" && said != "" {
+			t.Errorf("%s: exit status %d: %s", flags, code, said)
+		}
+	}
+}

@@ -137,7 +137,7 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 	} else if ask.Query.Key != "" {
 		resource = meaningOf(r, ask.Query.Key, ask.Query.All).describe(r, ask.Query.All)
 	}
-	ask.Query.Cover = q.Marker == "" && cmp.Or(q.StartTime, q.KeyID, q.Resource) != ""
+	ask.Query.Cover = q.Marker == ""
 	found, silent, err := l.find(r, ask)
 	if err != nil {
 		return nil, err

@@ -76,8 +76,8 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 		found.Notes = append(found.Notes, doubt)
 	}
 	for _, other := range known[1:] {
-		found.Notes = append(found.Notes, fmt.Sprintf("The name means this %s. It also matches a %s, which is not "+
-			"included. For that, use %s", found.Type, other.kind, other.arn))
+		found.Notes = append(found.Notes, fmt.Sprintf("The name means this %s. It also matches the following %s, "+
+			"which is not included: %s", found.Type, other.kind, other.arn))
 	}
 	return found, nil
 }

@@ -142,6 +142,10 @@ func (c commands) resolve(cmd *cobra.Command, f *filters) error {
 	if cli.HasShare(f.request.Resource) { // The name would be written to the audit log.
 		return cli.UsageErrorf("that is a key share, not the name of a resource")
 	}
+	since, _ := time.Parse(time.RFC3339, f.request.StartTime)
+	if since.After(f.now()) || f.since != "" && f.since == f.until {
+		c.Say("Warning: the period is empty or in the future. A date means the start of that day in UTC.")
+	}
 	r := c.Resolver(cmd.Context())
 	var err error
 	if f.resource, err = r.AuditResource(&f.request); err != nil {

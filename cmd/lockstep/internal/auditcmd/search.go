@@ -69,6 +69,7 @@ The result outcome_unknown means that a change may or may not have been applied.
 			if c.Width() > 0 || isNew && !c.WantsJSON() {
 				out.remark(c.Remark)
 			}
+			out.warnOfGaps(c.Remark)
 			warnSilentNodes(c.Err, silent)
 			out.SilentNodes = silent
 			return out.end()
@@ -96,6 +97,7 @@ type recordPrinter struct {
 	out         io.Writer
 	asJSON      bool
 	recordCount int
+	oldest      json.RawMessage
 	table       eventTable
 	searchSummary
 }
@@ -110,13 +112,22 @@ type searchSummary struct {
 
 func (s *searchSummary) remark(say func(string)) {
 	sayNotes(say, s.Resource)
-	if s.Coverage != nil {
-		for _, gap := range names.Gaps(s.Coverage) {
-			say("Warning: " + gap)
-		}
-	}
 	if s.Truncated {
 		say("There may be older records: raise --limit, or use --all.")
+	}
+}
+
+// warnOfGaps names the missing records, except those that are older than a result that --limit has ended.
+func (l *recordPrinter) warnOfGaps(say func(string)) {
+	if l.Coverage == nil {
+		return
+	}
+	oldest, _ := readEvent(l.oldest)
+	gaps := slices.DeleteFunc(slices.Clone(l.Coverage.Gaps), func(g kms.AuditGap) bool {
+		return l.Truncated && g.Until != nil && g.Until.Before(oldest.Time)
+	})
+	for _, gap := range names.Gaps(&kms.AuditCoverage{Gaps: gaps}) {
+		say("Warning: " + gap)
 	}
 }
 
@@ -125,6 +136,9 @@ func (c commands) newRecordPrinter() *recordPrinter {
 }
 
 func (l *recordPrinter) add(records []json.RawMessage) error {
+	if len(records) > 0 {
+		l.oldest = records[len(records)-1]
+	}
 	if l.asJSON {
 		for _, raw := range records {
 			separator := ",\n    "
