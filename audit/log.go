@@ -333,6 +333,14 @@ func (l *Log) Found() (Found, bool) {
 	return l.foundChainEnd, !l.isOpeningFile()
 }
 
+// Inherited returns the last record that the files held at startup, if their chain is older than the state file.
+func (l *Log) Inherited() uint64 {
+	if found, _ := l.Found(); l.state.began.Load() == 0 {
+		return found.Seq
+	}
+	return 0
+}
+
 // SetSigner sets the Signer for future AuditHead records. A nil s disables signing.
 func (l *Log) SetSigner(s Signer) {
 	l.mu.Lock()

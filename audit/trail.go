@@ -61,6 +61,9 @@ func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
 	if !m.file && m.buffered.confirmed < m.lastAccepted.seq {
 		details = append(details, Int("unconfirmedFromSeq", int64(m.buffered.confirmed+1)))
 	}
+	if m.gapErr == errBehind || m.gapErr == errUnsynced {
+		details = append(details, Bool("foundAtStart", true))
+	}
 	if began := l.state.began.Load(); began != 0 {
 		details = append(details, Int("chainStartTime", began))
 	}

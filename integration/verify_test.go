@@ -75,7 +75,7 @@ func TestAuditLogOfReplacedNode(t *testing.T) {
 	old, before := stop()
 	n.Wipe()
 	check(t, os.Remove(filepath.Join(n.Dir, path)))
-	_, between := run()
+	middle, between := run()
 	n.Wipe()
 	fresh, after := run()
 	for i, checkpoint := range []*chain.Checkpoint{nil, before, between, after} {
@@ -86,8 +86,11 @@ func TestAuditLogOfReplacedNode(t *testing.T) {
 		}
 	}
 	r := verifyLog(t, after, old+fresh)
-	if len(after.Former) != 2 || len(r.Nodes) != 2 || !r.Nodes[0].Complete || !r.Nodes[1].Complete {
+	if len(after.Former) != 1 || len(r.Nodes) != 2 || !r.Nodes[0].Complete || !r.Nodes[1].Complete {
 		t.Errorf("%+v\n%+v", after, r)
+	}
+	if len(verifyLog(t, after, middle).Faults()) == 0 {
+		t.Error("a log that was cut back to a replacement verifies")
 	}
 	truncated := strings.Join(strings.SplitAfter(old, "\n")[:3], "")
 	if len(verifyLog(t, after, truncated+fresh).Faults()) == 0 {

@@ -99,8 +99,8 @@ func (s *Service) AuditAnchor(ctx context.Context) (*kms.AuditAnchor, error) {
 }
 
 // RetireAuditAnchor sets aside the anchor of the node that this one has replaced, and returns that node's last head.
-func (s *Service) RetireAuditAnchor(ctx context.Context, id string, at int64) (chain.Head, error) {
-	return operator.RetireAuditAnchor(ctx, s.Gate, id, at)
+func (s *Service) RetireAuditAnchor(ctx context.Context, id string, at int64, inherited uint64) (chain.Head, error) {
+	return operator.RetireAuditAnchor(ctx, s.Gate, id, at, inherited)
 }
 
 // AnchorAudit stores a newer head of this node's audit trail in the replicated state. A head is the signed position of

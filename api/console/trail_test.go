@@ -54,7 +54,7 @@ func TestSecretsAndFoldersLinkToTheirActivity(t *testing.T) {
 			t.Errorf("%s: %s", address, w.Body)
 		}
 	}
-	for query, want := range map[string]string{"resource=kv/shop/db": "also matches a secret",
+	for query, want := range map[string]string{"resource=kv/shop/db": "also matches the following secret",
 		"resource=kv/sho": "Check the name", "key=alias/kv/shop/db": "Activity of the key"} {
 		if !has(s.send("/ui/trail?"+query, ""), want) {
 			t.Errorf("%s lacks %q", query, want)

@@ -132,7 +132,7 @@ func (n *node) failAnchor(a *anchor) {
 	end := place{n.last.file, n.last.number + 1, n.last.order + 1}
 	switch {
 	case len(n.gaps) == maxOpen && a.Seq < min(n.gaps[0].from, n.SignedSeq): // Its gap may have been judged already.
-	case a.Seq <= last && len(n.Faults) > 0, n.damagedEnd: // The cause was reported.
+	case n.reported(a.Seq <= last || n.damagedEnd):
 	case a.Seq <= last:
 		n.fail(place{file: n.last.file, order: end.order}, a.Seq, "",
 			"record %d differs from the one that the node signed at %s: the log was rewritten", a.Seq, stamp(a.Time))
@@ -149,7 +149,12 @@ func (n *node) checkSigned() {
 		return
 	}
 	vouched := func(other *node) bool { return other.vouchedSeq > 0 }
+	encloses := func(o *node) bool { return vouched(o) && o.first.order < n.first.order && n.last.order < o.last.order }
+	_, started := n.first.event.(*startedEvent)
 	switch siblings := v.chains[n.Name]; {
+	case n.mixed && v.Checkpoint != nil && n.firstHead.IsZero() &&
+		(!v.isStream() || !started && !n.first.isNotice() || slices.ContainsFunc(siblings, encloses)):
+		n.failAt(n.first, "unsigned records of a separate chain begin here: they were inserted")
 	case v.isStream() && slices.ContainsFunc(siblings, vouched): // The node lost its files before it signed.
 	case len(siblings) > 1 && (n != siblings[0] || slices.ContainsFunc(siblings, vouched)):
 		n.failAt(n.first, "a separate chain begins here, and has no verified signature")
@@ -190,7 +195,7 @@ func (n *node) readAnchorFound(r *record, e *anchorFoundEvent) {
 		first := e.Seq - min(e.Missing, e.Seq) + 1
 		n.fail(r.place, first, "", "%s: the node had signed them at %s, and did not find them when it started",
 			missing(first, e.Seq), stamp(fromMillis(e.Time)))
-	case n.wrongHead == "" && n.brokenAt != e.Seq+1:
+	case !n.reported(n.wrongHead != "" || n.brokenAt == e.Seq+1):
 		n.fail(r.place, e.Seq, "", "record %d is not the one that the node signed at %s: the log was truncated or "+
 			"rewritten while the node was stopped", e.Seq, stamp(fromMillis(e.Time)))
 	}

@@ -35,6 +35,7 @@ type (
 		From        uint64 `json:"fromSeq"`
 		To          uint64 `json:"toSeq"`
 		Unconfirmed uint64 `json:"unconfirmedFromSeq"`
+		AtStart     bool   `json:"foundAtStart"`
 		ChainStart  int64  `json:"chainStartTime"` // Unix milliseconds; 0 if unknown
 	}
 	removedEvent struct {

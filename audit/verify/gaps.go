@@ -140,7 +140,7 @@ func (n *node) readNotice(r *record, m *missedEvent) {
 	if len(n.open) == 0 {
 		return
 	}
-	c := n.addClaim(r, &claim{sink: sink, from: m.first(), to: m.To, missed: m.From})
+	c := n.addClaim(r, &claim{sink: sink, from: m.first(), to: m.To, missed: m.From, atStart: m.AtStart})
 	switch hash, known := n.recent.lookup(m.AfterSeq); {
 	case !known:
 	case hash == chain.Hash(m.AfterHash):
@@ -272,6 +272,8 @@ func (n *node) judge(g *gap) {
 		return
 	case by.removal:
 		reason = Retention
+	case by.atStart:
+		reason = AbsentAtStart
 	case g.from < by.missed:
 		reason = Unconfirmed
 	}

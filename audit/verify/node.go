@@ -49,6 +49,7 @@ type node struct {
 	brokenAt     uint64       // the latest record that was reported for a wrong link
 	damagedEnd   bool         // bad lines follow the last record
 	tornEnd      bool
+	mixed        bool // the chain shares a file with another
 
 	// Signatures (signatures.go)
 	cluster      string
@@ -156,7 +157,7 @@ func (n *node) link(r *record) bool {
 	case n.isRewind(r):
 		n.rewind(r)
 	case r.seq() == next:
-		if n.brokenAt != next-1 && r.link.Prev != n.strayHash {
+		if !n.reported(n.brokenAt == next-1 || r.link.Prev == n.strayHash) {
 			n.failAt(n.last, "record %d does not link to this record: one of the two was altered", next)
 		}
 		n.brokenAt = next
@@ -218,7 +219,7 @@ func (n *node) addStray(r *record) {
 	}
 	n.matchAnchor(r)
 	switch {
-	case continues:
+	case n.reported(continues):
 	case n.recent.has(r.seq(), r.link.Hash):
 		n.failAt(r, "the record appears twice; verify the files of one sink at a time")
 	default:
@@ -269,7 +270,7 @@ func (n *node) readEvent(r *record) {
 
 func (n *node) readStart(r *record, e *startedEvent) {
 	if e.PreviousSeq != r.seq()-1 || chain.Hash(e.PreviousHash) != r.link.Prev {
-		if n.brokenAt != r.seq() {
+		if !n.reported(n.brokenAt == r.seq()) {
 			n.failAt(r, "the record was altered: its details contradict its position")
 		}
 		return

@@ -317,6 +317,9 @@ func (c sinkCopy) check(t *testing.T, random *rand.Rand) {
 		i := random.IntN(end)
 		c.checkAltered(t, alterations[round%len(alterations)], i, min(end, i+1+random.IntN(2)*random.IntN(20)))
 	}
+	for range 20 {
+		c.checkForged(t, random)
+	}
 	// Remove what each notice, about any sink, says is missing. Random ranges would seldom fit.
 	for j, line := range c.lines[:max(end, 0)] {
 		var from uint64
@@ -326,6 +329,29 @@ func (c sinkCopy) check(t *testing.T, random *rand.Rand) {
 			if i := slices.IndexFunc(c.lines[:j], func(l string) bool { return linkOf(l).Seq >= from }); i >= 0 {
 				c.checkAltered(t, "remove", i, j)
 			}
+		}
+	}
+}
+
+// checkForged replaces or inserts a few neighboring lines whose links are chosen to look like the results of one
+// another. Without a fault, the report must list each of them as unverified.
+func (c sinkCopy) checkForged(t *testing.T, random *rand.Rand) {
+	lines, at := slices.Clone(c.lines), random.IntN(len(c.lines))
+	near := func() chain.Link { return linkOf(lines[min(max(at-3+random.IntN(6), 0), len(lines)-1)]) }
+	var forged []uint64
+	for end := min(len(lines), at+1+random.IntN(3)); at < end && linkOf(lines[at]).Seq > 0; at++ {
+		l := linkOf(lines[at])
+		seq := []uint64{l.Seq, l.Seq, max(near().Seq, 1), 1}[random.IntN(4)]
+		prev := []chain.Hash{{}, l.Prev, near().Hash}[random.IntN(3)]
+		line := relinked(strings.Replace(lines[at], `"eventVersion":"1`, `"eventVersion":"2`, 1), seq, prev)
+		lines, forged = slices.Replace(lines, at, at+random.IntN(2), line), append(forged, seq)
+	}
+	r := c.verify(t, lines)
+	for _, seq := range forged {
+		named := func(n verify.Node) bool { return seq > n.SignedSeq || slices.Contains(numbers(n.Unverified), seq) }
+		if len(r.Faults()) == 0 && !slices.ContainsFunc(r.Nodes, named) {
+			t.Fatalf("sink %q: the forged record %d, before line %d, counts as verified\n%s", c.options.Sink, seq, at+1,
+				outline(lines[max(0, at-7):min(len(lines), at+4)]))
 		}
 	}
 }

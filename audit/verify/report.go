@@ -63,10 +63,11 @@ type Range struct {
 
 // The reasons why records are missing.
 const (
-	SinkFailed  = "sink_failed"
-	Unconfirmed = "unconfirmed"
-	Retention   = "retention"
-	NotGiven    = "not_given"
+	SinkFailed    = "sink_failed"
+	Unconfirmed   = "unconfirmed"
+	AbsentAtStart = "absent_at_start"
+	Retention     = "retention"
+	NotGiven      = "not_given"
 )
 
 // The reasons why records are unverified.
@@ -78,14 +79,15 @@ const (
 )
 
 var reasons = map[string]string{
-	SinkFailed:  "the sink was unavailable",
-	Unconfirmed: "lost in transit, or while the sink was unavailable",
-	Retention:   "removed by retention or after archiving",
-	NotGiven:    "before the first file (--partial)",
-	Unsigned:    "after the last verified signature",
-	BeforeGap:   "between a signature and a gap",
-	Abandoned:   "the node lost them in a crash, and reused their numbers",
-	Late:        "delivered late, over an earlier connection",
+	SinkFailed:    "the sink was unavailable",
+	Unconfirmed:   "lost in transit, or while the sink was unavailable",
+	AbsentAtStart: "not in this file when the node started, after an outage, a power loss or a removal",
+	Retention:     "removed by retention or after archiving",
+	NotGiven:      "before the first file (--partial)",
+	Unsigned:      "after the last verified signature",
+	BeforeGap:     "between a signature and a gap",
+	Abandoned:     "the node lost them in a crash, and reused their numbers",
+	Late:          "delivered late, over an earlier connection",
 }
 
 // String returns the range and its reason on one line.
@@ -141,6 +143,10 @@ func (n *node) fail(at place, seq uint64, id, format string, args ...any) {
 	n.Faults = list[:min(len(list), maxFindings)]
 	n.MoreFaults += uint64(len(list) - len(n.Faults))
 }
+
+// reported reports whether a problem may go unlisted as the consequence of an earlier fault. The files control what
+// looks like a consequence, so the first fault is never omitted.
+func (n *node) reported(consequence bool) bool { return consequence && len(n.Faults) > 0 }
 
 func (n *node) failAt(r *record, format string, args ...any) {
 	n.fail(r.place, r.seq(), r.id, format, args...)

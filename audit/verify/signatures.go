@@ -18,6 +18,7 @@ type claim struct {
 	primary  bool
 	from, to uint64
 	missed   uint64 // the records before this one were sent, but not confirmed
+	atStart  bool   // the node only found the records absent when it started
 	removal  bool
 	needs    int    // which of the gap's excuses, from 1, covers the records after the removed file, or 0
 	binds    uint64 // an earlier record whose hash the record repeats, or 0
@@ -103,7 +104,7 @@ func (n *node) vouch(seq uint64, run string) {
 
 func (n *node) readHead(r *record, e *headEvent) {
 	if wrong := n.checkHead(r, e); wrong != "" {
-		if n.brokenAt != r.seq() {
+		if !n.reported(n.brokenAt == r.seq()) {
 			n.failAt(r, "%s", wrong)
 		}
 		n.brokenAt = r.seq()

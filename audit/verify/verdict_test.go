@@ -256,3 +256,25 @@ func TestForgedReplacement(t *testing.T) {
 	forged := tr.fork(1).event("AuditNodeReplaced", `"anchorSeq":99,"anchorTime":%d`, tr.now.UnixMilli())
 	refused(t, tr.atEnd(syslog), []string{forged.all() + tr.text(12, 13)}, 14, "missing at the end")
 }
+
+func TestForgedRecordsWithValidHashes(t *testing.T) {
+	tr := base().calls(20).head()
+	forge := func(seq uint64) string {
+		return relink(strings.Replace(tr.lines[seq-1], "Encrypt", "Decrypt", 1), seq, chain.Hash{}) + "\n"
+	}
+	twin := newTrail("n1")
+	twin.run = "f"
+	twin.started(true, "b").calls(3)
+	for name, text := range map[string]string{
+		"edited":       tr.text(1, 14) + forge(15) + forge(16) + tr.text(17, tr.seq),
+		"inserted":     tr.text(1, 15) + forge(15) + tr.text(16, tr.seq),
+		"another node": newTrail("n9").calls(3).all() + tr.all(),
+		"second chain": tr.text(1, 15) + twin.all() + tr.text(16, tr.seq),
+	} {
+		for _, sink := range []string{"", syslog} {
+			if len(check(t, tr.atEnd(sink), text).Faults()) == 0 {
+				t.Errorf("%s, sink %q: no fault", name, sink)
+			}
+		}
+	}
+}

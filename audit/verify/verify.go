@@ -192,6 +192,9 @@ func (v *verifier) readFile(f File) error {
 		for i := len(v.bad) - 1; current == nil && i >= 0 && v.bad[i].file == f.Name; i-- {
 			v.bad[i].near = n
 		}
+		if current != nil && current != n {
+			current.mixed, n.mixed = true, true
+		}
 		current = n
 		if n.add(r); unreadable != nil {
 			n.failAt(r, "the details of this %s record are invalid", r.name)

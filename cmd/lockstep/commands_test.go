@@ -330,6 +330,9 @@ func (tt *commandTest) run(t *testing.T) {
 	n := &node{}
 	env := serve(t, n)
 	code, stdout, stderr := lockstep(t, env, tt.stdin, args...)
+	if strings.HasPrefix(stderr, "\nResource: ") { // The summary of a key's report.
+		stderr = ""
+	}
 	if code != 0 || stderr != "" || !strings.Contains(stdout, tt.table) {
 		t.Fatalf("%d %q %q", code, stdout, stderr)
 	}

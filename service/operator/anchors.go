@@ -80,7 +80,11 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 // RetireAuditAnchor sets aside the anchor of this node's predecessor, which had the given id and was replaced at the
 // given log time. The node keeps the key, and starts without an anchored record. The result is the predecessor's last
 // head, whose Seq is 0 if it has none. Later calls return the same head and change nothing.
-func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64) (last chain.Head, err error) {
+//
+// If the node has inherited the chain up to the anchored record, the anchor stays. Otherwise a log cut back to the
+// replacement would pass for the predecessor's complete log.
+func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64, inherited uint64) (
+	last chain.Head, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
 		return last, err
@@ -101,7 +105,7 @@ func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64) (
 		// Under releases 1 to 4, this node has overwritten the anchor. Neither time alone shows that: a rekey renews
 		// the record's, and the predecessor's clock may have been ahead.
 		ref := r.View.IDs().AuditAnchor(s.NodeName)
-		if a.Seq == 0 || !retired && min(a.Signed, r.View.Stamp(ref)) > at {
+		if a.Seq == 0 || !retired && (a.Seq <= inherited || min(a.Signed, r.View.Stamp(ref)) > at) {
 			return nil, nil
 		}
 		if last = (chain.Head{Seq: a.Seq, Hash: chain.Hash(a.Hash), Time: a.Signed}); retired {

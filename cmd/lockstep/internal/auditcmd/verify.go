@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/verify"
@@ -23,6 +24,7 @@ type verifyResult struct {
 func (c commands) verify() *cobra.Command {
 	var o verify.Options
 	var checkpoint string
+	var checkpoints int
 	cmd := &cobra.Command{
 		Use: "verify FILE...", Short: "Verify audit log files offline", Args: cli.AtLeast("FILE"),
 		Long: `Verify the hash chain and signatures of audit log files, and report records that were changed, removed,
@@ -45,6 +47,9 @@ Exit status: 0 complete or intact, 1 verification failed or a file is unreadable
 			if err := c.CheckOutput(); err != nil {
 				return err
 			}
+			if checkpoints > 1 {
+				c.Say("Warning: only the last --checkpoint is used. Run the command once for each.")
+			}
 			if checkpoint != "" {
 				text, err := c.ReadText(checkpoint)
 				if err == nil {
@@ -60,10 +65,22 @@ Exit status: 0 complete or intact, 1 verification failed or a file is unreadable
 	f := cmd.Flags()
 	f.StringVar(&checkpoint, "checkpoint", "",
 		"file with the output of 'lockstep audit checkpoint -o json' (-: standard input)")
+	f.Lookup("checkpoint").Value = countedFlag{f.Lookup("checkpoint").Value, &checkpoints}
 	f.StringVar(&o.Sink, "sink", "",
 		"URL of the sink that wrote the files; comma-separated if it has changed (default: each node's audit.file)")
 	f.BoolVar(&o.Partial, "partial", false, "accept files that begin in the middle of the log")
 	return cmd
+}
+
+// countedFlag counts how often a flag is given.
+type countedFlag struct {
+	pflag.Value
+	count *int
+}
+
+func (f countedFlag) Set(value string) error {
+	*f.count++
+	return f.Value.Set(value)
 }
 
 func (c commands) verifyFiles(args []string, o verify.Options) error {
@@ -110,8 +127,8 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 		fmt.Fprintln(w, "remark:", remark)
 	}
 	if len(hints) > 0 {
-		fmt.Fprintln(w, "The gaps match those of the following sink. Use this flag only if the files are that sink's "+
-			"copy; in any other copy, the records were removed.")
+		fmt.Fprintln(w, "The gaps lie within outages of the following sink. Use this flag only if the files are that "+
+			"sink's copy; in any other copy, the records were removed.")
 		for _, sink := range slices.Compact(slices.Sorted(slices.Values(hints))) {
 			fmt.Fprintln(w, "  --sink", cli.Cell(text.ShellQuoted(sink)))
 		}
@@ -122,6 +139,9 @@ func printVerifyReport(w io.Writer, r *verify.Report, checkpoint *chain.Checkpoi
 		anchors := slices.Concat(checkpoint.Anchors, checkpoint.Former)
 		latest := slices.MaxFunc(anchors, func(a, b chain.Anchor) int { return a.Time.Compare(b.Time) })
 		fmt.Fprintf(w, "The audit log is complete up to the checkpoint (%s).\n", formatTime(latest.Time))
+	case !slices.ContainsFunc(r.Nodes, func(n verify.Node) bool { return !n.Complete }):
+		fmt.Fprintf(w, "These files are complete, but the checkpoint has %s for which no files were given.\n",
+			text.Count(len(r.Absent), "other log"))
 	case len(r.Absent) > 0 || slices.ContainsFunc(r.Nodes, lacksRecords):
 		fmt.Fprintln(w, "The audit log is intact but incomplete.")
 	default:
