@@ -108,7 +108,7 @@ func reproduces(ctx context.Context, p player, s chaos.Schedule, rule check.Rule
 	return outcome{}, false
 }
 
-// saveFailure writes a failing schedule and its trace to files, and prints how to repeat it.
+// saveFailure writes a failing schedule, its trace and its audit logs to files, and prints how to repeat it.
 func (s *search) saveFailure(name string, schedule chaos.Schedule, o outcome) error {
 	path, verdict := filepath.Join(s.out, name), ""
 	for _, v := range o.Violations {
@@ -119,5 +119,8 @@ func (s *search) saveFailure(name string, schedule chaos.Schedule, o outcome) er
 		flags = "-real -repeat"
 	}
 	fmt.Fprintf(os.Stderr, "%s, %d steps: %s  trace:  %[4]s.log\n  repeat: go run ./bench/chaos %[5]s %[4]s.txt\n", name, len(schedule.Steps), verdict, path, flags)
+	if err := o.AuditLogs.Put(path + "-audit"); err != nil {
+		return err
+	}
 	return errors.Join(os.MkdirAll(s.out, 0o755), os.WriteFile(path+".txt", []byte(schedule.String()), 0o644), os.WriteFile(path+".log", []byte(o.Trace+verdict), 0o644))
 }

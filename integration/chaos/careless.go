@@ -26,7 +26,7 @@ func Careless(seed uint64) Schedule {
 	} else {
 		a.addOverlapping(story, beside)
 	}
-	return sometimesAged(a.finish(s))
+	return withAuditFaults(sometimesAged(a.finish(s)))
 }
 
 // addSoon appends a step after a short pause. A longer pause is not needed, because most operator steps take time

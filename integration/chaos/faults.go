@@ -53,6 +53,19 @@ var actions = map[string]action{
 	"disk-full": setDiskAction(DiskFull),
 	"disk-fail": setDiskAction(DiskFailing), "disk-repair": setDiskAction(DiskHealthy),
 
+	sinkCollector: configureSinks, sinkFile: configureSinks, sinkOptOut: configureSinks, sinkRequireTwo: configureSinks,
+
+	// The amounts are the bytes that a hanging collector or a full disk still accepts.
+	"collector-hang":   setCollector(CollectorHangs),
+	"collector-stop":   setCollector(CollectorDown),
+	"collector-start":  setCollector(CollectorRuns),
+	"audit-full":       setAuditDisk(DiskFull, AuditDir),
+	"audit-hang":       setAuditDisk(DiskHangs, AuditDir),
+	"second-file-full": setAuditDisk(DiskFull, secondAuditDir),
+	"audit-repair":     setAuditDisk(DiskHealthy, AuditDir, secondAuditDir),
+	"kill-at-record":   inSimulation(endNode(KillAtRecord)),
+	"new-machine":      newMachine,
+
 	"image": takeImage, "empty": wipeDataDir, "old-copy": restoreOldCopy, "old-image": rollBackDisk, "flip": flipBit,
 
 	"clock-jump": func(_ *run, n *node, seconds int) error {
@@ -187,6 +200,9 @@ func (r *run) repair() error {
 	}
 	if s, simulated := r.world.(Simulation); simulated {
 		s.Messages(nil)
+		for _, n := range r.nodes {
+			n.repairSinks(s)
+		}
 	}
 	return err
 }

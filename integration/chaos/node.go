@@ -1,10 +1,8 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -58,6 +56,7 @@ type node struct {
 	advice          *advice
 	advisedSince    time.Duration // when the node's messages first gave the current advice
 	trail           check.Trail
+	auditDiskFaulty bool
 	savedStateGlobs []string // glob patterns for the backups that the node saved before restores
 }
 
@@ -148,6 +147,7 @@ func (r *run) startWatching() {
 func (r *run) addNode(i int, ca *transport.CA) error {
 	n := &node{Machine: r.world.Machine(i), index: i, name: fmt.Sprint("node-", string(rune('a'+i)))}
 	n.api, n.peer = n.Addrs()
+	n.trail = check.Trail{Recorded: map[string]bool{}, Intended: map[string]bool{}}
 	if all := places(r.schedule.Sites); i < len(all) {
 		n.site, n.replica = all[i].site, all[i].replica
 	}
@@ -199,9 +199,10 @@ func (r *run) flags(n *node) map[string]string {
 	cert, key := r.certificate(n)
 	f := maps.Clone(r.settings)
 	maps.Copy(f, launch.Node{Name: n.name, DataDir: n.dataDir(), API: n.api, Peer: n.peer, Peers: peers,
-		AuditFile: filepath.Join(n.Dir(), AuditDir, "audit.jsonl"),
+		AuditFile: filepath.Join(n.Dir(), AuditDir, AuditFile),
 		CAFile:    filepath.Join(r.certDir, transport.CACertFile), CertFile: cert, KeyFile: key}.Flags())
 	f["audit-max-age"] = "0"
+	r.addSinkFlags(n, f)
 	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
 	}
@@ -252,10 +253,14 @@ func (r *run) noteEnding(n *node) {
 	if n.ending != Stop {
 		n.trail.Crashes = append(n.trail.Crashes, r.now())
 	}
-	if (n.ending == PowerCut || n.ending == TornWrite) && r.settings["audit-durability"] == "write" {
+	_, simulated := r.world.(Simulation) // A Simulation knows exactly which records a power cut removed.
+	if !simulated && (n.ending == PowerCut || n.ending == TornWrite) && r.settings["audit-durability"] == "write" {
 		n.trail.MayBeLostBefore = r.now()
 	}
 	n.ending = Stop
+	if n.auditDiskFaulty {
+		n.ending = Kill
+	}
 }
 
 // halt ends the nodes and waits until they are down.
@@ -299,31 +304,4 @@ func (r *run) describe() string {
 		}
 	}
 	return text.String()
-}
-
-func (r *run) readTrail(n *node) error {
-	r.noteEnding(n)
-	n.trail.Recorded = map[string]bool{}
-	lines, err := os.ReadFile(filepath.Join(n.Dir(), AuditDir, "audit.jsonl"))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	for line := range bytes.Lines(lines) {
-		if !bytes.HasSuffix(line, []byte("}}\n")) { // Skip a line that was only partly written.
-			continue
-		}
-		if _, rest, ok := bytes.Cut(line, []byte(`"requestID":"`)); ok {
-			id, _, _ := bytes.Cut(rest, []byte(`"`))
-			n.trail.Recorded[string(id)] = true
-		}
-		if _, rest, ok := bytes.Cut(line, []byte(`"count":`)); ok && bytes.Contains(line, []byte("UnauthenticatedRefusals")) {
-			var count int
-			if err := json.NewDecoder(bytes.NewReader(rest)).Decode(&count); err != nil {
-				return err
-			}
-			n.trail.UnauthenticatedCount += count
-		}
-	}
-	r.history.Trails[n.name] = n.trail
-	return nil
 }

@@ -47,7 +47,7 @@ func Sites(seed uint64) Schedule {
 	if restores == "last" {
 		a.restore()
 	}
-	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+	return withAuditFaults(a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout}))
 }
 
 type siteBuilder struct {

@@ -82,6 +82,9 @@ func (u *users) prepareRight(r *right) (err error) {
 	if err == nil && kind != "key-policy" && kind != "grant" && kind != "user-policy" {
 		err = u.setUp(r.userPolicy("Allow"))
 	}
+	if r.key != "" {
+		u.rightKeys = append(u.rightKeys, r.key)
+	}
 	return err
 }
 

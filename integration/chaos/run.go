@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/integration/chaos/auditcheck"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -22,6 +23,7 @@ type Result struct {
 	Violations []check.Violation
 	Counts     map[string]int // event counts, keyed by "GROUP NAME"
 	Length     time.Duration  // how long the run took, in simulated time if the world is simulated
+	AuditLogs  Files          // set if a rule was broken
 }
 
 // run is the execution of one schedule. One goroutine performs the steps. Between steps, it also does what the nodes'
@@ -53,6 +55,7 @@ type run struct {
 	abandoned abandonedStates
 	ownedKeys []*ownedKey
 	sites     siteState
+	audit     auditcheck.Run
 
 	skippedTime  time.Duration // calendar time that was skipped instead of simulated
 	timeAllDown  time.Duration // time that passed with all nodes down
@@ -87,11 +90,16 @@ func Run(w World, s Schedule, trace io.Writer) Result {
 	if err = errors.Join(err, r.end()); err != nil {
 		r.history.StuckReason = err.Error()
 	}
+	r.checkAuditLogs()
 	violations := r.history.Check()
 	if r.records.lost != "" {
 		violations = slices.Insert(violations, 0, check.Violation{Rule: check.Durable, Evidence: r.records.lost})
 	}
-	return Result{Violations: violations, Counts: r.counts, Length: length}
+	result := Result{Violations: violations, Counts: r.counts, Length: length}
+	if len(violations) > 0 && !s.Consensus {
+		result.AuditLogs = r.audit.Files()
+	}
+	return result
 }
 
 func (r *run) play() error {
@@ -116,7 +124,10 @@ func (r *run) play() error {
 	if err := r.retryUntilOK("the last look", r.users.finalCheck); err != nil {
 		return err
 	}
-	return r.salvage()
+	if err := r.salvage(); err != nil {
+		return err
+	}
+	return r.signAuditLogs()
 }
 
 func (r *run) runSteps() error {
@@ -170,7 +181,9 @@ func (r *run) end() error {
 		err = errors.Join(err, n.End(Kill))
 	}
 	for _, n := range r.nodes {
-		err = errors.Join(err, r.awaitDown(n), r.readTrail(n))
+		err = errors.Join(err, r.awaitDown(n), r.archiveAuditLog(n))
+		r.noteEnding(n)
+		r.history.Trails[n.name] = n.trail
 		if line := n.Panic(); line != "" {
 			r.history.InternalError = n.name + " logs: " + line
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/integration/chaos/auditcheck"
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
 )
 
@@ -37,6 +38,34 @@ type Simulation interface {
 	Skip(d time.Duration)
 	// Interrupt runs a command on a machine whose node is down, and cuts the power at the command's nth fsync.
 	Interrupt(machine, nth int, command func() error) error
+
+	// Collector sets the state of a machine's syslog collector. While it hangs, a connection accepts bufferSize bytes.
+	Collector(machine int, state Collector, bufferSize int)
+	// AuditDisk sets the state for writes to the audit files in one directory: DiskHealthy, DiskHangs, or DiskFull after
+	// room more bytes.
+	AuditDisk(machine int, dir string, d Disk, room int)
+	// TakeAuditTruth returns what has become of a machine's audit records since the last call.
+	TakeAuditTruth(machine int) AuditTruth
+	// Changes returns the transactions that any node has applied, in any history.
+	Changes() []auditcheck.Change
+}
+
+// Collector is the state of a syslog collector.
+type Collector int
+
+// The states of a collector.
+const (
+	CollectorRuns  Collector = iota
+	CollectorHangs           // It accepts connections, and reads nothing.
+	CollectorDown            // It refuses connections, and has lost what it had not read.
+)
+
+// AuditTruth holds what a node's files cannot show about its audit log.
+type AuditTruth struct {
+	Collected []byte // stored by the collector
+	Sent      []byte // accepted by a connection to the collector
+	Unsynced  []byte // removed from a file by a power cut
+	StateLost bool   // see auditcheck.Log
 }
 
 // Link describes the network in one direction between two machines. The zero value is a healthy link.
@@ -89,10 +118,13 @@ const (
 	AuditDir = "audit"
 )
 
+// AuditFile is the name of the file in AuditDir.
+const AuditFile = "audit.jsonl"
+
 // Ending is a way for a node to end.
 type Ending int
 
-// The ways to end a node. The last three wait up to a second for a write or a response to occur.
+// The ways to end a node. The last four wait up to a second for a write or a response to occur.
 const (
 	Stop         Ending = iota // SIGTERM
 	Kill                       // SIGKILL
@@ -100,6 +132,7 @@ const (
 	TornWrite                  // a power cut in the middle of one of the next writes
 	KillAtAnswer               // SIGKILL just after a response has been sent
 	KillAtVote                 // SIGKILL just before one of the next writes of a term or a vote, or a deletion
+	KillAtRecord               // SIGKILL just before one of the next writes to an audit sink
 )
 
 // Disk is the state of a disk.

@@ -24,6 +24,8 @@ const (
 	Serves       Rule = "serves"       // a site serves for as long as was promised, and no longer
 	// every call that got a response has an audit record, or is counted in a summary record
 	Audited   Rule = "audited"
+	Recorded  Rule = "recorded"  // a search of the audit logs finds every applied change
+	Verified  Rule = "verified"  // the audit verifier is right about every sink
 	Agreement Rule = "agreement" // nodes at the same index have the same digest
 	Level     Rule = "level"     // the format level is not raised before every member supports it
 	// Once the faults end, the cluster recovers by itself or by following its own advice, and no node panics.
@@ -53,6 +55,8 @@ func (h *History) Check() []Violation {
 		{Takeover, h.WrongTakeover},
 		{Serves, h.findNeglectedDuty()},
 		{Audited, h.findUnauditedCall()},
+		{Recorded, h.UnrecordedChange},
+		{Verified, h.WrongVerdict},
 		{Agreement, h.findDigestMismatch()},
 		{Level, h.findEarlyLevel()},
 		{Recovers, cmp.Or(h.StuckReason, h.InternalError)},
@@ -89,6 +93,7 @@ func (h *History) findUnauditedCall() string {
 	for _, a := range h.Answers {
 		switch t := h.Trails[a.Node]; {
 		case t.Recorded[a.RequestID], a.Begin < t.MayBeLostBefore, a.MaybeUnauthenticated && h.justBeforeACrash(a):
+		case a.OutcomeUnknown && t.Intended[a.RequestID]:
 		case a.MaybeUnauthenticated && counted[a.Node] < t.UnauthenticatedCount:
 			counted[a.Node]++
 		default:

@@ -100,6 +100,10 @@ func TestOtherRules(t *testing.T) {
 	}
 	judge(t, "recorded and counted", trail(Trail{Recorded: map[string]bool{"1": true}, UnauthenticatedCount: 1}, user,
 		stranger), "")
+	intended, unknown := Trail{Intended: map[string]bool{"1": true}}, user
+	unknown.OutcomeUnknown = true
+	judge(t, "an intent for an unknown outcome", trail(intended, unknown), "")
+	judge(t, "an intent for a known outcome", trail(intended, user), Audited)
 	judge(t, "too few counted", trail(Trail{UnauthenticatedCount: 1}, stranger, stranger), Audited)
 	judge(t, "a user is counted", trail(Trail{UnauthenticatedCount: 1}, user), Audited)
 	judge(t, "lost with a kill", trail(Trail{Crashes: []time.Duration{3 * s}}, user), Audited)

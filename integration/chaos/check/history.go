@@ -41,6 +41,9 @@ type History struct {
 	UpgradedAt   time.Duration // when the last member first ran the new release
 	LevelTakenAt time.Duration // when a node first reported the new format level; 0 if none did
 
+	UnrecordedChange string // an applied change that a search of the audit logs does not show correctly, or ""
+	WrongVerdict     string // a result of the audit verifier that is not true, or ""
+
 	Misreport string // a ceremony whose response contradicts what happened, or ""
 
 	InternalError string // a response or log line that reports an internal error, such as a panic, or ""
@@ -134,11 +137,13 @@ type Answer struct {
 	// MaybeUnauthenticated is true if the caller may have been unauthenticated. Such a call needs no audit record of
 	// its own. It is enough that a summary record counts the call.
 	MaybeUnauthenticated bool
+	OutcomeUnknown       bool // The response was outcome_unknown, which is also what an intent alone says.
 }
 
 // Trail summarizes a node's audit files at the end of the run.
 type Trail struct {
 	Recorded             map[string]bool // request ids
+	Intended             map[string]bool // request ids of intents
 	UnauthenticatedCount int             // number of unauthenticated calls counted in summary records
 	// Crashes holds, in order, a time just after each crash of the node. The summary records for the last calls before
 	// a crash may be missing.

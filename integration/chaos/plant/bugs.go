@@ -78,6 +78,31 @@ var productBugs = []Bug{
 		{"service/gate/record.go", "blocked := r.appendRecord(&rec, changed)",
 			"if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
 	}},
+	// A call's change commits before anything is recorded about it.
+	{Name: "change-before-intent", Rules: []check.Rule{check.Recorded}, edits: []edit{
+		{"service/gate/propose.go", "if err := r.intend(txn.ID[:]", "if BUG { r.gate.Node.Propose(ctx, txn) }; OLD"},
+	}},
+	// The same for background work.
+	{Name: "background-before-intent", Rules: []check.Rule{check.Recorded}, edits: []edit{
+		{"audit/intent.go", "if err := l.Intend(transaction, events...)",
+			"if BUG { done, err := propose(); propose = func() (bool, error) { return done, err } }; OLD"},
+	}},
+	// A response leaves once any sink has accepted its record, even a socket.
+	{Name: "socket-is-a-record", Rules: []check.Rule{check.Audited}, edits: []edit{
+		{"server/sinks.go", "RequireFile: cfg.Audit.RequireFile", "OLD && !BUG"},
+	}},
+	// The position in the chain and the gaps of the sinks are kept only in memory.
+	{Name: "gaps-forgotten", Rules: []check.Rule{check.Verified}, edits: []edit{
+		{"audit/state.go", "if previous.node == idOf(o.Node)", "OLD && !BUG"},
+	}},
+	// The verifier accepts a gap that any sink's notice fits.
+	{Name: "sink-inferred-from-gap", Rules: []check.Rule{check.Verified}, edits: []edit{
+		{"audit/verify/sinks.go", "isAboutTheseFiles(c *claim, g *gap) bool {", "OLD if BUG { return true }"},
+	}},
+	// A node takes over the anchor of the node that it replaces.
+	{Name: "anchor-by-name", Rules: []check.Rule{check.Verified}, edits: []edit{
+		{"server/anchor/anchor.go", "len(member.Retired) == 0", "BUG || OLD"},
+	}},
 	// A caller's permissions stay cached until the access key changes, even if the policies change.
 	{Name: "stale-policy", Rules: []check.Rule{check.Revocation}, edits: []edit{
 		{"service/catalog/catalog.go", "s.view.Store(b.publish(batch.View))", `before := s.view.Load(); OLD

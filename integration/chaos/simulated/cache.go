@@ -15,15 +15,16 @@ import (
 )
 
 // cache tracks how much of a machine's files would survive a power cut. It assumes only what POSIX guarantees: a file's
-// content needs an fsync of the file, and its name needs an fsync of its directory. All files except the Raft log are
-// only appended to, so a length is enough to describe their durable part.
+// content needs an fsync of the file, and its name needs an fsync of its directory. All files except the Raft log and
+// the audit state are only appended to, so a length describes their durable part.
 type cache struct {
 	root string
 	// names holds the directory entries as of each directory's last fsync. The files are kept open, so that replaced
 	// files can still be read.
-	names    map[string]*os.File
-	synced   []fs.FileInfo // each file's info at its last fsync
-	staleLog []byte        // the Raft log as it was when opened; nil unless bbolt runs with NoSync
+	names      map[string]*os.File
+	synced     []fs.FileInfo // each file's info at its last fsync
+	staleLog   []byte        // the Raft log as it was when opened; nil unless bbolt runs with NoSync
+	auditState []byte        // auditStateFile at its last fsync
 }
 
 // newCache returns a cache that treats all existing files as durable.
@@ -45,6 +46,9 @@ func (c *cache) sync(f *os.File) {
 	info, err := f.Stat()
 	if err != nil {
 		return // The file is closed.
+	}
+	if f.Name() == filepath.Join(c.root, auditStateFile) {
+		c.auditState = readAuditState(c.root)
 	}
 	if !info.IsDir() {
 		c.synced = append(slices.DeleteFunc(c.synced, func(old fs.FileInfo) bool { return os.SameFile(old, info) }), info)
@@ -118,7 +122,9 @@ func (c *cache) dropUnsynced(files chaos.Files, rng *rand.Rand) {
 		if i := slices.IndexFunc(c.synced, func(info fs.FileInfo) bool { return os.SameFile(info, infos[name]) }); i >= 0 {
 			safe = min(int(c.synced[i].Size()), len(content))
 		}
-		if path.Base(name) != path.Base(logFile) {
+		if name == auditStateFile {
+			files[name] = [][]byte{c.auditState, content}[rng.IntN(2)]
+		} else if path.Base(name) != path.Base(logFile) {
 			files[name] = content[:safe+rng.IntN(2)*rng.IntN(len(content)-safe+1)]
 		} else if c.staleLog != nil {
 			files[name] = c.staleLog

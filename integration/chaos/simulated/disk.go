@@ -27,12 +27,21 @@ const logFile = chaos.DataDir + "/raft/raft.db"
 // processes maps a machine's directory to its process, so that a file can be traced to its owner.
 var processes sync.Map
 
+// processOf returns the running process that owns a file, or nil.
+func processOf(f *os.File) *process {
+	for dir := f.Name(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if p, ok := processes.Load(dir); ok {
+			return p.(*process)
+		}
+	}
+	return nil
+}
+
 func init() {
+	platform.Write = writeAudit
 	platform.Sync = func(f *os.File) error {
-		for dir := f.Name(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			if p, ok := processes.Load(dir); ok {
-				return p.(*process).sync(f)
-			}
+		if p := processOf(f); p != nil {
+			return p.sync(f)
 		}
 		return f.Sync()
 	}

@@ -1,10 +1,12 @@
 package simulated
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -40,6 +42,12 @@ type machine struct {
 	writeTime  time.Duration // added to each write to the Raft log
 	frozen     bool
 	changed    chan struct{} // closed and replaced when blocked writes should check the state again
+
+	collector      collector
+	auditDisks     map[string]auditDisk // by directory
+	unsynced       []byte               // see chaos.AuditTruth
+	auditState     []byte               // auditStateFile as the last process wrote it
+	auditStateLost bool                 // a process found something else there
 }
 
 // process is one run of a node, from its start to its exit. Goroutines cannot be killed, so a kill is simulated. The
@@ -70,7 +78,10 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	patient, hurry := context.WithCancel(context.Background())
 	p := &process{machine: m, stop: stop, stopNow: hurry, cache: newCache(m.dir),
 		probe: m.world.monitor.Probe(cfg.Name)}
-	m.change(func() { m.process, m.exitReason, m.frozen = p, "", false })
+	m.change(func() {
+		m.process, m.exitReason, m.frozen = p, "", false
+		m.auditStateLost = m.auditStateLost || !bytes.Equal(m.auditState, readAuditState(m.dir))
+	})
 	m.world.net.Revive(m.host)
 	processes.Store(m.dir, p)
 	seams := p.testHooks(cfg, release)
@@ -127,7 +138,7 @@ func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 
 		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:   storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
-		Probe: p.probe, Intercept: p.probe.Intercept,
+		Probe: p.probe, Intercept: p.probe.Intercept, DialCollector: p.dialCollector, Applied: p.world.noteApplied,
 		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
 			t.Contact, t.PromotionDelay, t.Schedule, t.SettleDelay = 2*time.Second, time.Second, time.Second/2,
 				time.Second
@@ -177,6 +188,8 @@ func (p *process) exit(err error) {
 		}
 		if p.filesAtDeath != nil {
 			must(p.filesAtDeath.Put(p.dir))
+		} else if p.probe != nil {
+			p.auditState = readAuditState(p.dir)
 		}
 		p.world.net.Crash(p.host)
 		p.cache.close()
@@ -255,8 +268,13 @@ func (p *process) die(how chaos.Ending) {
 	var err error
 	p.filesAtDeath, err = chaos.ReadFiles(p.dir)
 	must(err)
+	if p.probe != nil {
+		p.auditState = p.filesAtDeath[auditStateFile]
+	}
 	if powerless {
+		before := maps.Clone(p.filesAtDeath)
 		p.cache.dropUnsynced(p.filesAtDeath, p.rng)
+		p.noteUnsynced(before, p.filesAtDeath)
 	}
 	if p.probe != nil {
 		p.probe.Kill()

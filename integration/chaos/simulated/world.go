@@ -15,11 +15,14 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/integration/chaos"
+	"github.com/lockstep-kms/lockstep/integration/chaos/auditcheck"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 	"github.com/lockstep-kms/lockstep/server/cluster/rafttest"
@@ -42,7 +45,8 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 	}()
 	synctest.Test(t, func(*testing.T) {
 		bubble = bubbleName.FindString(string(debug.Stack()))
-		w := &world{net: simnet.New(s.Seed), startTime: time.Now(), trace: trace, bare: s.Consensus}
+		w := &world{net: simnet.New(s.Seed), startTime: time.Now(), trace: trace, bare: s.Consensus,
+			applied: map[fsm.TxnID]bool{}}
 		w.monitor = rafttest.NewMonitor(w.tracef)
 		w.entriesPerAppend = []int{1, 3, 64, 64}[rand.New(rand.NewPCG(s.Seed, 99)).IntN(4)]
 		if s.Sites != "" { // One entry for each round trip would not keep up with the users.
@@ -50,7 +54,8 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 		}
 		for i := range s.Machines() {
 			m := &machine{world: w, host: fmt.Sprint("127.0.1.", 1+i), dir: filepath.Join(dir, fmt.Sprint(i)),
-				rng: rand.New(rand.NewPCG(s.Seed, uint64(100+i))), changed: make(chan struct{})}
+				rng: rand.New(rand.NewPCG(s.Seed, uint64(100+i))), changed: make(chan struct{}),
+				auditDisks: map[string]auditDisk{}}
 			m.clock.Store(&clockReading{at: w.startTime, boot: time.Hour, wall: w.startTime})
 			w.machines = append(w.machines, m)
 		}
@@ -101,6 +106,10 @@ type world struct {
 
 	bare             bool // the machines run bare nodes
 	entriesPerAppend int
+
+	mu      sync.Mutex
+	applied map[fsm.TxnID]bool  // guarded by mu
+	changes []auditcheck.Change // guarded by mu
 }
 
 func (w *world) tracef(format string, args ...any) {
