@@ -23,6 +23,9 @@ const (
 // quotes inside strings are escaped.
 var stoppedMark = []byte(`,"eventSource":"` + serviceEventSource + `","eventName":"` + eventStopped + `",`)
 
+// missedMark is like stoppedMark, for AuditRecordsMissed.
+var missedMark = []byte(`,"eventSource":"` + serviceEventSource + `","eventName":"` + eventMissed + `",`)
+
 // findChainEnd returns the last record of the hash chain. It looks in the current file and, if that file has no chained
 // record yet, in the rotated files.
 func (s *FileSink) findChainEnd() (Found, error) {
@@ -180,13 +183,29 @@ func lastRecord(f io.ReaderAt, size int64) (Found, error) {
 					r.Node = nil
 				}
 				return Found{Seq: link.Seq, Hash: link.Hash, node: string(r.Node),
-					Clean: end == len(text) && bytes.Contains(line, stoppedMark)}, nil
+					beforeNotices: beforeNotices(text[:end]),
+					Clean:         end == len(text) && bytes.Contains(line, stoppedMark)}, nil
 			}
 		}
 		if look >= min(size, maxScanBytes) {
 			return Found{}, nil
 		}
 	}
+}
+
+// beforeNotices returns Found.beforeNotices for the last lines of a file.
+func beforeNotices(text []byte) (before *chainPos) {
+	var other chainPos
+	for line := range bytes.SplitSeq(text, []byte("\n")) {
+		switch link, err := chain.ReadLink(line); {
+		case err != nil:
+		case bytes.Contains(line, missedMark):
+			before = &other
+		default:
+			other, before = chainPos{link.Seq, link.Hash}, nil
+		}
+	}
+	return before
 }
 
 // firstRecord returns the link of the first chained line, or the zero Link if the file has no such line.

@@ -71,6 +71,8 @@ type Found struct {
 	Clean bool       // the last record is AuditStopped, so the node shut down cleanly
 
 	node string // the node that wrote the record, if known
+	// beforeNotices is set if the file ends with AuditRecordsMissed. It is the file's last other record, or zero.
+	beforeNotices *chainPos
 }
 
 // Signer signs a head of the hash chain: the sequence number and hash of the latest record. No record is written while
@@ -93,6 +95,7 @@ type Options struct {
 	// StateFile keeps the end of the chain and the progress of each sink across restarts. If it is empty, a start knows
 	// only what the file sinks hold.
 	StateFile string
+	BootID    string // for tests: replaces platform.BootID
 
 	// FoldAfter limits the individual records for refused requests of unauthenticated callers, per source address and
 	// second. Further refusals are counted in a summary record. 0 means 10.

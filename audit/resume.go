@@ -32,7 +32,12 @@ func (l *Log) resumeChain() {
 	l.resumedFrom, l.seq, l.hash = end, end.Seq, end.Hash
 	for _, m := range files {
 		saved := l.state.previous.sink(m.name)
+		before := m.sink.(chainEndFinder).Last().beforeNotices
 		switch last := m.lastAccepted; {
+		case m.index > 0 && before != nil && saved.confirmed <= before.seq && before.seq < saved.accepted.seq &&
+			last.seq < end.Seq:
+			// A power failure may have kept another sink's notice, and lost the one about this file's gap.
+			m.lastAccepted, m.gapStart, m.gapErr = *before, before.seq+1, errBehind
 		case !l.hasSingleSink() && saved.accepted.seq < last.seq && last.seq < end.Seq &&
 			slices.Contains(l.state.previous.sinks, saved):
 			// The file ends within a failed batch, perhaps before the notice of its gap, so the gap is still open.
@@ -93,7 +98,7 @@ func (l *Log) resumeStreams() {
 func (l *Log) writeAndSave(m *sinkQueue, b *batch) error {
 	end := Found{Seq: b.lastPos.seq, Hash: b.lastPos.hash, Clean: b.stops}
 	own := m.index == 0 && m.file
-	if !own {
+	if !own || l.hasSingleSink() && !l.state.synced.Load() {
 		l.state.advance(end, m.index, chainPos{}, 0)
 		// Even after a power failure, the next start must know of this run, and must not reuse a signed number.
 		if b.head.Seq != 0 || !l.state.synced.Load() {

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -127,6 +128,7 @@ func readState(path string) (state, error) {
 // exact. With an empty path, it does nothing.
 type stateFile struct {
 	path     string
+	bootID   string
 	logger   *slog.Logger
 	previous state // immutable: what the previous run left; zero if that is unknown
 	err      atomic.Pointer[error]
@@ -143,7 +145,8 @@ type stateFile struct {
 }
 
 func openState(o Options) *stateFile {
-	f := &stateFile{path: o.StateFile, logger: o.Logger, patience: o.Timeout / 4}
+	f := &stateFile{path: o.StateFile, logger: o.Logger, patience: o.Timeout / 4,
+		bootID: cmp.Or(o.BootID, platform.BootID())}
 	if f.path == "" {
 		return f
 	}
@@ -158,7 +161,7 @@ func openState(o Options) *stateFile {
 	f.current = state{node: idOf(o.Node), end: f.previous.end}
 	f.began.Store(f.previous.began)
 	if own, ok := o.Sinks[0].(*FileSink); !ok || !own.syncsEachWrite() {
-		f.current.boot = idOf(platform.BootID())
+		f.current.boot = idOf(f.bootID)
 	}
 	for _, s := range o.Sinks {
 		f.current.sinks = append(f.current.sinks, f.previous.sink(s.Name()))
@@ -169,8 +172,7 @@ func openState(o Options) *stateFile {
 
 // cacheWasLost reports whether the previous run left records to the page cache of a kernel that has since stopped.
 func (f *stateFile) cacheWasLost() bool {
-	boot := platform.BootID()
-	return f.previous.boot != nameID{} && (boot == "" || f.previous.boot != idOf(boot))
+	return f.previous.boot != nameID{} && (f.bootID == "" || f.previous.boot != idOf(f.bootID))
 }
 
 // advance saves the end of the chain and the progress of sink i. No value ever moves backwards.

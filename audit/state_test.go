@@ -498,3 +498,34 @@ func TestHungDataDiskBlocksNoSink(t *testing.T) {
 		must(t, h.Stats().StateError)
 	})
 }
+
+func TestSecondFileThatLosesItsNoticeKeepsItsGap(t *testing.T) {
+	onHost(t, "power loss", func(t *testing.T, h *host) {
+		h.options.Sinks, h.noCollector = []Sink{&h.collector}, true // The file is the second sink.
+		h.start()
+		h.calls(3, nil)
+		h.kill()
+		h.truncate(2)
+		h.start()
+		h.kill()
+		h.truncate(3) // The collector's notice stays, and the file's is lost.
+		h.start()
+		if got := lastNotice("file:"+h.path, readTrail(t, h.path)); got != [3]uint64{0, 3, 7} {
+			t.Errorf("the file's notice is %v, want 3 to 7", got)
+		}
+	})
+}
+
+func TestRunWhoseRecordsAreAllLostLeavesAGap(t *testing.T) {
+	onHost(t, "one sink", func(t *testing.T, h *host) {
+		h.noCollector = true
+		h.start()
+		h.stop()
+		h.start()
+		h.calls(3, nil)
+		h.kill()
+		h.truncate(2)
+		h.start()
+		h.wantInFile(3, 3)
+	})
+}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/internal/platform"
-
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
@@ -45,7 +43,7 @@ func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
 	return l.serviceRecord(eventStarted, Int("previousSeq", int64(seq-1)),
 		Pair{Key: "previousHash", Value: prev.String()},
 		Int("foundSeq", int64(l.resumedFrom.Seq)), Bool("clean", seq == l.cleanStart &&
-			(l.resumedFrom.Clean || l.resumedFrom.Seq == 0)), Pair{Key: "bootId", Value: platform.BootID()},
+			(l.resumedFrom.Clean || l.resumedFrom.Seq == 0)), Pair{Key: "bootId", Value: l.state.bootID},
 		Pair{Key: "sinks", Value: strings.Join(names, ",")},
 		Bool("possibleLoss", !l.resumedFrom.Clean && l.state.cacheWasLost()))
 }

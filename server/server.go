@@ -51,6 +51,7 @@ type TestHooks struct {
 
 	DialCollector func() (net.Conn, error) // connects the syslog sinks
 	Applied       func(*fsm.Txn)           // see fsm.Options
+	BootID        string                   // see audit.Options
 }
 
 // Server is one node. Create it with New, then call Run once.
@@ -73,7 +74,7 @@ type Server struct {
 
 	kmip net.Listener // listener for kmip_listen; nil if unset
 
-	dialCollector func() (net.Conn, error) // nil outside of tests
+	hooks TestHooks
 }
 
 type closer struct {
@@ -84,7 +85,7 @@ type closer struct {
 // New builds a node and joins it to its cluster. The API starts serving when Run is called.
 func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, hooks.Logger), fatal: make(chan error, 1),
-		stopNow: make(chan struct{}), dialCollector: hooks.DialCollector}
+		stopNow: make(chan struct{}), hooks: hooks}
 	s.log = s.logs.Of("node")
 	// The log is closed last, so that it receives the final lines of all other components.
 	s.closeOnShutdown("log", s.logs.Close)

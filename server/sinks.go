@@ -18,7 +18,7 @@ func (s *Server) openAudit(cfg config.Node) (*audit.Log, error) {
 	if err == nil {
 		o := audit.Options{Sinks: sinks, Require: cfg.Audit.Require, RequireFile: cfg.Audit.RequireFile,
 			Timeout: cfg.Audit.Timeout, Node: cfg.Name, Logger: s.logs.Of("audit"),
-			Observe: s.node.metrics.AuditWritten}
+			Observe: s.node.metrics.AuditWritten, BootID: s.hooks.BootID}
 		if cfg.DataDir != "" {
 			o.StateFile = filepath.Join(cfg.DataDir, "audit.state")
 		}
@@ -89,7 +89,7 @@ func (s *Server) openSink(c config.Audit, text string) (audit.Sink, error) {
 		}
 		// The sink does not connect until its first write.
 		return sink.OpenSyslog(u, sink.SyslogOptions{Node: s.node.cfg.Name, Timeout: c.Timeout, TLS: files.syslogTLS(),
-			Renewed: renewed, Dial: s.dialCollector}), nil
+			Renewed: renewed, Dial: s.hooks.DialCollector}), nil
 	})
 }
 
