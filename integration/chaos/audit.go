@@ -94,6 +94,7 @@ func newMachine(r *run, n *node, _ int) error {
 		if s, simulated := r.world.(Simulation); simulated {
 			n.repairSinks(s)
 		}
+		n.image = nil // The old identity without its audit files would be a deleted log.
 		err := r.archiveAuditLog(n)
 		for _, dir := range []string{DataDir, AuditDir, secondAuditDir} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Dir(), dir)))
@@ -108,14 +109,14 @@ func (r *run) archiveAuditLog(n *node) error {
 	if s, simulated := r.world.(Simulation); simulated {
 		truth = s.TakeAuditTruth(n.index)
 	}
-	log := auditcheck.Log{Node: n.name, StateLost: truth.StateLost}
+	log := auditcheck.Log{Node: n.name, StateSetBack: truth.StateSetBack, StateDamaged: truth.StateDamaged}
 	if r.settings["audit-durability"] == "write" {
-		log.Excused = truth.Unsynced
+		log.Unsynced = truth.Unsynced
 	}
 	if r.configured(sinkOptOut) {
-		log.Excused = append(log.Excused, truth.Sent...)
+		log.Sent = truth.Sent
 	}
-	err := n.noteRecords(log.Excused)
+	err := n.noteRecords(log.Excused())
 	for _, sink := range r.sinks(n) {
 		c := auditcheck.Copy{Sink: sink, Lines: truth.Collected}
 		if path, isFile := strings.CutPrefix(sink, "file:"); isFile {

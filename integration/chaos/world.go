@@ -41,8 +41,8 @@ type Simulation interface {
 
 	// Collector sets the state of a machine's syslog collector. While it hangs, a connection accepts bufferSize bytes.
 	Collector(machine int, state Collector, bufferSize int)
-	// AuditDisk sets the state for writes to the audit files in one directory: DiskHealthy, DiskHangs, or DiskFull after
-	// room more bytes.
+	// AuditDisk sets the state for writes to the audit files in one directory: DiskHealthy, DiskHangs, or DiskFull
+	// after room more bytes.
 	AuditDisk(machine int, dir string, d Disk, room int)
 	// TakeAuditTruth returns what has become of a machine's audit records since the last call.
 	TakeAuditTruth(machine int) AuditTruth
@@ -65,7 +65,8 @@ type AuditTruth struct {
 	Collected []byte // stored by the collector
 	Sent      []byte // accepted by a connection to the collector
 	Unsynced  []byte // removed from a file by a power cut
-	StateLost bool   // see auditcheck.Log
+
+	StateSetBack, StateDamaged bool // see auditcheck.Log
 }
 
 // Link describes the network in one direction between two machines. The zero value is a healthy link.

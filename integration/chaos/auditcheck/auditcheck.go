@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
@@ -26,13 +27,19 @@ type Run struct {
 type Log struct {
 	Node   string
 	Copies []Copy // one for each sink, beginning with audit.file
-	// Excused holds the lines that need not be in a file: those that a power cut removed under 'durability: write', and
-	// those that a socket accepted if the operator requires no file.
-	Excused []byte
-	// StateLost is set if a power cut or a damaged data directory took away the node's saved position in its log. The
-	// node may then reuse sequence numbers.
-	StateLost bool
+
+	Unsynced []byte // the lines that power cuts removed under 'durability: write'; nil without such a cut
+	Sent     []byte // the lines that a socket accepted, if the operator requires no file
+
+	StateSetBack bool // A power cut removed the latest change of audit.state.
+	StateDamaged bool // audit.state was deleted, damaged or replaced, or could not be synced.
 }
+
+// Excused returns the lines that need not be in a file.
+func (l Log) Excused() []byte { return slices.Concat(l.Unsynced, l.Sent) }
+
+// stateLost reports whether the node may have reused sequence numbers.
+func (l Log) stateLost() bool { return l.StateSetBack || l.StateDamaged }
 
 // Copy is what one sink has of a log.
 type Copy struct {

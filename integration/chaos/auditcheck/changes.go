@@ -51,7 +51,7 @@ const failover = "site.failover"
 
 // lostIntents returns the excused intents that are in no file.
 func (l Log) lostIntents() []intent {
-	lost := intents(l.Excused)
+	lost := intents(l.Excused())
 	for _, c := range l.Copies {
 		if c.isFile() && len(lost) > 0 {
 			kept := intents(c.Lines)

@@ -15,7 +15,7 @@ import (
 // CheckVerifier returns an error unless the verifier is right about every copy of every log.
 func (r *Run) CheckVerifier() error {
 	for i, log := range r.Logs {
-		if seq := log.reusedNumber(); seq != 0 && !log.StateLost {
+		if seq := log.reusedNumber(); seq != 0 && !log.stateLost() {
 			return fmt.Errorf("%s: the sinks have two records with the number %d", r.fileName(i, 0), seq)
 		}
 		for sink := range log.Copies {
@@ -44,15 +44,17 @@ func (l Log) reusedNumber() uint64 {
 // contents is the truth about a copy.
 type contents struct {
 	present  map[uint64]bool
+	hashes   map[chain.Hash]bool
 	last     uint64
 	unbroken bool // each record follows the one before it, from record 1
 }
 
 func (c Copy) contents() contents {
-	t := contents{present: map[uint64]bool{}, unbroken: true}
+	t := contents{present: map[uint64]bool{}, hashes: map[chain.Hash]bool{}, unbroken: true}
 	var previous chain.Hash
 	for link := range records(c.Lines) {
 		t.present[link.Seq] = true
+		t.hashes[link.Hash] = true
 		t.unbroken = t.unbroken && link.Prev == previous
 		t.last, previous = link.Seq, link.Hash
 	}
@@ -71,6 +73,20 @@ func (r *Run) anchor(l Log) (seq uint64) {
 	return seq
 }
 
+// endsEarly reports whether a copy ends before the log's anchor. Records that the node has abandoned do not count.
+func (r *Run) endsEarly(l Log, c Copy) bool {
+	own, anchor := l.Copies[0].contents(), r.anchor(l)
+	var abandoned chain.Hash
+	for link := range records(c.Lines) {
+		if own.present[link.Seq] && !own.hashes[link.Hash] || link.Seq > 1 && link.Prev == abandoned {
+			abandoned = link.Hash
+		} else if link.Seq >= anchor {
+			return false
+		}
+	}
+	return anchor > 0
+}
+
 // unknown reports whether the checkpoint cannot vouch for a log: the log was never signed, no node of its name has
 // stored an anchor yet, or a restore has lost its anchor.
 func (r *Run) unknown(l Log) bool {
@@ -82,18 +98,20 @@ func (r *Run) unknown(l Log) bool {
 // disowned reports whether a collector's copy has the first record or a head of a chain that the node did not continue,
 // because it lost both those records and its state.
 func (l Log) disowned(c Copy) bool {
-	if !l.StateLost || c.isFile() {
+	if !l.StateDamaged || c.isFile() {
 		return false
 	}
-	var fixed []chain.Link
+	own := l.Copies[0].contents()
+	var fixed uint64
 	for link, line := range records(c.Lines) {
-		if link.Seq == 1 || hasHead(line) {
-			fixed = append(fixed, link)
-		}
-	}
-	for link := range records(slices.Concat(l.Copies[0].Lines, []byte("\n"), c.Lines)) {
-		if slices.ContainsFunc(fixed, func(f chain.Link) bool { return f.Seq == link.Seq && f != link }) {
+		if link.Seq <= fixed {
 			return true
+		}
+		if (link.Seq == 1 || hasHead(line)) && !own.hashes[link.Hash] {
+			fixed = link.Seq
+			if own.present[fixed] {
+				return true
+			}
 		}
 	}
 	return false
@@ -170,8 +188,9 @@ func (r *Run) checkCopy(i, sink int) error {
 	}
 	unprovable := c.unprovable()
 	report, err := runVerifier(o, unprovable, c.Lines)
-	if truth.last < anchor { // The node ended during an outage of the sink, which looks like truncation.
-		if err == nil {
+	if r.endsEarly(log, c) { // The node ended during an outage of the sink, which looks like truncation.
+		isOurs := func(a chain.Anchor) bool { return a.Node == log.Node && a.Seq == anchor }
+		if err == nil && !slices.ContainsFunc(report.Absent, isOurs) {
 			return errors.New("the verifier accepts a copy that ends before the checkpoint")
 		}
 		r.Count("copy-ends-early")
@@ -189,7 +208,7 @@ func (r *Run) checkCopy(i, sink int) error {
 		r.Count("copy-unprovable")
 		verdict.Missing = append(verdict.Missing, unprovable...)
 	}
-	if err := truth.compare(verdict, truth.present[anchor], log.StateLost); err != nil {
+	if err := truth.compare(verdict, o.Checkpoint != nil && truth.present[anchor], log); err != nil {
 		return err
 	}
 	r.Count(map[bool]string{true: "copy-complete", false: "copy-incomplete"}[verdict.Complete])
@@ -200,18 +219,28 @@ func (r *Run) checkCopy(i, sink int) error {
 }
 
 // compare returns an error unless a verdict names exactly the missing records.
-func (t contents) compare(verdict verify.Node, anchored, mayFork bool) error {
+func (t contents) compare(verdict verify.Node, anchored bool, log Log) error {
 	for seq := uint64(1); seq <= t.last; seq++ {
 		covers := func(r verify.Range) bool { return r.From <= seq && seq <= r.To }
 		reported := slices.ContainsFunc(verdict.Missing, covers)
 		// After a fork, the copy may have an abandoned record of this number instead of the chain's.
-		abandoned := mayFork && !t.unbroken
+		abandoned := log.stateLost() && !t.unbroken
 		if !reported && !t.present[seq] || reported && t.present[seq] && !abandoned {
 			return fmt.Errorf("record %d is present: %t, but the verifier misses %v", seq, t.present[seq],
 				verdict.Missing)
 		}
 	}
-	if want := t.unbroken && anchored; verdict.Complete != want {
+	want := t.unbroken && anchored
+	if log.Unsynced != nil && verdict.PowerLosses > 0 { // The node cannot know whether it lost anything.
+		want = false
+	}
+	for link := range records(log.Unsynced) {
+		// Only audit.state can tell of a lost record whose number was used again.
+		if link.Seq <= t.last && !t.hashes[link.Hash] && !log.StateDamaged {
+			want = false
+		}
+	}
+	if verdict.Complete != want {
 		return fmt.Errorf("the copy is complete: %t, but the verifier says %t", want, verdict.Complete)
 	}
 	return nil
@@ -225,7 +254,7 @@ func (r *Run) checkIncarnations(i, sink int, o verify.Options) error {
 		if log.Node != r.Logs[i].Node || r.unknown(log) || log.disowned(log.Copies[sink]) {
 			continue
 		}
-		if c := log.Copies[sink]; c.contents().last >= max(1, r.anchor(log)) {
+		if c := log.Copies[sink]; c.contents().last > 0 && !r.endsEarly(log, c) {
 			texts = append(texts, c.Lines)
 			unprovable = append(unprovable, c.unprovable()...)
 		}

@@ -70,10 +70,12 @@ func (p *process) dieAtRecord() {
 
 // noteUnsynced remembers the audit records that a power cut has removed from the files. The caller holds mu.
 func (p *process) noteUnsynced(before, after chaos.Files) {
+	t := &p.auditTruth
+	t.StateSetBack = t.StateSetBack || !bytes.Equal(before[auditStateFile], after[auditStateFile])
 	for name, content := range before {
 		if filepath.Base(name) == chaos.AuditFile {
 			kept := bytes.LastIndexByte(after[name], '\n') + 1
-			p.unsynced = append(append(p.unsynced, content[kept:]...), '\n')
+			t.Unsynced = append(append(t.Unsynced, content[kept:]...), '\n')
 		}
 	}
 }
@@ -82,10 +84,10 @@ func (p *process) noteUnsynced(before, after chaos.Files) {
 func (w *world) TakeAuditTruth(machine int) (t chaos.AuditTruth) {
 	m := w.machines[machine]
 	m.change(func() {
-		t = chaos.AuditTruth{Collected: m.collector.stored, Sent: m.collector.sent, Unsynced: m.unsynced,
-			StateLost: m.auditStateLost}
-		m.collector.stored, m.collector.sent, m.unsynced = nil, nil, nil
-		m.auditState, m.auditStateLost = nil, false
+		t = m.auditTruth
+		t.Collected, t.Sent = m.collector.stored, m.collector.sent
+		m.collector.stored, m.collector.sent = nil, nil
+		m.auditTruth, m.auditState = chaos.AuditTruth{}, nil
 	})
 	return t
 }

@@ -57,6 +57,9 @@ func (p *process) sync(f *os.File) error {
 		p.die(chaos.PowerCut)
 	}
 	if err := p.writeError(); err != nil {
+		if p.filesAtDeath == nil && f.Name() == filepath.Join(p.dir, auditStateFile) {
+			p.auditTruth.StateDamaged = true
+		}
 		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
 	}
 	p.cache.sync(f)

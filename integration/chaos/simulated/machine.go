@@ -43,11 +43,11 @@ type machine struct {
 	frozen     bool
 	changed    chan struct{} // closed and replaced when blocked writes should check the state again
 
-	collector      collector
-	auditDisks     map[string]auditDisk // by directory
-	unsynced       []byte               // see chaos.AuditTruth
-	auditState     []byte               // auditStateFile as the last process wrote it
-	auditStateLost bool                 // a process found something else there
+	collector  collector
+	auditDisks map[string]auditDisk // by directory
+	auditTruth chaos.AuditTruth     // without the collector's part
+	auditState []byte               // auditStateFile as the last process left it
+	boots      atomic.Int32
 }
 
 // process is one run of a node, from its start to its exit. Goroutines cannot be killed, so a kill is simulated. The
@@ -80,7 +80,7 @@ func (m *machine) Start(flags map[string]string, release int) error {
 		probe: m.world.monitor.Probe(cfg.Name)}
 	m.change(func() {
 		m.process, m.exitReason, m.frozen = p, "", false
-		m.auditStateLost = m.auditStateLost || !bytes.Equal(m.auditState, readAuditState(m.dir))
+		m.auditTruth.StateDamaged = m.auditTruth.StateDamaged || !bytes.Equal(m.auditState, readAuditState(m.dir))
 	})
 	m.world.net.Revive(m.host)
 	processes.Store(m.dir, p)
@@ -139,6 +139,7 @@ func (p *process) testHooks(cfg config.Node, release int) server.TestHooks {
 		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:   storage.LogOptions{Wrap: p.wrap, Free: p.freeBytes},
 		Probe: p.probe, Intercept: p.probe.Intercept, DialCollector: p.dialCollector, Applied: p.world.noteApplied,
+		BootID: fmt.Sprint("boot-", p.boots.Load()),
 		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
 			t.Contact, t.PromotionDelay, t.Schedule, t.SettleDelay = 2*time.Second, time.Second, time.Second/2,
 				time.Second
@@ -188,7 +189,8 @@ func (p *process) exit(err error) {
 		}
 		if p.filesAtDeath != nil {
 			must(p.filesAtDeath.Put(p.dir))
-		} else if p.probe != nil {
+		}
+		if p.probe != nil {
 			p.auditState = readAuditState(p.dir)
 		}
 		p.world.net.Crash(p.host)
@@ -268,10 +270,8 @@ func (p *process) die(how chaos.Ending) {
 	var err error
 	p.filesAtDeath, err = chaos.ReadFiles(p.dir)
 	must(err)
-	if p.probe != nil {
-		p.auditState = p.filesAtDeath[auditStateFile]
-	}
 	if powerless {
+		p.boots.Add(1)
 		before := maps.Clone(p.filesAtDeath)
 		p.cache.dropUnsynced(p.filesAtDeath, p.rng)
 		p.noteUnsynced(before, p.filesAtDeath)
