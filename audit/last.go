@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -105,6 +106,21 @@ func (s *FileSink) findInFile() (found Found, size int64, err error) {
 		found, err = lastRecord(f, size)
 	}
 	return found, size, err
+}
+
+// hasOtherRecord reports whether the beginning of the current file has a record of this number with another hash.
+func (s *FileSink) hasOtherRecord(seq uint64, hash chain.Hash) bool {
+	f, err := s.options.files.read(s.path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	for lines := bufio.NewScanner(io.NewSectionReader(f, 0, maxScanBytes)); lines.Scan(); {
+		if link, err := chain.ReadLink(lines.Bytes()); err == nil && link.Seq >= seq {
+			return link.Seq == seq && link.Hash != hash
+		}
+	}
+	return false
 }
 
 // newlineTerminated reads a file of the given size as if it were followed by a newline.

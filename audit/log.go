@@ -336,12 +336,17 @@ func (l *Log) Found() (Found, bool) {
 	return l.foundChainEnd, !l.isOpeningFile()
 }
 
-// Inherited returns the last record that the files held at startup, if their chain is older than the state file.
-func (l *Log) Inherited() uint64 {
-	if found, _ := l.Found(); l.state.began.Load() == 0 {
-		return found.Seq
+// Inherited reports whether the files held the given record at startup, in a chain that is older than the state file.
+func (l *Log) Inherited(seq uint64, hash chain.Hash) bool {
+	if found, _ := l.Found(); found.Seq < seq || l.state.began.Load() != 0 {
+		return false
 	}
-	return 0
+	l.mu.Lock()
+	own, isFile := l.sinks[0].sink.(*FileSink)
+	isFile = isFile && l.sinks[0].file
+	l.mu.Unlock()
+	// A new chain is older than the state file too, if the data directory was emptied again.
+	return !isFile || !own.hasOtherRecord(seq, hash)
 }
 
 // SetSigner sets the Signer for future AuditHead records. A nil s disables signing.

@@ -529,3 +529,17 @@ func TestRunWhoseRecordsAreAllLostLeavesAGap(t *testing.T) {
 		h.wantInFile(3, 3)
 	})
 }
+
+func TestOnlyARecordOfTheSameChainIsInherited(t *testing.T) {
+	onHost(t, "empty data directory", func(t *testing.T, h *host) {
+		h.start()
+		h.calls(3, nil)
+		h.stop()
+		must(t, os.Remove(h.options.StateFile))
+		h.start()
+		same, other := h.Inherited(2, readTrail(t, h.path)[1].Hash), h.Inherited(2, chain.Hash{1})
+		if !same || other {
+			t.Errorf("inherited: its own record %t, another chain's %t", same, other)
+		}
+	})
+}

@@ -99,7 +99,8 @@ func (s *Service) AuditAnchor(ctx context.Context) (*kms.AuditAnchor, error) {
 }
 
 // RetireAuditAnchor sets aside the anchor of the node that this one has replaced, and returns that node's last head.
-func (s *Service) RetireAuditAnchor(ctx context.Context, id string, at int64, inherited uint64) (chain.Head, error) {
+func (s *Service) RetireAuditAnchor(ctx context.Context, id string, at int64,
+	inherited func(uint64, chain.Hash) bool) (chain.Head, error) {
 	return operator.RetireAuditAnchor(ctx, s.Gate, id, at, inherited)
 }
 

@@ -249,7 +249,7 @@ func (a *Keeper) retirePredecessor(ctx context.Context) (chain.Head, error) {
 		return chain.Head{}, nil
 	}
 	last := member.Retired[len(member.Retired)-1]
-	return a.node.Service.RetireAuditAnchor(ctx, last.ID, last.At, a.node.Audit.Inherited())
+	return a.node.Service.RetireAuditAnchor(ctx, last.ID, last.At, a.node.Audit.Inherited)
 }
 
 func describe(anchor chain.Head) []audit.Pair {

@@ -83,8 +83,8 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 //
 // If the node has inherited the chain up to the anchored record, the anchor stays. Otherwise a log cut back to the
 // replacement would pass for the predecessor's complete log.
-func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64, inherited uint64) (
-	last chain.Head, err error) {
+func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64,
+	inherited func(uint64, chain.Hash) bool) (last chain.Head, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
 		return last, err
@@ -105,7 +105,7 @@ func RetireAuditAnchor(ctx context.Context, s *gate.Gate, id string, at int64, i
 		// Under releases 1 to 4, this node has overwritten the anchor. Neither time alone shows that: a rekey renews
 		// the record's, and the predecessor's clock may have been ahead.
 		ref := r.View.IDs().AuditAnchor(s.NodeName)
-		if a.Seq == 0 || !retired && (a.Seq <= inherited || min(a.Signed, r.View.Stamp(ref)) > at) {
+		if a.Seq == 0 || !retired && (min(a.Signed, r.View.Stamp(ref)) > at || inherited(a.Seq, chain.Hash(a.Hash))) {
 			return nil, nil
 		}
 		if last = (chain.Head{Seq: a.Seq, Hash: chain.Hash(a.Hash), Time: a.Signed}); retired {

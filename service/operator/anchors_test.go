@@ -100,7 +100,8 @@ func TestRetireAuditAnchor(t *testing.T) {
 		anchored, former, left uint64
 	}{{4, 7, 0, 7}, {5, 8, 8, 0}, {5, 9, 8, 9}} {
 		servicetest.Want(t, "anchor", w.AnchorAudit(t.Context(), chain.Head{Seq: c.anchored, Time: 5}), "")
-		former, err := w.RetireAuditAnchor(t.Context(), "00ff", c.replacedAt, 0)
+		former, err := w.RetireAuditAnchor(t.Context(), "00ff", c.replacedAt,
+			func(uint64, chain.Hash) bool { return false })
 		servicetest.Want(t, "retire", err, "")
 		if a, err := w.AuditAnchor(t.Context()); err != nil || a.Seq != c.left || former.Seq != c.former {
 			t.Errorf("%+v: former %d, anchor %+v, %v", c, former.Seq, a, err)
