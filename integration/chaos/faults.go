@@ -280,7 +280,10 @@ func flipBit(r *run, n *node, _ int) error {
 	rng := newRand(r.schedule.Seed, 3)
 	return r.damage(n, func() error {
 		files, err := ReadFiles(n.dataDir())
-		names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return len(files[name]) == 0 || name == "lock" })
+		// A node treats a damaged audit.state as a missing one, which other steps cover.
+		names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool {
+			return len(files[name]) == 0 || name == "lock" || name == "audit.state"
+		})
 		if err != nil || len(names) == 0 {
 			return err
 		}
