@@ -89,6 +89,12 @@ func (n *node) beganAfter(a *anchor) bool {
 		n.heir != nil && n.heirClaim.signed && !a.Time.After(fromMillis(n.heir.Time)) && a.Seq <= n.heir.Seq
 }
 
+// resumedFrom reports whether the node signed that it found a's record in one of its files.
+func (n *node) resumedFrom(a *anchor) bool {
+	c := n.resumed[a]
+	return c != nil && c.signed && !c.offline
+}
+
 // continuesAfter reports whether the chain goes on into the incarnation after a's.
 func (n *node) continuesAfter(a *anchor) bool {
 	if next := slices.Index(n.anchors, a) + 1; next < len(n.anchors) && !n.SignedTime.Before(n.anchors[next].Time) {
@@ -107,7 +113,7 @@ func (n *node) checkAnchors() {
 		case a.owner == n:
 		case a.owner != nil:
 			continue
-		case n.beganAfter(a):
+		case n.beganAfter(a) && !n.resumedFrom(a):
 			if g != nil && g == n.prefix && !a.former && len(n.v.chains[n.Name]) == 1 {
 				a.owner = n
 				n.remark(g.place, a.Seq, "the checkpoint is older than these files, so truncation is not detected")
@@ -191,6 +197,14 @@ func (n *node) readAnchorFound(r *record, e *anchorFoundEvent) {
 		}
 	case g != nil:
 		g.anchored, g.denied = true, g.denied || e.Missing > 0
+		for _, a := range n.anchors {
+			if a.former && a.hash == chain.Hash(e.Hash) && e.Missing == 0 && !n.resumedFrom(a) {
+				if n.resumed == nil {
+					n.resumed = map[*anchor]*claim{}
+				}
+				n.resumed[a] = n.addClaim(r, &claim{})
+			}
+		}
 	case e.Missing > 0:
 		first := e.Seq - min(e.Missing, e.Seq) + 1
 		n.fail(r.place, first, "", "%s: the node had signed them at %s, and did not find them when it started",

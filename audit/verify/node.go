@@ -76,6 +76,7 @@ type node struct {
 	replaced  *replacedEvent // the latest
 	heir      *replacedEvent // the one that precedes the chain's first head
 	heirClaim *claim
+	resumed   map[*anchor]*claim // the former anchors that AuditAnchorFound names as this chain's
 }
 
 // recentHashes remembers the hashes of the latest records.

@@ -183,6 +183,11 @@ func TestReplacedNode(t *testing.T) {
 		fresh, after := succeed(newTrail("n1"), time.Hour)
 		accepted(t, after, []string{old.all(), fresh.removed(file, cut).head().text(cut+1, 46)}, "by retention")
 	}
+	// The old node's file begins after its last anchor. Only a signed record can show whose file it is.
+	_, replaced := succeed(newTrail("n1"), time.Hour)
+	late := old.fork(21).calls(3).removed(file, 23).head().found(last.Seq, old.hash(last.Seq), 0)
+	accepted(t, replaced, []string{late.text(24, 28)}, "absent: n1")
+	refused(t, replaced, []string{late.text(24, 27)}, 28, "missing at the end")
 	// The collector loses the records around the replacement of a node that keeps its files.
 	gap, o := succeed(old.fork(21), time.Hour)
 	o.Sink = syslog
