@@ -363,6 +363,21 @@ func TestInterruptedMerge(t *testing.T) {
 }
 
 // Another cluster's backup is refused because of its keys, even if it carries this cluster's id.
+func TestRestoreRefusesForeignKeysUnderTheClusterID(t *testing.T) {
+	w, forger := newWorld(t), newWorld(t)
+	ciphertext := w.encrypt(w.key)
+	w.keeper.ClusterID, w.saved = forger.keeper.ClusterID, forger.saved
+	for _, drill := range []bool{true, false} {
+		w.must(w.stage(1))
+		_, _, err := w.keeper.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(1), Parts: 1,
+			Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{forger.KeyShare()}, Revive: true, Drill: drill})
+		if kms.CodeOf(err) != kms.CodeConflict || !strings.Contains(err.Error(), "forged") {
+			t.Fatalf("drill %t: %v", drill, err)
+		}
+	}
+	w.decrypts("", ciphertext)
+}
+
 func TestMergeRefusesAnotherCluster(t *testing.T) {
 	w, other := newWorld(t), newWorld(t)
 	w.keeper.ClusterID = other.keeper.ClusterID

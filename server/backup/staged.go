@@ -90,8 +90,27 @@ func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, 
 	if err := s.catalog.Unseal(ctx, barrier); err != nil { // Unseal has wiped the barrier.
 		return nil, kms.AsError(err)
 	}
+	if err := k.checkSameKeys(s.catalog.View()); err != nil {
+		s.close()
+		return nil, err
+	}
 	s.unreadable = s.catalog.View().Unreadable()
 	return s, nil
+}
+
+// checkSameKeys refuses a backup that lacks the cluster's secret index key, from which record IDs are derived. The
+// cluster ID is public, so anyone can create a backup with that ID and their own key shares.
+func (k *Keeper) checkSameKeys(backup *catalog.View) error {
+	pin, err := k.Catalog.Pin()
+	if err != nil {
+		return err
+	}
+	defer pin.Unpin()
+	if backup.IDs().Rekey() != pin.View().IDs().Rekey() {
+		return kms.Errorf(kms.CodeConflict, "This backup has this cluster's ID but the keys of another cluster, so it "+
+			"may be forged. Nothing was changed.")
+	}
+	return nil
 }
 
 // checkStaged verifies and decrypts the same as openStaged, but keeps no record. That is enough for a cluster that has

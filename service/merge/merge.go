@@ -190,7 +190,7 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 		return nil, err
 	}
 	defer r.Release()
-	if err := m.checkOrigin(r.View); err != nil {
+	if err := m.checkLevel(r.View); err != nil {
 		return nil, err
 	}
 	m.mergedUpTo = m.request.Cluster.MergedUpTo(m.backup.Epoch())
@@ -216,14 +216,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 		revocationStage: revocations, callerStage: callers}, nil
 }
 
-// checkOrigin rejects a backup that comes from another cluster or has a level that this cluster has not taken. It
-// compares a record ID, which is derived from the cluster's secret index key. Comparing cluster IDs would not be
-// enough: anyone can forge a backup with this cluster's ID, and merging it would add key material that the forger
-// knows.
-func (m *merger) checkOrigin(now *catalog.View) error {
-	if m.backup.IDs().Rekey() != now.IDs().Rekey() {
-		return kms.Errorf(kms.CodeConflict, "This backup is of another cluster, and cannot be merged into this one.")
-	}
+// checkLevel rejects a backup of a level that this cluster has not taken. Package backup has checked its origin.
+func (m *merger) checkLevel(now *catalog.View) error {
 	if level := m.backup.State().Level(); level > now.State().Level() {
 		return kms.Errorf(kms.CodeLevelNotTaken, "The backup has level %d, which the cluster has not taken: "+
 			"see 'lockstep operator level'.", level)
