@@ -39,16 +39,17 @@ func BootBoundOf(boot func() time.Duration, now func() (wall, monotonic time.Dur
 }
 
 // Latest returns a time that the boot clock had not passed when the call began. It can be some milliseconds ahead, and
-// can go back. So it can tell that a lease is still valid, but never that another node's has ended.
-func (b *BootBound) Latest() time.Duration {
+// can go back. So it can tell that a lease is still valid, but never that another node's has ended. It also
+// returns the wall clock.
+func (b *BootBound) Latest() (boot, wall time.Duration) {
 	wall, monotonic := b.now()
 	if last := b.last.Load(); last != nil {
 		ran := monotonic - last.monotonic
 		if ran > 0 && ran < maxReadingAge && (wall-last.wall-ran).Abs() < clockNoise {
-			return last.boot + ran + clockNoise
+			return last.boot + ran + clockNoise, wall
 		}
 	}
-	boot := b.boot() // It is read last, so that a pause before this line errs towards a later time.
+	boot = b.boot() // It is read last, so that a pause before this line errs towards a later time.
 	b.last.Store(&clockReading{wall, monotonic, boot})
-	return boot
+	return boot, wall
 }

@@ -116,7 +116,9 @@ func Open(cfg Config) (*Node, error) {
 		clock: cfg.Clock, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.lease = lease.New(n.clock.Boot, n.Bound)
+	n.lease = lease.New(func() (boot, wall time.Duration) {
+		return n.clock.Boot(), time.Duration(n.clock.Wall().UnixNano())
+	}, n.Bound)
 	if _, system := n.clock.(systemClock); system {
 		n.lease.CheckWith(platform.NewBootBound().Latest)
 	}

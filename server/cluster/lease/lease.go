@@ -5,7 +5,8 @@
 // revocation that does not reach the member waits for its end. The invariant is that no lease outlasts the promise,
 // however polls and their responses are delayed, reordered or lost.
 //
-// All times are readings of a boot clock. A member's times and the leader's are never compared.
+// Times are readings of a boot clock. A member's times and the leader's are never compared. A member also ends its
+// lease by the wall clock, because the boot clock stops while a hypervisor pauses the machine.
 package lease
 
 import (
@@ -17,8 +18,8 @@ import (
 // Lease certifies that a node's catalog has every change that was acknowledged before the node asked for it. It is safe
 // for concurrent use, and Left takes no lock.
 type Lease struct {
-	now    func() time.Duration
-	latest func() time.Duration
+	now    Clocks
+	latest Clocks
 	bound  func() time.Duration
 
 	current atomic.Pointer[Period] // nil if there is no lease
@@ -29,10 +30,14 @@ type Lease struct {
 	decreases uint64        // how often reported has decreased; guarded by mu
 }
 
+// Clocks reads the boot clock and the wall clock. The latter must not be Go's monotonic reading.
+type Clocks func() (boot, wall time.Duration)
+
 // Period is the time for which a lease is valid.
 type Period struct {
 	Start time.Duration // when the node asked for the lease
 	Bound time.Duration
+	wall  time.Duration // Start by the wall clock
 }
 
 // Request is a poll that is on its way, with the period that it asks for.
@@ -43,10 +48,12 @@ type Request struct {
 }
 
 // New returns a Lease with no time left. bound returns the revocation bound that is in force.
-func New(now, bound func() time.Duration) *Lease { return &Lease{now: now, latest: now, bound: bound} }
+func New(now Clocks, bound func() time.Duration) *Lease {
+	return &Lease{now: now, latest: now, bound: bound}
+}
 
 // CheckWith makes Left use a cheaper clock, which must never be behind the boot clock. Call it before any other method.
-func (l *Lease) CheckWith(latest func() time.Duration) { l.latest = latest }
+func (l *Lease) CheckWith(latest Clocks) { l.latest = latest }
 
 // Left returns the rest of the lease, or 0. A lease lasts for the shorter of two bounds: its own, and the one in force.
 func (l *Lease) Left() time.Duration {
@@ -54,7 +61,8 @@ func (l *Lease) Left() time.Duration {
 	if p == nil {
 		return 0
 	}
-	return max(0, p.Start+min(p.Bound, l.bound())-l.latest())
+	boot, wall := l.latest()
+	return max(0, min(p.Bound, l.bound())-max(boot-p.Start, wall-p.wall))
 }
 
 // Period returns the period of the lease, even if it has expired. It is zero if there is no lease.
@@ -68,7 +76,8 @@ func (l *Lease) Period() Period {
 // Ask must be called before a poll is sent. report returns the bound that the poll tells the leader, which is 0 for a
 // sealed node. The leader will wait no longer than that, so Ask shortens the current lease to it.
 func (l *Lease) Ask(report func() time.Duration) Request {
-	q := Request{Period: Period{Start: l.now()}, drops: l.drops.Load()}
+	boot, wall := l.now()
+	q := Request{Period: Period{Start: boot, wall: wall}, drops: l.drops.Load()}
 	q.Bound = report()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -80,7 +89,7 @@ func (l *Lease) Ask(report func() time.Duration) Request {
 	if p := l.current.Load(); q.Bound == 0 {
 		l.current.Store(nil)
 	} else if p != nil && p.Bound > q.Bound {
-		l.current.Store(&Period{Start: p.Start, Bound: q.Bound})
+		l.current.Store(&Period{Start: p.Start, Bound: q.Bound, wall: p.wall})
 	}
 	return q
 }

@@ -18,7 +18,7 @@ func newMachine() *machine {
 	m := &machine{wall: 1e18, monotonic: time.Hour, boot: 2 * time.Hour}
 	boot := func() time.Duration { m.systemCalls++; return m.boot }
 	bound := func() time.Duration { return time.Minute }
-	m.Lease = New(boot, bound)
+	m.Lease = New(func() (_, _ time.Duration) { return boot(), m.wall }, bound)
 	m.CheckWith(platform.BootBoundOf(boot, func() (_, _ time.Duration) { return m.wall, m.monotonic }).Latest)
 	m.Renew(m.Ask(bound), func() bool { return true })
 	m.Left()
@@ -55,12 +55,26 @@ func TestLeaseEndsAlthoughTheWallClockHidesTheSuspension(t *testing.T) {
 	}
 }
 
+// No clock runs in a paused virtual machine. Time synchronization then steps the wall clock alone.
+func TestLeaseEndsOnceTheWallClockShowsAPause(t *testing.T) {
+	m := newMachine()
+	sentBefore := func() Request { m.run(time.Second); return m.Ask(m.bound) }()
+	m.wall += time.Minute
+	if m.Renew(sentBefore, func() bool { return true }); m.Left() > 0 {
+		t.Errorf("%v are left", m.Left())
+	}
+	m.run(time.Second)
+	if m.Renew(m.Ask(m.bound), func() bool { return true }); m.Left() < 59*time.Second {
+		t.Errorf("a new poll gives %v", m.Left())
+	}
+}
+
 func TestLeaseIsCheckedWithFewSystemCalls(t *testing.T) {
 	m := newMachine()
 	for i := range 1000 {
 		m.run(50 * time.Microsecond)
 		if i == 500 {
-			m.wall += time.Hour
+			m.wall -= time.Hour
 		}
 		if m.Left() < 59*time.Second || m.systemCalls > 10 {
 			t.Fatalf("check %d: %v are left, after %d system calls", i, m.Left(), m.systemCalls)
