@@ -29,6 +29,9 @@ type keyName struct{ account, id string }
 // keys.
 func (m *merger) keySteps(now *catalog.View) (steps []step, accounts []string) {
 	regions, owners := map[keyName][]string{}, map[string]bool{}
+	if !m.selected.selectsAll() {
+		now = nil // A named key may need setAsideLostImports even if the backup has the same record.
+	}
 	forEachRecord(m.backup, fsm.KindKey, now, func(k *kms.Key) {
 		if !m.selected.selectsAll() && !m.selected.keys[m.keyARN(k)] {
 			return

@@ -245,6 +245,7 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 			p.noteAdded("key", arn, "also %s with the backup's version %d%s", use, theirs.Version, unless)
 		}
 	}
+	m.setAsideLostImports(r, p, k, o)
 	if len(p.added) > added {
 		markForeign(r, k)
 		if k.State == kms.StatePendingImport {
@@ -253,6 +254,44 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 		p.keys = append(p.keys, k)
 	}
 	return nil
+}
+
+// setAsideLostImports moves the later versions of a named key to k.Merged if their material is still missing. There
+// they no longer keep the key pending import, their numbers stay taken, and they decrypt once they are imported again.
+// Otherwise, whoever rotates to material of their own and deletes it would close every older ciphertext permanently.
+func (m *merger) setAsideLostImports(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) {
+	missing := func(one kms.Material) bool { return one.Missing }
+	if k.State != kms.StatePendingImport || slices.IndexFunc(k.Materials, missing) < 1 || !k.ImportsRotations() ||
+		!r.View.Taken(level.MergedMaterial) {
+		return
+	}
+	arn := m.keyARN(k)
+	if !m.selected.keys[arn] {
+		lost := func(one kms.Material) bool { return one.Missing && !o.key.Holds(one.ID) }
+		if !m.rejoining && slices.ContainsFunc(k.Materials, lost) {
+			p.noteSkipped("key", arn, "is pending import of material that the backup lacks too; "+
+				"name it (--key) to use its other versions")
+		}
+		return
+	}
+	all := k.Materials
+	k.Materials = slices.DeleteFunc(slices.Clone(all), missing)
+	current := int(k.Current().Version)
+	for _, one := range all {
+		if !one.Missing {
+			continue
+		}
+		if merged := o.asMerged(one); o.find(k, merged) == nil {
+			k.Merged = append(k.Merged, merged)
+		}
+		p.noteAdded("key", arn, "works without its missing version %d once you enable it, and encrypts with version %d",
+			one.Version, current)
+	}
+	if max(k.MinDecryption, k.MinEncryption) > current { // The key must decrypt what it encrypts.
+		k.MinDecryption = min(k.MinDecryption, current)
+		k.MinEncryption = min(k.MinEncryption, current)
+		p.noteAdded("key", arn, "has its minimum versions lowered to at most %d", current)
+	}
 }
 
 // lacksImport reports whether one of k's own versions had the imported material, which has expired or was deleted.

@@ -2,6 +2,7 @@ package keycmd
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -231,12 +232,27 @@ func (a commands) importWrapped() *cobra.Command {
 func (a commands) deleteMaterial() *cobra.Command {
 	r := &kms.DeleteImportedKeyMaterialRequest{}
 	cmd := cli.Grave(&cobra.Command{Use: "delete-material KEY",
-		Short:   "Delete imported material; the key waits for another import",
-		Long:    "Deletes imported material at once. The key does no cryptography until the same material is imported again.\n\n" + cli.KeyHelp,
+		Short: "Delete imported material; the key waits for another import",
+		Long: `Deletes imported material at once. The key does no cryptography until the same material is imported
+again. The command names the secrets that depend on the key, if you may list them. To see them beforehand, run
+'lockstep secret list --key KEY'.
+
+` + cli.KeyHelp,
 		Example: "  lockstep key delete-material alias/ours --wait all"})
 	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "id of the material (default: the current one)")
-	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeleteImportedKeyMaterial,
-		(*client.Client).DeleteImportedKeyMaterial), r, cli.ArgsInto(&r.KeyID), describeMaterial)
+	remove := func(c *client.Client, ctx context.Context, r *kms.DeleteImportedKeyMaterialRequest,
+		o ...client.Option) (*kms.KeyMaterialAnswer, error) {
+		answer, err := c.DeleteImportedKeyMaterial(ctx, r, o...)
+		if err != nil {
+			return answer, err
+		}
+		if note := dependentSecrets(ctx, c, answer.KeyID); note != "" {
+			a.Say(note)
+		}
+		return answer, nil
+	}
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeleteImportedKeyMaterial, remove), r,
+		cli.ArgsInto(&r.KeyID), describeMaterial)
 }
 
 func (a commands) publicKey() *cobra.Command {
