@@ -2,6 +2,7 @@ package vault
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -43,9 +44,7 @@ func (f *fields) settings() (s settings) {
 	f.forbid("keys never leave the cluster", "exportable", "allow_plaintext_backup")
 	f.forbid(randomizedHint, "convergent_encryption")
 	if f.text("min_decryption_version") != "" {
-		if s.minDecryption = new(f.number("min_decryption_version", 0)); *s.minDecryption == 1 {
-			*s.minDecryption = 0 // Both 0 and 1 allow every version.
-		}
+		s.minDecryption = new(f.number("min_decryption_version", 0))
 	}
 	if f.text("min_encryption_version") != "" {
 		s.minEncryption = new(f.number("min_encryption_version", 0))
@@ -73,6 +72,9 @@ func raises(wanted *int, now int) bool { return wanted != nil && *wanted > now }
 // use in an error message.
 func (r *request) applySettings(k *keys.TransitKey, s settings, done ...string) (err error) {
 	alias := r.alias()
+	if s.minDecryption != nil && *s.minDecryption == 1 {
+		s.minDecryption = new(0) // Both 0 and 1 allow every version.
+	}
 	if differs(s.minDecryption, k.MinDecryptionVersion) || differs(s.minEncryption, k.MinEncryptionVersion) {
 		op := kms.OpEnableKey
 		if raises(s.minDecryption, k.MinDecryptionVersion) || raises(s.minEncryption, k.MinEncryptionVersion) {
@@ -185,16 +187,36 @@ func (r *request) existingKeyResponse(k *keys.TransitKey, t keyType, derived boo
 func configureKey(r *request) (*response, error) {
 	s := r.settings()
 	k, err := r.lookUpKey()
-	if err == nil {
-		err = r.applySettings(k, s)
-	}
 	if err != nil {
+		return nil, keyError(err)
+	}
+	warnings := slices.Concat(
+		resolveMinimum(k, "min_decryption_version", s.minDecryption, max(1, k.MinDecryptionVersion)),
+		resolveMinimum(k, "min_encryption_version", s.minEncryption, k.MinEncryptionVersion))
+	if err := r.applySettings(k, s); err != nil {
 		return nil, keyError(err)
 	}
 	if fromCeph(r, k) {
 		return nil, nil
 	}
-	return r.changedKeyResponse(), nil
+	a := r.changedKeyResponse()
+	a.warnings = append(a.warnings, warnings...)
+	return a, nil
+}
+
+// resolveMinimum adjusts a wanted minimum that lies in a gap of k's version numbers, and returns a warning about it.
+func resolveMinimum(k *keys.TransitKey, name string, wanted *int, present int) []string {
+	if wanted == nil {
+		return nil
+	}
+	asked := *wanted
+	minimum, inGap := k.ResolveMinimum(asked, present)
+	if !inGap {
+		return nil
+	}
+	*wanted = minimum
+	return []string{fmt.Sprintf("%s %d is not a version of this key, whose numbers have a gap after a restore or "+
+		"failover. The minimum is now %d. To set it exactly, name an existing version", name, asked, minimum)}
 }
 
 // fromCeph reports whether a request to configure k appears to come from Ceph's gateway, which is about to delete the

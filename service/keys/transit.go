@@ -45,6 +45,8 @@ type (
 		VersionsLeft             int           // number of rotations for which the key has room
 		Derived, DeletionAllowed bool
 		Encrypts, Signs          bool // what Vault's API can do with the key
+
+		record kms.Key
 	}
 
 	// TransitListRequest asks for the names of a mount's keys that sort after After, in ascending order.
@@ -129,8 +131,8 @@ func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
 	}
 	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: k.ListedVersions(),
 		Transit: *cmp.Or(k.Transit, &kms.Transit{}), RotationPeriod: cmp.Or(primary, k).Rotation.Interval(),
-		VersionsLeft: versionsLeft(k, related),
-		Derived:      k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true",
+		VersionsLeft: versionsLeft(k, related), record: k.Key,
+		Derived: k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true",
 		Encrypts: k.ServesAtVaultDoor(kms.EncryptDecrypt), Signs: k.ServesAtVaultDoor(kms.SignVerify)}, nil
 }
 
@@ -153,8 +155,12 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 		return nil, err
 	}
 	changed := k.Key
-	changed.MinDecryption = gate.OrElse(q.MinDecryptionVersion, k.MinDecryption)
-	changed.MinEncryption = gate.OrElse(q.MinEncryptionVersion, k.MinEncryption)
+	if q.MinDecryptionVersion != nil { // The key may have got a gap since the door looked at it.
+		changed.MinDecryption, _ = resolveMinimum(&k.Key, *q.MinDecryptionVersion, k.MinDecryption)
+	}
+	if q.MinEncryptionVersion != nil {
+		changed.MinEncryption, _ = resolveMinimum(&k.Key, *q.MinEncryptionVersion, k.MinEncryption)
+	}
 	if err := checkMinVersions(r, k, &changed); err != nil {
 		return nil, err
 	}
