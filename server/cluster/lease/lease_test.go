@@ -15,7 +15,8 @@ type member struct {
 
 func newMember() *member {
 	m := &member{inForce: time.Hour}
-	m.Lease = New(func() (_, _ time.Duration) { return m.clock, 1e18 + m.clock }, func() time.Duration { return m.inForce })
+	m.Lease = New(func() (_, _ time.Duration) { return m.clock, 1e18 + m.clock },
+		func() time.Duration { return m.inForce })
 	return m
 }
 
