@@ -55,6 +55,7 @@ func startTakenOver(t *testing.T) *takenOver {
 	check(t, err)
 	w.mustRun("lockstep key disable "+w.revoked+" --wait none", nil)
 	check(t, errors.Join(w.a[1].Stop(), w.a[2].Stop()))
+	w.mustRefuse("lockstep operator failover --yes", c.Shares, "named sites")
 	w.mustRun("lockstep operator site failover b --yes", c.Shares)
 	c.Net.Heal()
 	return w
@@ -100,6 +101,7 @@ func TestRejoin(t *testing.T) {
 	w.mustRefuse(rejoinA+" --yes --give-up "+w.a[0].Name, shares[:1], "1 of the 3")
 	w.mustRefuse(rejoinA+" --yes --give-up typo", shares, "No node called typo")
 	w.mustRefuse("lockstep operator site rejoin b --yes", shares, "comes back: a")
+	w.mustRefuse("lockstep operator rejoin --yes", shares, "comes back: a")
 	for _, n := range w.a { // Emptied by hand, these nodes would form a cluster of their own.
 		n.Config.Peers = n.Config.Peers[:3]
 	}

@@ -10,7 +10,7 @@ import (
 type (
 	// SitesAnswer describes the sites of the cluster.
 	SitesAnswer struct {
-		Sites []Site `json:"sites"` // the sites, sorted by name; empty if no node has a site
+		Sites []Site `json:"sites"` // the sites by name; the unnamed site only while it awaits a rejoin
 		// Leader is the name of the leader, whose view this is. It is empty if the node that responded hears no leader.
 		// Only that node's own site is then known not to be away.
 		Leader string `json:"leader,omitempty"`
@@ -22,7 +22,7 @@ type (
 
 	// Site describes one site.
 	Site struct {
-		Name   string   `json:"name"`   // the value of its nodes' setting site
+		Name   string   `json:"name"`   // the value of its nodes' setting site, or - for the nodes without one
 		Nodes  []string `json:"nodes"`  // the names of its members
 		Up     int      `json:"up"`     // the number of its members that are in contact, healthy and unsealed
 		Voters int      `json:"voters"` // the number of its members that vote

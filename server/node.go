@@ -128,7 +128,9 @@ func (n *node) errNoSealConfig() error {
 			"the votes is lost, see 'lockstep operator site failover --help'.")
 	}
 	if n.initialized(0) {
-		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it can be unsealed once a leader is in contact.")
+		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it can "+
+			"be unsealed once a leader is in contact. If most voters are lost, see "+
+			"'lockstep operator failover --help'.")
 	}
 	if n.cfg.Site != "" {
 		return kms.Errorf(kms.CodeNotInitialized, "This node has no keys. If another site has them, let it reach that "+

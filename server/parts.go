@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/config"
+	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/server/rejoin"
 	"github.com/lockstep-kms/lockstep/service"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -167,6 +168,9 @@ func (s *Server) newBackupKeeper() *backup.Keeper {
 		Partition:     n.cfg.Partition,
 		AllowUnlocked: n.cfg.AllowUnlockedMemory,
 		Logger:        s.logs.Of("service"),
+		KeepLeaseBound: func(ctx context.Context, next time.Duration) error {
+			return kmserr.From(n.cluster.KeepLeaseBound(ctx, next))
+		},
 	}
 }
 

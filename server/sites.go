@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
@@ -48,6 +49,15 @@ func (n *node) cutOffWarning() string {
 		rest = roughDuration(left)
 	}
 	return fmt.Sprintf("this node is cut off from the leader: it serves for %s more, unless it is restarted", rest)
+}
+
+// leftBehindWarning returns a reminder until every node that was left behind is merged, and is back or removed.
+func (n *node) leftBehindWarning() string {
+	site, awaits := n.cluster.AwaitsRejoin()
+	if !awaits {
+		return ""
+	}
+	return "nodes that a failover or recovery left behind are not merged or not back: '" + sitename.Rejoin(site) + "'"
 }
 
 // peersWarning returns a warning if this node could not join again after a failover, and otherwise "".

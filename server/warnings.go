@@ -40,6 +40,7 @@ func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all.add(wire.WarningScheduleHeld, n.onHoldWarning())
 	all.add(wire.WarningTimeAhead, n.timeAheadWarning())
 	all.add(wire.WarningPeersIncomplete, n.peersWarning())
+	all.add(wire.WarningLeftBehind, n.leftBehindWarning())
 	return append(all, n.watch.current()...)
 }
 

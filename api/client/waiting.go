@@ -32,7 +32,7 @@ func (c *Client) watchWait(ctx context.Context, n *node) (stop func()) {
 
 // explainWait calls Config.OnLongWait if a site may be what n waits for. It returns false if it should be tried again.
 func (c *Client) explainWait(ctx context.Context, n *node) (done bool) {
-	if h, err := c.healthOf(ctx, n); err != nil || h.Site == "" {
+	if h, err := c.healthOf(ctx, n); err != nil || !h.ListsSites() {
 		return err == nil
 	}
 	var answer kms.SitesAnswer

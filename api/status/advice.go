@@ -1,8 +1,22 @@
 package status
 
+import (
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/sitename"
+)
+
 // RejoinAdvice says what to do with the nodes that a failover left behind.
 const RejoinAdvice = "keep them running with their data directories. Once the link is back, run " +
-	"'lockstep operator site rejoin SITE', which also repeats their revocations. Then unseal them, and switch over"
+	"'" + rejoinAnySite + "', which also repeats their revocations, and unseal them"
+
+// rejoinAnySite stands for the right command in advice; see ForSite.
+const rejoinAnySite = "lockstep operator site rejoin SITE"
+
+// ForSite returns advice with the command that rejoins the given site.
+func ForSite(advice, site string) string {
+	return strings.ReplaceAll(advice, rejoinAnySite, sitename.Rejoin(site))
+}
 
 // Advice maps the name of each check to what an operator should do if the check finds a problem. The Reason in a node's
 // health response is also used as a check name. A test verifies that every command in the advice exists.
@@ -29,9 +43,9 @@ var Advice = map[string]string{
 	"account_full": "raise that setting on every node (above the minimum in the node's log, if it gives one), " +
 		"or ask the account's owner to make room",
 
-	"no_leader": "bring the missing nodes or the network back. Only if most voters have lost their data for good: " +
-		"stop all nodes, keep every data directory, and follow docs/operations/recovery.md, beginning with " +
-		"'lockstep operator recover --dry-run --data-dir DIR'",
+	"no_leader": "bring the missing nodes or the network back. If most voters stay down, keep the others " +
+		"running, keep every data directory, and follow docs/operations/recovery.md, beginning with " +
+		"'lockstep operator failover --drill'",
 	"needed": "look whether the missing nodes run and what their logs say, and keep their data directories",
 	"unwell": "look whether {} runs and what its log says",
 
@@ -47,11 +61,9 @@ var Advice = map[string]string{
 	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
 	"unfenced": "keep clients away from these nodes, because revocations do not bind there. They stop serving once " +
 		"the link is back. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
-	"left_behind":     RejoinAdvice,
-	"site_superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice,
-	"superseded": "stop {}, keep the data directories, and bring over what only they have: " +
-		"'lockstep operator snapshot merge DIR'",
-	"site_quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",
+	"left_behind": RejoinAdvice,
+	"superseded":  "keep clients away from the nodes left behind, but " + RejoinAdvice,
+	"quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",
 	"site_empty": "bring up the other nodes and the link to them. If another site has the cluster's keys, this node " +
 		"then joins by itself: do not make new ones",
 	"site_alone": "if another site has the cluster's keys, add its nodes to the setting peers here, and start these " +
@@ -59,8 +71,8 @@ var Advice = map[string]string{
 	"unplaced":  "give each node the setting site; restart and unseal one at a time",
 	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
 
-	"unmerged": "run 'lockstep operator site rejoin {}'. Until then, keep the old data directories of these nodes, " +
-		"and the key shares that they had",
+	"unmerged": "run '" + rejoinAnySite + "'. Until then, keep the old data directories of these nodes, " +
+		"and the key shares that they had. For a disk that is lost permanently, add --give-up NAME",
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
 		"'lockstep operator reset-key-policy KEY'",
 	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +
@@ -93,7 +105,6 @@ var Advice = map[string]string{
 	"seal_config":     "keep every data directory; the node's log says what is wrong with the seal configuration",
 	"no_lease":        "bring nodes or the network back: the node does not hear of a leader with a majority",
 	"no_quorum":       "bring nodes or the network back until a majority is up; an election takes about a second",
-	"quarantined":     "stop the node, move its data directory away and keep it, then start the node: it joins as new",
 	"digest_split":    "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
 	"disk":            "look at the disk; after an error restart the node",
 	"clock":           "repair the machine's time synchronization",

@@ -29,7 +29,7 @@ func (r *Report) Judge(now time.Time) {
 	initialized := false
 	r.MarkLeftBehind()
 	for _, n := range r.Nodes {
-		if n.Health != nil && !n.LeftBehind && !IsQuarantinedAtSite(n.Health) {
+		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
 			initialized = initialized || n.Health.Initialized
 		}
@@ -41,10 +41,10 @@ func (r *Report) Judge(now time.Time) {
 			continue
 		}
 		r.judgeUnknownWarnings(h)
-		if IsQuarantinedAtSite(h) { // Whatever else it reports is about a state that the cluster has left.
+		if IsQuarantined(h) { // Whatever else it reports is about a state that the cluster has left.
 			if !r.isLeftBehind(h.Name) {
 				r.Warn(h.Reason, "%s: %s", h.Name, cmp.Or(h.Warning, h.Reason))
-				r.replaceLastAdvice("site_quarantined")
+				r.adviseRejoin(h.Site)
 			}
 			continue
 		}
@@ -91,7 +91,7 @@ func (r *Report) Judge(now time.Time) {
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
 	if len(leaders) > 1 {
 		r.Warn("leaders", "more than one node says that it leads: %s", r.Leader)
-		if r.spansSites() {
+		if r.HasSites() {
 			r.replaceLastAdvice("site_leaders")
 		}
 	}

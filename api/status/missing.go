@@ -52,18 +52,17 @@ func (r *Report) judgeUnreachable(n *Reported) {
 // judgeLeaderless warns if nodes of an initialized cluster respond but none of them knows of a leader.
 func (r *Report) judgeLeaderless() {
 	initialized := func(n *Reported) bool {
-		return n.Health != nil && n.Health.Initialized && !IsQuarantinedAtSite(n.Health)
+		return n.Health != nil && n.Health.Initialized && !IsQuarantined(n.Health)
 	}
 	if !r.hasLeader() && slices.ContainsFunc(r.Nodes, initialized) {
 		r.WarnLeaderless()
 	}
 }
 
-// WarnLeaderless warns that no leader is known. With sites it never advises a recovery, because the voters may be
-// running behind a broken link.
+// WarnLeaderless warns that no leader is known.
 func (r *Report) WarnLeaderless() {
 	r.Warn("no_leader", "no node that answers knows of a leader: %s", "the majority may be lost")
-	if r.spansSites() {
+	if r.HasSites() {
 		r.replaceLastAdvice("site_no_leader")
 	}
 }

@@ -40,12 +40,13 @@ func TestAdviceForMissingNodes(t *testing.T) {
 		health             *wire.HealthAnswer
 		failure, want, not string
 	}{
-		"a leader":      {led, "refused", "operator remove", "recover"},
-		"no leader":     {&wire.HealthAnswer{Initialized: true}, "refused", "operator recover", "remove"},
-		"sealed, alone": {&wire.HealthAnswer{Initialized: true, Sealed: true}, "refused", "operator recover", "remove"},
-		"forming":       {&wire.HealthAnswer{}, "refused", "keep their data", "recover"},
-		"no answer":     {nil, "refused", "keep their data", "remove"},
-		"expired":       {led, expired, "cert renew", "remove"},
+		"a leader":  {led, "refused", "operator remove", "recover"},
+		"no leader": {&wire.HealthAnswer{Initialized: true}, "refused", "operator failover", "remove"},
+		"sealed, alone": {&wire.HealthAnswer{Initialized: true, Sealed: true}, "refused",
+			"operator failover", "remove"},
+		"forming":   {&wire.HealthAnswer{}, "refused", "keep their data", "recover"},
+		"no answer": {nil, "refused", "keep their data", "remove"},
+		"expired":   {led, expired, "cert renew", "remove"},
 	} {
 		got := fmt.Sprint(judgeWithFailingNode(tt.health, tt.failure).Findings)
 		if !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {

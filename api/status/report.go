@@ -58,7 +58,7 @@ func (n *Node) State() string {
 		return "no answer"
 	case !h.Initialized:
 		return "not initialized"
-	case IsQuarantinedAtSite(h):
+	case IsQuarantined(h):
 		return h.Reason
 	case n.LeftBehind:
 		return "left behind"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -17,8 +18,18 @@ const maxSiteLagSeconds = 30
 
 // HasSites reports whether any node is known to have a site.
 func (r *Report) HasSites() bool {
-	return len(r.sites()) > 0 ||
+	return HasNamedSites(r.Sites) ||
 		slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health != nil && n.Health.Site != "" })
+}
+
+// HasNamedSites reports whether the list, which may be nil, has more than the unnamed site.
+func HasNamedSites(all *kms.SitesAnswer) bool {
+	return all != nil && slices.ContainsFunc(all.Sites, func(s kms.Site) bool { return s.Name != sitename.None })
+}
+
+// ListsSites reports whether any node has sites to list.
+func (r *Report) ListsSites() bool {
+	return slices.ContainsFunc(r.Nodes, func(n *Reported) bool { return n.Health.ListsSites() })
 }
 
 func (r *Report) sites() []kms.Site {
@@ -41,13 +52,8 @@ func (r *Report) isAway(name string) bool {
 // mayMissSite reports whether a node that does not respond may belong to a site that is cut off or lost. Such a node
 // must not be removed: it returns with the link, or has changes that no other node has.
 func (r *Report) mayMissSite() bool {
-	return r.HasSites() && (r.Sites == nil ||
-		slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return s.Up == 0 || len(s.LeftBehind) > 0 }))
-}
-
-// spansSites reports whether the cluster may have a second site. With only one, no site can take over.
-func (r *Report) spansSites() bool {
-	return r.HasSites() && (len(r.sites()) != 1 || len(r.Sites.Unplaced) > 0)
+	return r.ListsSites() && r.Sites == nil ||
+		slices.ContainsFunc(r.sites(), func(s kms.Site) bool { return s.Up == 0 || len(s.LeftBehind) > 0 })
 }
 
 // mayBeRebuilt reports whether an empty node may belong to a cluster that lives on at another site. A new cluster is
@@ -90,8 +96,8 @@ func (r *Report) judgeCutOff() {
 
 func isCutOff(h *wire.HealthAnswer) bool { return h.CutOff && h.CanServeCrypto }
 
-// IsQuarantinedAtSite reports whether a node looks as it does after a failover has left it behind.
-func IsQuarantinedAtSite(h *wire.HealthAnswer) bool { return h.Site != "" && h.Reason == "quarantined" }
+// IsQuarantined reports whether a node looks as it does after a failover has left it behind.
+func IsQuarantined(h *wire.HealthAnswer) bool { return h.Reason == "quarantined" }
 
 // JudgeSites adds only the warnings about sites. Judge includes them.
 func (r *Report) JudgeSites(now time.Time) {
@@ -115,12 +121,13 @@ func (r *Report) JudgeSites(now time.Time) {
 
 func (r *Report) judgeSite(s kms.Site, now time.Time) {
 	if len(s.Unfenced) > 0 {
-		r.Warn("unfenced", "%s at site %s may not know of the failover, and may still serve",
-			strings.Join(s.Unfenced, ", "), s.Name)
+		r.Warn("unfenced", "%s%s may not know of the failover, and may still serve",
+			strings.Join(s.Unfenced, ", "), sitename.At(s.Name))
 	}
 	switch {
 	case len(s.LeftBehind) > 0:
-		r.Warn("left_behind", "a failover left %s at site %s behind", strings.Join(s.LeftBehind, ", "), s.Name)
+		r.Warn("left_behind", "a failover left %s%s behind", strings.Join(s.LeftBehind, ", "), sitename.At(s.Name))
+		r.adviseRejoin(s.Name)
 	case r.Sites.Leader == "": // Only a leader knows how the sites are.
 	case len(s.Nodes) == 0 && len(s.Unmerged) > 0 && s.ServesUntil == nil: // Only its unmerged changes remain.
 	case s.Away && s.ServesUntil != nil && s.ServesUntil.After(now):

@@ -39,7 +39,7 @@ func TestFindingsAboutSites(t *testing.T) {
 		"both sides":  {nodes{leader, cut}, nil, "cut_off", "Do not restart"},
 		"bound ended": {nodes{ended}, nil, "no_lease no_leader", "site failover"},
 		"only one site": {nodes{ended}, &kms.SitesAnswer{Sites: []kms.Site{{Name: "b"}}},
-			"no_lease no_leader", "operator recover"},
+			"no_lease no_leader", "site failover"},
 		"unfenced": {nodes{leader, nil}, with(kms.Site{LeftBehind: y, Unfenced: y}),
 			"unreachable unfenced left_behind", "operator remove"},
 		"two clusters": {nodes{leader, {Name: "y", Site: "b", Initialized: true, Leader: true}}, nil,

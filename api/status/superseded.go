@@ -31,7 +31,5 @@ func (r *Report) judgeSuperseded() {
 	}
 	r.Warn("superseded", "%s %s left behind, and may serve an outdated copy; the cluster goes on with %s",
 		strings.Join(old, ", "), text.Plural(len(old), "was", "were"), strings.Join(current, ", "))
-	if r.HasSites() {
-		r.replaceLastAdvice("site_superseded")
-	}
+	r.adviseRejoin(r.anySite())
 }

@@ -12,6 +12,7 @@ var knownWarnings = []wire.WarningCode{
 	wire.WarningReceivingSnapshot, wire.WarningCutOff, wire.WarningScheduleHeld, wire.WarningTimeAhead,
 	wire.WarningPeersIncomplete, wire.WarningTLSReload, wire.WarningCertificateExpiry, wire.WarningRegionMissing,
 	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry, wire.WarningAuditDegraded,
+	wire.WarningLeftBehind,
 }
 
 // warningsOf returns the warnings of a node of any release.
@@ -48,6 +49,11 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 		case w.Code == wire.WarningCutOff && isCutOff(h): // judgeCutOff reports it.
 		case w.Code == wire.WarningMemoryLow, w.Code == wire.WarningAccountFull: // judgeStorage reports them.
 		case w.Code == wire.WarningKMIPClientExpiry: // judgeKMIP reports it.
+		case w.Code == wire.WarningLeftBehind:
+			if len(r.sites()) == 0 && !slices.Contains(r.Warnings, w.Text) { // Otherwise JudgeSites names the nodes.
+				r.Warn("left_behind", "%s", w.Text)
+				r.adviseRejoin(r.anySite())
+			}
 		default:
 			r.Warn("told", "%s: %s", h.Name, w.Text)
 			if w.Code == wire.WarningCertificateExpiry {

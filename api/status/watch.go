@@ -65,7 +65,10 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 	}
 	r, a := &Report{Findings: []kms.Finding{}}, &kms.ClusterStatusAnswer{Minutes: lastHour(byName, now)}
 	if sites != nil && len(sites.Sites) > 0 {
-		r.Sites, a.Sites = sites, sites
+		r.Sites = sites
+	}
+	if HasNamedSites(sites) {
+		a.Sites = sites
 	}
 	for _, m := range members {
 		n := &Reported{Node: Node{Addr: m.Name}}

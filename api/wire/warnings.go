@@ -1,5 +1,7 @@
 package wire
 
+import "slices"
+
 // NodeWarning is one problem that a node reports in its health response.
 type NodeWarning struct {
 	// Code identifies the kind of problem. Codes are never renamed, but a release may add new ones.
@@ -29,4 +31,12 @@ const (
 	WarningAccountFull       WarningCode = "account_full"
 	WarningKMIPClientExpiry  WarningCode = "kmip_client_expiry"
 	WarningAuditDegraded     WarningCode = "audit_degraded"
+	WarningLeftBehind        WarningCode = "left_behind"
 )
+
+// ListsSites reports whether the node's cluster has named sites, or nodes that were left behind. ListSites then says
+// more, and a wait for all nodes may take days. h may be nil.
+func (h *HealthAnswer) ListsSites() bool {
+	return h != nil && (h.Site != "" || h.Warnings != nil &&
+		slices.ContainsFunc(*h.Warnings, func(w NodeWarning) bool { return w.Code == WarningLeftBehind }))
+}

@@ -291,6 +291,7 @@ func TestClientCommands(t *testing.T) {
 	// TestRejoin, in package integration, covers this one.
 	called[kms.OpRejoinSite] = true
 	ran["lockstep operator site rejoin"] = true
+	ran["lockstep operator rejoin"] = true
 	for line, op := range kmipCommands {
 		called[op] = true
 		ran["lockstep kmip "+line] = true

@@ -78,10 +78,10 @@ var removals = []struct {
 	{[]string{"operator recover"},
 		"The other nodes' directories stay, and pending deletions are held. If you chose the wrong directory, " +
 			"merge another one or recover from it."},
-	{[]string{"operator site failover"},
+	{[]string{"operator failover", "operator site failover"},
 		"The command asks first, keeps every data directory and holds pending deletions. To undo it, let the " +
-			"old site rejoin, and switch over to it."},
-	{[]string{"operator site rejoin"},
+			"old nodes rejoin, and with sites switch over to them."},
+	{[]string{"operator rejoin", "operator site rejoin"},
 		"The command asks first, and says how to undo each revocation that it repeats. `lockstep operator " +
 			"destruction status` shows where and how long each node keeps its former state."},
 	{[]string{"operator init"},

@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} may not know of the failover"
           description: "If its nodes run, they may serve and take changes of their own. Revocations do not bind there."
-          runbook: "Keep these nodes off, or let them reach the others, and keep clients away. 'lockstep operator site status' names them. Keep their data directories."
+          runbook: "Keep these nodes off, or let them reach the others, and keep clients away. 'lockstep doctor' names them. Keep their data directories."
       - alert: LockstepSiteLeftBehind
         expr: max by (job, site) (lockstep_site_left_behind_nodes) > 0
         for: 1h
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} has nodes that a failover left behind"
           description: "They get no changes and cannot take over. They may have keys that the cluster lacks."
-          runbook: "Stop each, move its data directory aside and keep it, and run 'lockstep operator snapshot merge DIR'. Then start the node empty, and unseal it."
+          runbook: "Start them with their data directories, and run 'lockstep operator site rejoin SITE', or without named sites 'lockstep operator rejoin'. Then unseal them."
       - alert: LockstepSiteUnmerged
         expr: max by (job, site) (lockstep_site_unmerged_nodes) > 0
         for: 1h
@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} may have changes that are not merged"
           description: "Acknowledged keys and revocations may exist only in the data directories that a failover left behind."
-          runbook: "Run 'lockstep operator site rejoin SITE'. Until then, keep those directories and the key shares that open them."
+          runbook: "Run 'lockstep operator site rejoin SITE', or without named sites 'lockstep operator rejoin'. Until then, keep those directories and the key shares that open them."
   - name: lockstep-audit
     rules:
       - alert: LockstepAuditBlocked

@@ -10,7 +10,7 @@ import (
 type (
 	// FailoverRequest makes the nodes of a site the cluster's voters, while there is no leader.
 	FailoverRequest struct {
-		Site      string                   `json:"site"`            // the site that has survived and takes over
+		Site      string                   `json:"site"`            // the site that takes over; - without named sites
 		KeyShares []redact.SensitiveString `json:"key_shares"`      // a threshold of the key shares
 		Drill     bool                     `json:"drill,omitempty"` // whether to check and report, and change nothing
 		// Survivors is the list that a drill returned. If it is given, the failover is refused unless all these nodes

@@ -11,7 +11,7 @@ type (
 	// RejoinSiteRequest brings back the nodes of a site that a failover or recovery left behind. It merges what only
 	// they have, repeats their revocations, and lets them join. It changes nothing unless Yes or Agreed confirms it.
 	RejoinSiteRequest struct {
-		Site string `json:"-" path:"site" is:"required,noted,SiteName"` // the site that was left behind
+		Site string `json:"-" path:"site" is:"required,noted,SiteName"` // the site that was left behind; - if unnamed
 		// A threshold of the key shares that were valid at that site. A dry run without shares only asks the nodes
 		// which shares they need.
 		KeyShares []redact.SensitiveString `json:"key_shares,omitempty" is:"KeyShares"`

@@ -51,6 +51,8 @@ type Keeper struct {
 	// snapshot. A value is 0 if there is no such data.
 	OldestTimes func() (log, snapshots int64, err error)
 	Backups     *Schedule // nil if this node makes no scheduled backups
+	// KeepLeaseBound, if set, is called just before a restore replaces revocation_bound with next.
+	KeepLeaseBound func(ctx context.Context, next time.Duration) error
 
 	Name, Version, Partition string
 	PreviousDir              string // directory in which the state is saved before a restore; created on demand
@@ -198,8 +200,13 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		if err != nil || !differencesAccepted(q, answer) {
 			return answer, 0, err
 		}
+		bound := from.catalog.View().RevocationBound()
 		from.close() // The state machine is about to build its own copy of the backup's state.
-		if err := k.savePrevious(ctx, answer); err != nil {
+		err = k.savePrevious(ctx, answer)
+		if err == nil && k.KeepLeaseBound != nil {
+			err = k.KeepLeaseBound(ctx, bound)
+		}
+		if err != nil {
 			return nil, 0, err
 		}
 	}

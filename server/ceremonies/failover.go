@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -47,7 +48,8 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, begin 
 	if err != nil {
 		return nil, err
 	}
-	a, err := n.Cluster.Failover(ctx, &cluster.FailoverRequest{Site: q.Site, Drill: q.Drill, Survivors: q.Survivors},
+	site := sitename.Stored(q.Site)
+	a, err := n.Cluster.Failover(ctx, &cluster.FailoverRequest{Site: site, Drill: q.Drill, Survivors: q.Survivors},
 		func(config []byte) error {
 			if err := n.ProveShares(config, given); err != nil {
 				return err
@@ -65,8 +67,9 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, begin 
 }
 
 func checkSiteName(site string) error {
-	if !config.IsName(site) {
-		return kms.Errorf(kms.CodeValidation, "Name the site that takes over, as in the setting site of its nodes.")
+	if site != sitename.None && !config.IsName(site) {
+		return kms.Errorf(kms.CodeValidation, "Name the site that takes over, as in the setting site of its nodes, "+
+			"or - if they have none.")
 	}
 	return nil
 }
@@ -149,8 +152,8 @@ func checkNotCollectedElsewhere(ctx context.Context, s *submission) error {
 	return asking.Wait()
 }
 
-// MayNeedFailover reports whether this node has a site and knows no leader. It then collects key shares even while it
+// MayNeedFailover reports whether this node knows no leader. It then collects key shares even while it
 // is sealed, but passes them to no other node, because it cannot confirm who is a member.
 func (n *Node) MayNeedFailover() bool {
-	return n.Config.Site != "" && n.Cluster.Status().LeaderName == ""
+	return n.Cluster.Status().LeaderName == ""
 }

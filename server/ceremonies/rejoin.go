@@ -53,8 +53,8 @@ func checkRejoinShares(ctx context.Context, s *submission) error {
 	if refusal != nil && kms.CodeOf(refusal) != kms.CodeShareSuperseded {
 		return refusal
 	}
-	names := append([]string{s.q.Site}, s.q.GiveUp...)
-	if slices.ContainsFunc(names, func(name string) bool { return !config.IsName(name) }) {
+	if checkSiteName(s.q.Site) != nil ||
+		slices.ContainsFunc(s.q.GiveUp, func(name string) bool { return !config.IsName(name) }) {
 		return kms.Errorf(kms.CodeValidation, "Name the site and its nodes as in their settings.")
 	}
 	sets, err := s.node.Rejoins.ShareSets(ctx, s.q.Site)

@@ -120,7 +120,9 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 			"'lockstep operator site failover --help'", strings.Join(lost, ", "))
 	}
 	return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no majority of the %d voters has its data, and no leader is elected. "+
-		"Put their own directories back if they still exist. If not, the rest is for a person to decide: see 'lockstep operator recover --help'", strings.Join(lost, ", "), voters)
+		"Put their own directories back if they still exist. If not, the rest is for a person to decide: "+
+		"see 'lockstep operator failover --help', or for a stopped node see 'lockstep operator recover --help'",
+		strings.Join(lost, ", "), voters)
 }
 
 // formOrJoin forms a new cluster or joins an existing cluster. It is for a node that has no state.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -47,13 +48,13 @@ type rival struct {
 	heard time.Time
 }
 
-// rivalAdvice returns a warning while a site that was removed seems to run as a cluster of its own, and otherwise "".
+// rivalAdvice returns a warning while a node that was removed seems to run as a cluster of its own, and otherwise "".
 func (i *Identity) rivalAdvice() string {
 	r := i.rival.Load()
-	if r == nil || i.cfg.Site == "" || time.Since(r.heard) > time.Minute {
+	if r == nil || time.Since(r.heard) > time.Minute {
 		return ""
 	}
-	return "node " + r.name + " was removed, but says that its site has taken over, so two clusters may be running: " +
+	return "node " + r.name + " was removed, but says that it has taken over, so two clusters may be running: " +
 		"stop the nodes of one, keep their data directories, and merge those into the other"
 }
 
@@ -163,10 +164,8 @@ func (n *Node) quarantineOutdated(latest uint64, from string) {
 		why += ", as node " + from + " says"
 	}
 	why += ", and the cluster goes on without it (if the node had another directory since, start it with that one)"
-	if site := n.id.cfg.Site; site != "" {
-		n.quarantineWith(why, "its data directory may be the only one that has what the others lack: keep it, leave "+
-			"the node running, and run 'lockstep operator site rejoin "+site+"'")
-		return
-	}
-	n.quarantine(why)
+	n.quarantineWith(why, "its data directory may be the only one that has what the others lack: keep it, leave "+
+		"the node running, and run '"+sitename.Rejoin(n.id.cfg.Site)+"'. After a restore into empty nodes, stop "+
+		"the node instead, move the directory away and keep it for 'lockstep operator snapshot merge', and start the "+
+		"node empty")
 }

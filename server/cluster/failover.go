@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
@@ -23,7 +24,7 @@ import (
 
 // FailoverRequest is an operator's request for a failover.
 type FailoverRequest struct {
-	Site      string
+	Site      string // "" in a cluster without named sites
 	Drill     bool
 	Survivors []string // nodes that must take part
 }
@@ -55,7 +56,7 @@ type epochRequest struct {
 	Epoch     uint64        `cbor:"1,keyasint"`
 	Term      uint64        `cbor:"2,keyasint"` // the latest term that a survivor has seen
 	Survivors []raft.Server `cbor:"3,keyasint"`
-	Voters    []string      `cbor:"4,keyasint"`
+	Voters    []string      `cbor:"4,keyasint"` // empty if no vote moves
 }
 
 // Failover makes nodes of a site the voters of a new epoch, while there is no leader. It returns once that epoch has a
@@ -84,7 +85,7 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 		if !q.Drill || rpc.KindOf(refusal) != rpc.KindRefused {
 			return nil, refusal
 		}
-		all = slices.DeleteFunc(all, func(r surveyReport) bool { return r.Site != q.Site })
+		all = slices.DeleteFunc(all, func(r surveyReport) bool { return !r.isAt(q.Site) })
 	}
 	survivors := survivorsOf(all)
 	if err := checkSurvivors(q, all, survivors); err != nil {
@@ -107,10 +108,10 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 	if q.Drill {
 		return a, nil
 	}
-	if a.Epoch, err = n.failOver(ctx, survivors, a.Voters); err != nil {
+	if a.Epoch, err = n.failOver(ctx, q.Site, survivors, a.Voters); err != nil {
 		return nil, err
 	}
-	if a.Done = true; n.switching() {
+	if a.Done = true; n.lacksVotes(a.Voters) {
 		a.Warnings = append(a.Warnings, "not all voters have their votes yet; 'lockstep status' says why")
 	}
 	return a, nil
@@ -120,27 +121,38 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 // may have missed the response, so the error repeats what is left to do.
 func (n *Node) checkNotTakenOver(site string) error {
 	v, sites := n.fsm.View(), n.SitesSeen().Sites
-	if !v.FailedOver() || !slices.ContainsFunc(sites, func(s Site) bool { return s.Name == site && s.Leads }) ||
+	leads := func(s Site) bool { return sitename.Stored(s.Name) == site && s.Leads }
+	if !v.FailedOver() || !slices.ContainsFunc(sites, leads) ||
 		!slices.ContainsFunc(sites, func(s Site) bool { return len(s.LeftBehind) > 0 }) {
 		return nil
 	}
 	failover, _ := v.Get(fsm.KindNode, fsm.FailoverID) // It has the timestamp of the entry before it.
-	return rpc.Errorf(rpc.KindRefused, "site %s has already taken over, at %s, and has a leader. Changes after %s, "+
+	return rpc.Errorf(rpc.KindRefused, "%s has already taken over, at %s, and has a leader. Changes after %s, "+
 		"the last that had arrived, may be missing: repeat such revocations. If acknowledge_sites is 2, new keys "+
-		"need a second site. 'lockstep doctor' names the other steps", site,
+		"need a second site. 'lockstep doctor' names the other steps", sitename.Or(site, "this part of the cluster"),
 		time.Unix(fsm.EpochTime(v.Began()), 0).UTC().Format(time.RFC3339),
 		time.UnixMilli(failover.Stamp).UTC().Format(time.RFC3339))
 }
 
 // checkSurvivors returns an error if the site has no survivor, or if one that the operator counts on is missing.
 func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
-	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Site == q.Site }) {
+	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.isAt(q.Site) }) {
 		var found []string
 		for _, r := range all {
-			found = append(found, r.Name+" ("+cmp.Or(r.Unfit, "site "+r.Site)+")")
+			found = append(found, r.Name+" ("+cmp.Or(r.Unfit, sitename.Or(r.Site, "no site"))+")")
 		}
-		return rpc.Errorf(rpc.KindRefused, "no node of site %s can take over; name the site that has survived. "+
-			"These nodes respond: %s", q.Site, cmp.Or(strings.Join(sortedUnique(found), ", "), "none of that site"))
+		advice := "name the site that has survived"
+		if q.Site == "" {
+			advice = "see 'lockstep operator recover --help'"
+		}
+		return rpc.Errorf(rpc.KindRefused, "no node of %s can take over; %s. These nodes respond: %s",
+			sitename.Or(q.Site, "the cluster"), advice, cmp.Or(strings.Join(sortedUnique(found), ", "), "none of them"))
+	}
+	for _, r := range survivors {
+		if q.Site == "" && !r.KeepsVotes {
+			return rpc.Errorf(rpc.KindRefused, "node %s runs a release that cannot fail over without a site. Nothing "+
+				"was changed; restart it with this release, and run the command again", r.Name)
+		}
 	}
 	for _, name := range q.Survivors {
 		if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Name == name }) {
@@ -153,12 +165,13 @@ func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
 
 func describeFailover(site string, survivors []surveyReport, records map[string]membership.Node) *FailoverAnswer {
 	from := survivors[0]
-	a := &FailoverAnswer{Site: site, From: from.Name, LastIndex: from.Log.LastIndex, LeftBehind: []string{}}
+	a := &FailoverAnswer{Site: cmp.Or(site, sitename.None), From: from.Name, LastIndex: from.Log.LastIndex,
+		LeftBehind: []string{}}
 	var complete int64
 	for _, r := range survivors {
 		a.Survivors = append(a.Survivors, r.Name)
 		a.HeardIndex, complete = max(a.HeardIndex, a.LastIndex, r.Log.Heard), max(complete, r.CompleteAt)
-		if r.Site == site {
+		if r.isAt(site) {
 			a.Voters = append(a.Voters, r.Name)
 		}
 		if r.Sealed {
@@ -174,18 +187,28 @@ func describeFailover(site string, survivors []surveyReport, records map[string]
 		if addr := records[name].APIAddr; addr != "" {
 			a.LeftBehindAddrs = append(a.LeftBehindAddrs, addr)
 		}
-		if records[name].Site == site {
+		if site != "" && records[name].Site == site {
 			a.Warnings = append(a.Warnings, name+" is at site "+site+" too; without it the site has one copy less")
 		}
 	}
-	a.Voters, a.CompleteAt = chooseVoters(a.Voters, records), time.UnixMilli(complete).UTC()
+	voteless := func(name string) bool { return records[name].Voteless() }
+	if site != "" {
+		a.Voters = chooseVoters(a.Voters, records)
+	} else if a.Voters = sortedUnique(slices.DeleteFunc(a.Voters, voteless)); len(a.Voters) == 0 {
+		a.Voters = []string{from.Name} // The only voter cannot be demoted, so it votes until another returns.
+	}
+	a.CompleteAt = time.UnixMilli(complete).UTC()
 	a.Survivors, a.Sealed, a.LeftBehind = sortedUnique(a.Survivors), sortedUnique(a.Sealed), sortedUnique(a.LeftBehind)
 	return a
 }
 
 // failOver collects the survivors' pledges, has the first of them begin the epoch, and waits for its leader.
-func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []string) (epoch uint64, err error) {
-	q := epochRequest{Voters: voters}
+func (n *Node) failOver(ctx context.Context, site string, survivors []surveyReport, voters []string) (
+	epoch uint64, err error) {
+	var q epochRequest
+	if site != "" {
+		q.Voters = voters
+	}
 	for _, r := range survivors {
 		q.Epoch, q.Term = max(q.Epoch, r.Began, r.Epoch), max(q.Term, r.Log.Term)
 		q.Survivors = append(q.Survivors, raft.Server{ID: raft.ServerID(r.NodeID), Address: raft.ServerAddress(r.Name)})
@@ -211,7 +234,7 @@ func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []
 		began := n.fsm.View().Began()
 		if rpc.KindOf(err) == rpc.KindRefused || began > survivors[0].Began && began != q.Epoch {
 			return 0, rpc.Errorf(rpc.KindRefused, "a leader was heard, or another failover came first; "+
-				"see 'lockstep operator site status'")
+				"see 'lockstep status'")
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
 			return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "the failover may have begun at node %s, but there is no "+
@@ -221,9 +244,16 @@ func (n *Node) failOver(ctx context.Context, survivors []surveyReport, voters []
 	// The leader promotes the other voters. Until then, a change is acknowledged by one disk alone.
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Contact)
 	defer cancel()
-	for n.switching() && transport.Pause(ctx, rpc.RetryGap) {
+	for n.lacksVotes(voters) && transport.Pause(ctx, rpc.RetryGap) {
 	}
 	return q.Epoch, nil
+}
+
+// lacksVotes reports whether the votes have yet to reach the named nodes, or to leave the others.
+func (n *Node) lacksVotes(voters []string) bool {
+	return n.switching() || slices.ContainsFunc(n.raft.Servers(), func(s raft.Server) bool {
+		return slices.Contains(voters, string(s.Address)) != (s.Suffrage == raft.Voter)
+	})
 }
 
 // servePledge agrees to a failover. A pledge has no effect until another node announces the epoch.
@@ -248,7 +278,7 @@ func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error)
 	}
 	defer n.failoverLock.Release(1)
 	if !n.isQuiet(n.raft.LeaderSilence()) {
-		return empty{}, errLeaderLives(n.name, n.raft.LeaderName())
+		return empty{}, n.errLeaderLives(n.name, n.raft.LeaderName())
 	}
 	if entered, err := n.enterPledged(q.Epoch); !entered {
 		return empty{}, cmp.Or[error](err, rpc.Errorf(rpc.KindRefused, "another failover came first"))
@@ -257,6 +287,7 @@ func (n *Node) serveFailover(ctx context.Context, q epochRequest) (empty, error)
 	for _, s := range q.Survivors {
 		ids = append(ids, string(s.ID))
 	}
+	n.survivorIDs.Store(&ids)
 	err := n.raft.Continue(n.ctx, q.Term, q.Survivors, func(v *fsm.View) ([]byte, error) {
 		if v.Epoch() >= q.Epoch {
 			return nil, errors.New("the log ended with a restore")

@@ -28,7 +28,7 @@ const endless = time.Duration(math.MaxInt64)
 // node, it assumes a full lease from the start of its own leadership.
 func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 	v, boot, now := n.fsm.View(), n.clock.Boot(), n.Clock()
-	records, common := n.memberCache.All(v), max(n.cfg.LongestRevocationBound(), n.noteCommonBound())
+	records, common := n.memberCache.All(v), n.longestBound(v, now)
 	longest := func(site string) time.Duration { return max(common, membership.LongestSiteBound(v, site, now)) }
 	seen := map[string]bool{"": true}
 	g.mu.Lock()
@@ -37,8 +37,11 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 	add := func(h leaseHolder, limit time.Duration) {
 		bound := longest(h.site)
 		h.leaseEnd = min(limit, g.electedAt+bound+membership.MaxClockDrift(bound))
-		if h.leftBehind { // Another leader may have renewed its lease since this one was elected.
-			h.leaseEnd = limit
+		if h.leftBehind && limit == endless {
+			h.leaseEnd = endless
+		} else if h.leftBehind {
+			// Another leader may have renewed its lease until it was given up, however late that was committed.
+			h.leaseEnd = max(h.leaseEnd, limit-membership.CommitSlack)
 		} else if c := g.members[h.id]; c != nil {
 			// The member has polled this leader, so use the lease recorded then. Polling also cuts any lease from an
 			// earlier leader to the same duration.
@@ -103,10 +106,10 @@ func (n *Node) missesHeartbeats(g *leadership, id string) bool {
 	return n.clock.Boot()-max(g.electedAt, n.raft.FollowerHeard(id)) > 2*n.timing.HeartbeatTimeout
 }
 
-// fenceFormerMembers tells the former members of sites that they are out, and records which of them have stopped
+// fenceFormerMembers tells the absent former members that they are out, and records which of them have stopped
 // serving. Otherwise wait=all would wait for days, or for ever, once such a node is switched off.
 func (n *Node) fenceFormerMembers(g *leadership) {
-	if !n.HasSites() || !g.fencing.CompareAndSwap(false, true) {
+	if !n.mayHaveAbsentNodes() || !g.fencing.CompareAndSwap(false, true) {
 		return
 	}
 	n.tasks.Go(func() {

@@ -448,6 +448,9 @@ func (n *Node) promotions(g *leadership) (changes []configChange) {
 			continue
 		}
 		awaited := records[string(s.Address)].Vote == membership.VoteGiven // An operator is waiting for this vote.
+		if ids := n.survivorIDs.Load(); ids != nil && slices.Contains(*ids, string(s.ID)) {
+			awaited = true
+		}
 		if (awaited || now-c.firstPollAt >= n.timing.PromotionDelay) && c.report.Applied+maxPromotionLag >= applied {
 			changes = append(changes, configChange{server: s})
 		}

@@ -55,6 +55,7 @@ type Node struct {
 	failoverLock *semaphore.Weighted         // held while this node pledges to a failover, or begins one
 	replays      *rpc.Coalescer[*fsm.View]   // runs replayLog for concurrent callers
 	replayed     atomic.Pointer[replayedLog] // nil once a leader has confirmed this node
+	survivorIDs  atomic.Pointer[[]string]    // the survivors of the failover that this process began
 	siteMissed   atomic.Bool                 // pollAnswer.MissesSite of the last poll
 
 	lease          *lease.Lease

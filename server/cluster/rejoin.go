@@ -53,8 +53,7 @@ func (n *Node) AmendRecord(ctx context.Context, name, event string, change func(
 		// The lease of a removed node counts from its record's last change, and must not begin again.
 		stored, _ := v.Get(fsm.KindNode, fsm.ID(name))
 		now := min(n.Clock(), v.LogTime())
-		bound := max(n.cfg.LongestRevocationBound(), n.noteCommonBound(),
-			membership.LongestSiteBound(v, record.Site, now))
+		bound := max(n.longestBound(v, now), membership.LongestSiteBound(v, record.Site, now))
 		if record.Removed && membership.LeaseLeft(v, stored.Stamp, bound, now) == 0 {
 			record.Fenced = true
 		}

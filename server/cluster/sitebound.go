@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
@@ -27,6 +28,23 @@ func (n *Node) serveSiteBound(ctx context.Context, q siteBoundRequest) (uint64, 
 		return 0, err
 	}
 	return n.changeSites(ctx, membership.SetSiteBound(v, q.Site, q.Bound, n.LogNow()))
+}
+
+// longestBound returns how long a lease may last at a site without a bound of its own.
+func (n *Node) longestBound(v *fsm.View, now int64) time.Duration {
+	return max(n.cfg.LongestRevocationBound(), n.noteCommonBound(), membership.LongestSiteBound(v, "", now))
+}
+
+// KeepLeaseBound must be called just before a restore sets revocation_bound to next. Otherwise a leader that starts
+// afterwards would not know of the longer lease of a node that is cut off.
+func (n *Node) KeepLeaseBound(ctx context.Context, next time.Duration) error {
+	v := n.fsm.View()
+	longest := n.longestBound(v, n.Clock())
+	if longest <= next || !level.Taken(v, level.Sites) {
+		return nil
+	}
+	_, err := n.changeSites(ctx, membership.OutlastRestore(v, longest, n.LogNow()))
+	return err
 }
 
 // cachedSiteBound is the result of siteBound for one view.

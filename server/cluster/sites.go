@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -75,6 +76,32 @@ func (n *Node) HasSites() bool {
 	return false
 }
 
+// mayHaveAbsentNodes reports whether isAbsent can apply to any present or former member.
+func (n *Node) mayHaveAbsentNodes() bool {
+	for _, record := range n.memberCache.All(n.fsm.View()) {
+		if record.Site != "" || record.WasLeftBehind() {
+			return true
+		}
+	}
+	return false
+}
+
+// AwaitsRejoin returns a site with a node that is still left behind, or whose former state is not merged.
+func (n *Node) AwaitsRejoin() (site string, awaits bool) {
+	v := n.fsm.View()
+	records := n.memberCache.All(v)
+	sites := slices.Collect(maps.Keys(membership.Unmerged(v, records)))
+	for _, record := range records {
+		if record.LeftBehind && !record.Removed {
+			sites = append(sites, record.Site)
+		}
+	}
+	if len(sites) == 0 {
+		return "", false
+	}
+	return slices.Max(sites), true
+}
+
 // SettleSites gives the nodes of a new cluster a moment to record their sites, which they can do only after
 // SettleLevel. A node that is down or has no site must not keep the cluster from being initialized.
 func (n *Node) SettleSites(ctx context.Context) {
@@ -129,7 +156,7 @@ func (n *Node) UnlistedPeers() []string {
 
 // Sites asks the leader to describe the sites. If no leader responds, it returns SitesSeen.
 func (n *Node) Sites(ctx context.Context) *Sites {
-	if n.HasSites() && (n.stateIsRecent() || n.raft.LeaderName() != "") {
+	if n.mayHaveAbsentNodes() && (n.stateIsRecent() || n.raft.LeaderName() != "") {
 		ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 		defer cancel()
 		if sites, err := atLeader(ctx, n, methodSites, empty{}, n.serveSites); err == nil {
@@ -156,7 +183,7 @@ func (n *Node) describeSites(g *leadership) *Sites {
 	if g != nil {
 		a.Leader = n.name
 	}
-	if !n.HasSites() {
+	if !n.mayHaveAbsentNodes() {
 		return a
 	}
 	v := n.fsm.View()
@@ -164,7 +191,7 @@ func (n *Node) describeSites(g *leadership) *Sites {
 	site := func(name string) *Site {
 		if sites[name] == nil {
 			own := membership.SiteBound(v, name)
-			sites[name] = &Site{Name: name, Nodes: []string{}, Away: true, BehindEntries: -1,
+			sites[name] = &Site{Name: cmp.Or(name, sitename.None), Nodes: []string{}, Away: true, BehindEntries: -1,
 				BehindSeconds: n.sinceKnown(g).Seconds(),
 				OwnBound:      own != 0, BoundSeconds: cmp.Or(own, n.cfg.RevocationBound()).Seconds()}
 		}
@@ -189,10 +216,12 @@ func (n *Node) describeSites(g *leadership) *Sites {
 	}
 	voters := len(n.raft.Voters())
 	for _, name := range slices.Sorted(maps.Keys(sites)) {
-		if s := sites[name]; name == "" {
+		s := sites[name]
+		if name == "" && n.HasSites() {
 			a.Unplaced = s.Nodes
-		} else {
-			s.Critical = voters-s.Voters <= voters/2
+		}
+		if name != "" || len(s.LeftBehind)+len(s.Unmerged) > 0 {
+			s.Critical = name != "" && voters-s.Voters <= voters/2
 			a.Sites = append(a.Sites, *s)
 		}
 	}
@@ -261,7 +290,8 @@ func (n *Node) absentLeaseEnds(g *leadership) map[string]time.Time {
 	return ends
 }
 
-// checkSite returns an error unless a node that was not removed has the given site.
+// checkSite returns an error unless a node that was not removed has the given site. The unnamed site counts only
+// if there is no other.
 func checkSite(v *fsm.View, site string) error {
 	var known []string
 	for _, record := range membership.All(v) {
@@ -270,8 +300,16 @@ func checkSite(v *fsm.View, site string) error {
 		}
 	}
 	switch {
+	case site == "" && len(known) > 0:
+		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); name the one that has survived: "+
+			"'lockstep operator site failover SITE'", strings.Join(sortedUnique(known), ", "))
+	case site == "" && !level.Taken(v, level.Sites):
+		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d, which this cluster has not taken; "+
+			"see 'lockstep operator recover --help'", level.Sites.Level)
+	case site == "":
 	case len(known) == 0:
-		return rpc.Errorf(rpc.KindNotFound, "no node has a site: that takes the setting site on each node, and level 3")
+		return rpc.Errorf(rpc.KindNotFound, "no node has a site: that takes the setting site on each node, and "+
+			"level 3. 'lockstep operator failover' needs no site")
 	case !slices.Contains(known, site):
 		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", site,
 			strings.Join(sortedUnique(known), ", "))

@@ -35,6 +35,8 @@ type surveyReport struct {
 	CompleteAt int64  `cbor:"13,keyasint"`
 	SealConfig []byte `cbor:"14,keyasint"` // the body of the seal configuration; only members are sent it
 	Replaying  bool   `cbor:"15,keyasint"` // it is still reading its log, and has to be asked again
+	// KeepsVotes is false up to release 4, which cannot take part in a failover of the unnamed site.
+	KeepsVotes bool `cbor:"16,keyasint,omitempty"`
 
 	rejection string // why the node does not talk to this one, or ""; set by the caller
 }
@@ -42,6 +44,9 @@ type surveyReport struct {
 func (r surveyReport) is(s raft.Server) bool {
 	return string(s.ID) == r.NodeID && string(s.Address) == r.Name
 }
+
+// isAt reports whether the node is at the site that takes over. The unnamed site is then the whole cluster.
+func (r surveyReport) isAt(site string) bool { return site == "" || r.Site == site }
 
 func (n *Node) serveSurvey(ctx context.Context, p transport.Peer, _ empty) (surveyReport, error) {
 	r := n.surveyReport(ctx)
@@ -57,7 +62,7 @@ func (n *Node) surveyReport(ctx context.Context) surveyReport {
 	v, err := n.LoggedState(ctx)
 	r := surveyReport{NodeID: n.nodeID, Site: n.id.cfg.Site, Leader: n.raft.LeaderName(),
 		Silence: n.raft.LeaderSilence(), Log: n.raft.Position(), Servers: n.raft.Servers(), Doubt: n.raft.Doubt(),
-		Sealed: n.cfg.Opened.Sealed(), Replaying: isContextError(err)}
+		Sealed: n.cfg.Opened.Sealed(), Replaying: isContextError(err), KeepsVotes: true}
 	removed := n.Removed()
 	if err = cmp.Or(n.checkCanPropose(), removed, err); err != nil {
 		r.Unfit = err.Error()
@@ -88,10 +93,10 @@ type replayedLog struct {
 	err   error
 }
 
-// LoggedState returns the latest state that this node has. If the node has a site and has found no leader since its
+// LoggedState returns the latest state that this node has. If the node has found no leader since its
 // start, that is the state in its log, which it has not applied.
 func (n *Node) LoggedState(ctx context.Context) (*fsm.View, error) {
-	if n.id.cfg.Site == "" || n.confirmedAt.Load() != 0 || n.raft.LeaderName() != "" {
+	if n.confirmedAt.Load() != 0 || n.raft.LeaderName() != "" {
 		return n.fsm.View(), nil
 	}
 	return n.replays.Ask(ctx)
@@ -160,7 +165,7 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 				continue
 			}
 			if quiet = false; r.Leader != "" && r.Silence <= waited {
-				return all, errLeaderLives(r.Name, r.Leader)
+				return all, n.errLeaderLives(r.Name, r.Leader)
 			}
 		}
 		if quiet && ctx.Err() == nil {
@@ -175,13 +180,16 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 // isQuiet reports whether a leader has been silent for long enough to count as lost.
 func (n *Node) isQuiet(silence time.Duration) bool { return silence >= n.timing.Contact }
 
-func errLeaderLives(witness, leader string) error {
+func (n *Node) errLeaderLives(witness, leader string) error {
 	fact := "hears the leader " + leader
 	if witness == leader {
 		fact = "is the leader"
 	}
-	return rpc.Errorf(rpc.KindRefused, "node %s %s, so the cluster needs no failover; "+
-		"'lockstep operator site switchover SITE' moves the votes without loss", witness, fact)
+	advice := "see 'lockstep doctor'"
+	if n.id.cfg.Site != "" {
+		advice = "'lockstep operator site switchover SITE' moves the votes without loss"
+	}
+	return rpc.Errorf(rpc.KindRefused, "node %s %s, so the cluster needs no failover; %s", witness, fact, advice)
 }
 
 // survivorsOf returns the reports of the nodes that can take part in a failover. The first has the furthest log.

@@ -21,7 +21,7 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 // It reports whether no node was left out.
 func (n *Node) AwaitPresent(ctx context.Context, index uint64) (all bool) {
 	whom := n.allMembers
-	if n.HasSites() {
+	if n.mayHaveAbsentNodes() {
 		whom = n.presentMembers
 	}
 	awaiting, err := whom.await(ctx, index)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -69,7 +70,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 	}
 	for _, name := range q.GiveUp {
 		if !slices.ContainsFunc(states, func(s *state) bool { return s.node == name }) {
-			return nil, kms.Errorf(kms.CodeNotFound, "No node called %s was left behind at site %s.", name, q.Site)
+			return nil, kms.Errorf(kms.CodeNotFound, "No node called %s was left behind%s.", name, sitename.At(q.Site))
 		}
 	}
 	r := &run{Node: n, request: q, merge: merge, states: states, files: map[string]*archive.File{}}
@@ -188,7 +189,7 @@ func (r *run) store(ctx context.Context, s *state, f membership.Former) error {
 	})
 }
 
-// join has the nodes set their states aside, and returns those that become members and catch up in time.
+// join has the nodes set their states aside, and returns those that join, catch up and get any due vote in time.
 func (r *run) join(ctx context.Context, a *ceremony.RejoinSiteAnswer, states []*state) (joined []*state) {
 	index := r.FSM.View().Index()
 	states = slices.DeleteFunc(states, func(s *state) bool {
@@ -209,8 +210,10 @@ func (r *run) join(ctx context.Context, a *ceremony.RejoinSiteAnswer, states []*
 	for {
 		members, _ := r.Cluster.Members(ctx) // Without a leader no member counts as healthy.
 		states = slices.DeleteFunc(states, func(s *state) bool {
+			record, _, _ := membership.Find(r.FSM.View(), s.node)
 			there := slices.ContainsFunc(members, func(m cluster.Member) bool {
-				return m.Name == s.node && m.ID != s.record.ID && m.Healthy && m.Applied >= index
+				return m.Name == s.node && m.ID != s.record.ID && m.Healthy && m.Applied >= index &&
+					(m.Voter || record.Voteless())
 			})
 			if there {
 				joined = append(joined, s)

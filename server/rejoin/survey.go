@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
@@ -38,11 +39,12 @@ func (s *state) isRunning() bool { return s.offer != nil && s.offer.Running }
 
 // survey returns the former states of a site. Those that can be read come first, and among them the furthest.
 func (n *Node) survey(ctx context.Context, site string) ([]*state, error) {
+	site = sitename.Stored(site)
 	v := n.FSM.View()
 	if err := level.Require(v, level.Rejoins); err != nil {
 		return nil, kms.Errorf(kms.CodeOf(err), "%s %s", kms.AsError(err).Message, stepsByHand)
 	}
-	// A node without a site could not be named otherwise.
+	// Nodes without a site also come back with any named site.
 	belongs := func(f membership.Former) bool { return f.Site == site || f.Site == "" }
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -115,14 +117,15 @@ const stepsByHand = "Without it, stop each node that was left behind, move its d
 
 func errNothingBehind(v *fsm.View, site string) error {
 	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
-		return kms.Errorf(kms.CodeConflict, "No node of site %s is left behind. Name the site that comes back: %s.",
-			site, strings.Join(sites, " or "))
+		return kms.Errorf(kms.CodeConflict, "No node of %s is left behind. Name the site that comes back: %s, as in "+
+			"'%s'.", sitename.Or(site, "the unnamed site"), strings.Join(sites, " or "), sitename.Rejoin(sites[0]))
 	}
 	if last, _ := v.Restored(); last.Epoch == v.Began() {
 		return kms.Errorf(kms.CodeConflict, "After a restore into empty nodes there is no rejoin. %s", stepsByHand)
 	}
-	return kms.Errorf(kms.CodeConflict, "This node knows of no failover that left site %s behind. If there was one, "+
-		"ask the site that took over. A site that was only cut off catches up by itself.", site)
+	return kms.Errorf(kms.CodeConflict, "This node knows of no failover that left %s behind. If there was one, "+
+		"ask the nodes that took over. A node that was only cut off catches up by itself.",
+		sitename.Or(site, "a node without a site"))
 }
 
 // whyUnread says why a state was not read, and what the operator can do.

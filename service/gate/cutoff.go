@@ -3,8 +3,11 @@ package gate
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // This file holds what the gate does differently while the node's site is cut off. That may last for days, so nothing
@@ -17,7 +20,8 @@ const noticeAttempts = 6
 // from the first moment of a cut.
 func (r *Request) mayBeCutOff(ctx context.Context) bool {
 	seen := r.Cluster.Sites(ctx)
-	return len(seen.Sites) > 0 && seen.Leader == ""
+	return slices.ContainsFunc(seen.Sites, func(s kms.Site) bool { return s.Name != sitename.None }) &&
+		seen.Leader == ""
 }
 
 // confirmOrLease prepares the view for a Lasting operation. It catches up with the leader if it can. A node that is cut

@@ -292,7 +292,7 @@ var shapes = map[string]*Shape{
 	"NodeName": {Pattern: pattern(`[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?`), Code: kms.CodeValidation,
 		Message: "A node name has 1 to 63 characters of a-z, 0-9, '.' and '-', " +
 			"and begins and ends with a letter or digit."},
-	"SiteName": {Pattern: pattern(`[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?`), Code: kms.CodeValidation,
+	"SiteName": {Pattern: pattern(`(-|[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?)`), Code: kms.CodeValidation,
 		Message: "A site's name has 1 to 63 characters of a-z, 0-9, '.' and '-', " +
 			"and begins and ends with a letter or digit."},
 	"StageID": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,

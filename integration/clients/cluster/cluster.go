@@ -191,6 +191,22 @@ func (c *Cluster) Restart(tb testing.TB, n int) {
 	}
 }
 
+// StartSealed starts a killed node of a cluster with Options.TLS, and waits only until it responds.
+func (c *Cluster) StartSealed(tb testing.TB, n int) {
+	tb.Helper()
+	err := c.nodes.(*servers).start(n)
+	if err == nil {
+		err = eventually("a response", func() error {
+			_, err := c.Shell(tb, "{ lockstep operator status -o json --addr "+c.Nodes[n]+" || true; } | "+
+				"grep applied_index")
+			return err
+		})
+	}
+	if err != nil {
+		tb.Fatalf("starting node %d: %v", n, err)
+	}
+}
+
 // Env returns the environment variables that make AWS tools connect to c.URL as the root of the operator account. The
 // variables also disable configuration files and the metadata service.
 func (c *Cluster) Env() []string { return c.EnvFor(c.URL) }

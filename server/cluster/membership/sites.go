@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
@@ -53,15 +54,17 @@ func LongestSiteBound(v *fsm.View, site string, now int64) time.Duration {
 	return time.Duration(b.Value) * time.Millisecond
 }
 
+// CommitSlack is the time allowed between timestamping a change and committing it.
+const CommitSlack = time.Minute
+
 // LeaseLeft returns how long a lease may still last that was taken before a change with the timestamp at. Leases run on
 // boot clocks, so time counts only if the cluster has seen it pass.
 func LeaseLeft(v *fsm.View, at int64, bound time.Duration, now int64) time.Duration {
-	const slack = time.Minute // time allowed between timestamping a change and committing it
 	clock := v.Clock()
 	if clock.Seen > 0 {
 		now = min(now, clock.Seen+fsm.ClockSlack)
 	}
-	end := clock.End(at, at+(bound+MaxClockDrift(bound)+slack).Milliseconds())
+	end := clock.End(at, at+(bound+MaxClockDrift(bound)+CommitSlack).Milliseconds())
 	return time.Duration(max(0, end-now)) * time.Millisecond
 }
 
@@ -74,27 +77,34 @@ func SetSiteBound(v *fsm.View, site string, bound time.Duration, now int64) *fsm
 	return membershipTxn(v, "site.bound", now, []fsm.Write{nodeWrite(v, boundID(site), rpc.Encode(b))})
 }
 
+// OutlastRestore returns the transaction that records how long leases may run under the setting revocation_bound, which
+// a restore is about to replace. It uses the Bound of the unnamed site, which never has a value of its own.
+func OutlastRestore(v *fsm.View, longest time.Duration, now int64) *fsm.Txn {
+	b := Bound{Earlier: longest.Milliseconds(), Changed: now}
+	return membershipTxn(v, "site.bound", now, []fsm.Write{nodeWrite(v, boundID(""), rpc.Encode(b))})
+}
+
 // Switchover returns the transaction that gives the votes to the named nodes, and takes them from all others.
 func Switchover(v *fsm.View, voters []string, now int64) *fsm.Txn {
 	return membershipTxn(v, "site.switchover", now, moveVotes(v, voters, func(*Node) {}))
 }
 
 // Failover is like Switchover, but also begins an epoch, and marks every node as left behind unless its id is among the
-// survivors.
+// survivors. Without voters it moves no vote, so nodes that return or are replaced vote as they did before.
 func Failover(v *fsm.View, epoch uint64, voters, survivorIDs []string) *fsm.Txn {
 	writes := moveVotes(v, voters, func(n *Node) { n.LeftBehind = !slices.Contains(survivorIDs, n.NodeID) })
 	return membershipTxn(v, "site.failover", v.LogTime(), append(writes, v.PutFailover(epoch)))
 }
 
-// AfterRecovery returns the writes for a cluster that is recovered from the named node. All other nodes with a site are
+// AfterRecovery returns the writes for a cluster that is recovered from the named node. All other nodes are
 // left behind, as by a failover. If the node was a standby, votes go by the nodes' settings again.
 func AfterRecovery(v *fsm.View, name string) (writes []fsm.Write) {
 	all := All(v)
 	for _, n := range all {
-		if n.Removed || n.Site == "" && n.Vote == VoteAsConfigured {
+		if n.Removed || n.NodeID == "" || !level.Taken(v, level.Sites) {
 			continue
 		}
-		if n.LeftBehind = n.Name != name && n.Site != ""; all[name].Vote == VoteTaken {
+		if n.LeftBehind = n.Name != name; all[name].Vote == VoteTaken {
 			n.Vote = VoteAsConfigured
 		}
 		writes = append(writes, nodeWrite(v, fsm.ID(n.Name), rpc.Encode(n)))
@@ -107,8 +117,10 @@ func moveVotes(v *fsm.View, voters []string, also func(*Node)) (writes []fsm.Wri
 		if n.NodeID == "" || n.Removed {
 			continue
 		}
-		if n.Vote = VoteTaken; slices.Contains(voters, name) {
+		if slices.Contains(voters, name) {
 			n.Vote, n.Demoted = VoteGiven, false
+		} else if len(voters) > 0 {
+			n.Vote = VoteTaken
 		}
 		also(&n)
 		writes = append(writes, nodeWrite(v, fsm.ID(name), rpc.Encode(n)))
@@ -140,6 +152,12 @@ func AtOtherSites(records map[string]Node, name string) (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// WasLeftBehind reports whether a failover or recovery has left behind any node of this name.
+func (n Node) WasLeftBehind() bool {
+	return n.LeftBehind || len(n.Former) > 0 ||
+		slices.ContainsFunc(n.Retired, func(r retiredNode) bool { return r.LeftBehind })
 }
 
 // Fence records that the former member with the given id, which had this name, has stopped serving. It returns false if

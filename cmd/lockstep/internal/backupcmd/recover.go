@@ -50,8 +50,8 @@ func Recover(app *cli.App) *cobra.Command {
 		Use: "recover --data-dir DIR", Short: "Make a stopped node's data directory a cluster of one, when the majority is lost", Args: cobra.NoArgs,
 		Long: `Turns a stopped node's data directory into a cluster of one, with all the keys it contains. Use this only when
 a majority of the nodes have permanently lost their disks. If a majority of the data directories still exist,
-put them back instead, and nothing is lost. If another site has survived, keep it running and use
-'lockstep operator site failover'.
+put them back instead, and nothing is lost. If a node still runs or can be started, use
+'lockstep operator failover' instead, or with named sites 'lockstep operator site failover'.
 
   1. Stop all nodes. Move every data directory away and keep it: none is to be deleted, whatever it holds.
   2. Look for the one with the latest state: --dry-run names it when it is given all of them. 'lockstep
@@ -66,7 +66,9 @@ its cluster that have a leader: then no majority was lost.
 Deletions of keys that are pending in the directory are held, since they may
 have been cancelled later. Cancel them again or let them go on with 'lockstep
 operator snapshot release'. If a directory that you kept has keys that this one
-lacks, 'lockstep operator snapshot merge DIR' brings them over.
+lacks, 'lockstep operator snapshot merge DIR' brings them over. 'lockstep doctor'
+reminds you until each other node is merged, or is given up with 'lockstep
+operator rejoin --give-up NAME'.
 
 LAST INDEX is the newest entry in the directory, and HEARD OF is the newest that the node knew any member
 to have. The cluster may have gone further without the node hearing of it.`,
@@ -105,6 +107,7 @@ to have. The cluster may have gone further without the node hearing of it.`,
 				if answer.Recovered {
 					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
 					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
+					cli.Row(w, "THEN", a.Aim("'lockstep doctor', for directories to merge"))
 				}
 			})
 		},

@@ -7,21 +7,24 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // describeAwaited returns clauses that say for how long sites may serve from the state before a change.
 func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
 	for _, s := range sites {
+		who := sitename.Or(s.Site, "part of the cluster")
 		switch {
 		case len(s.Unfenced) > 0:
-			clauses = append(clauses, fmt.Sprintf("site %s may serve without end, because %s may not know of the "+
-				"failover (see 'lockstep operator site status')", s.Site, strings.Join(s.Unfenced, ", ")))
+			clauses = append(clauses, fmt.Sprintf("%s may serve without end, because %s may not know of the "+
+				"failover or recovery. Start or reconnect each node. If its machine is permanently off, give it up "+
+				"with 'lockstep operator remove %s'", who, strings.Join(s.Unfenced, ", "), s.Unfenced[0]))
 		case s.ServesUntil != nil:
 			roundedUp := s.ServesUntil.Add(time.Second - 1).UTC().Format(time.RFC3339)
-			clauses = append(clauses, fmt.Sprintf("site %s may serve until %s", s.Site, roundedUp))
+			clauses = append(clauses, fmt.Sprintf("%s may serve until %s", who, roundedUp))
 		default:
-			clauses = append(clauses, fmt.Sprintf("site %s has not confirmed the change", s.Site))
+			clauses = append(clauses, fmt.Sprintf("%s has not confirmed the change", who))
 		}
 	}
 	return clauses
@@ -31,7 +34,7 @@ func describeAwaited(sites []kms.AwaitedSite) (clauses []string) {
 func (a *App) printLongWait(sites []kms.AwaitedSite) {
 	reason := strings.Join(describeAwaited(sites), "; ")
 	if reason == "" {
-		reason = "a site that is cut off may serve for days. With --wait-timeout, a command names the site and the time"
+		reason = "nodes that are cut off or left behind may serve for days. With --wait-timeout, a command names them"
 	}
 	a.Say("Waiting for all nodes: " + reason + ". An interrupt ends the wait, and undoes nothing.")
 }
@@ -52,9 +55,10 @@ func (a *App) SayAwaited(meta *client.Meta) {
 	for _, s := range meta.AwaitingSites {
 		switch {
 		case len(s.Unfenced) > 0:
-			a.Say("Nodes left behind at site " + s.Site + " may still serve without this change.")
+			a.Say("Nodes left behind" + sitename.At(s.Site) + " may still serve without this change.")
 		case s.ServesUntil != nil:
-			a.Say("Out of contact: site " + s.Site + " may miss this change until " + formatCell(s.ServesUntil) + ".")
+			a.Say("Out of contact: " + sitename.Or(s.Site, "a former node") + " may miss this change until " +
+				formatCell(s.ServesUntil) + ".")
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -30,20 +31,23 @@ type failoverCommand struct {
 	drill, yes bool
 }
 
-func (a commands) siteFailover() *cobra.Command {
-	f := &failoverCommand{}
-	f.Collector = keyshares.Collector{App: a.App, Yes: &f.yes}
-	cmd := &cobra.Command{
-		Use: "failover SITE [SHARE...]", Short: "Let a site take over when the voters are lost",
-		Args: cli.Between(1, 33, "SITE"),
-		Long: `Makes the nodes of SITE, the site that has survived, the voters. It needs a threshold of the key shares
-and the address of one of those nodes, but no leader and no identity. No node is stopped or sealed.
+const siteFailoverHelp = `Makes the nodes of SITE, the site that has survived, the voters. It needs a threshold
+of the key shares and the address of one of those nodes, but no leader and no identity.
+No node is stopped or sealed.
 
 First make sure that the other site is down. If it is only cut off, it goes on serving and changing its own copy
 until the link is back. The command refuses while any node that it can reach hears a leader.
 
 Changes that had not arrived are missing afterwards, revocations included. The command says from when, and asks.
-Nodes that take no part are left behind: keep their data directories for 'lockstep operator site rejoin'.
+Nodes that take no part are left behind: keep their data directories for 'lockstep operator site rejoin'.`
+
+func (a commands) siteFailover(help string) *cobra.Command {
+	f := &failoverCommand{}
+	f.Collector = keyshares.Collector{App: a.App, Yes: &f.yes}
+	cmd := &cobra.Command{
+		Use: "failover SITE [SHARE...]", Short: "Let a site take over when the voters are lost",
+		Args: cli.Between(1, 33, "SITE"),
+		Long: help + `
 
 --drill checks the shares and shows what would happen, also while all is well.`,
 		Example: "  lockstep operator site failover b --drill\n  lockstep operator site failover b",
@@ -123,8 +127,8 @@ func (f *failoverCommand) probe(ctx context.Context, addrs []string) ([]probedNo
 			strings.Compare(a.Name, b.Name))
 	})
 	if len(nodes) == 0 {
-		return nil, fmt.Errorf("no node responds; give the address of a node of site %s with --addr: %w", f.site,
-			errors.Join(errs...))
+		return nil, fmt.Errorf("no node responds; give the address of a node of %s with --addr: %w",
+			sitename.Or(f.site, "the cluster"), errors.Join(errs...))
 	}
 	return nodes, nil
 }
@@ -136,7 +140,7 @@ func (f *failoverCommand) connectToSurvivor(ctx context.Context) (*client.Client
 		return nil, err
 	}
 	i := slices.IndexFunc(nodes, func(n probedNode) bool {
-		return n.Site == f.site && n.Initialized &&
+		return n.Site == sitename.Stored(f.site) && n.Initialized &&
 			!slices.Contains([]string{"quarantined", "disk", "stopping", string(kms.CodeAuditBlocked)}, n.Reason)
 	})
 	return nodes[max(i, 0)].client, nil
@@ -153,9 +157,9 @@ func (f *failoverCommand) leaderInSight(ctx context.Context, plan *ceremony.Fail
 		for _, n := range nodes {
 			// Nodes that were started empty may have formed a cluster without keys, which is no rival.
 			if n.LeaderName != "" && n.Initialized {
-				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other site is up. If site %s "+
-					"is only cut off, wait for the link, or stop the nodes of the other site first",
-					n.Name, n.LeaderName, f.site)
+				return fmt.Sprintf("this machine reaches %s, whose leader is %s, so the other nodes are up. If %s "+
+					"is only cut off, wait for the link, or stop the other nodes first",
+					n.Name, n.LeaderName, sitename.Or(f.site, plan.From))
 			}
 			mayElect = mayElect || slices.Contains(plan.LeftBehind, n.Name)
 		}
@@ -212,12 +216,13 @@ func (f *failoverCommand) confirm(ctx context.Context, plan *ceremony.FailoverAn
 	if !f.CanAsk() {
 		return errors.New("nothing was changed: make sure that the nodes left behind are down, and add --yes")
 	}
-	typed, err := f.Ask("\nMake sure that the nodes left behind are down.\nType " + f.site + " to take over: ")
+	word := cmp.Or(sitename.Stored(f.site), "failover")
+	typed, err := f.Ask("\nMake sure that the nodes left behind are down.\nType " + word + " to take over: ")
 	// A slip must not send the holders for their shares again.
-	for err == nil && !slices.Contains([]string{f.site, "cancel", "no"}, typed) {
-		typed, err = f.Ask("Type " + f.site + " to take over, or cancel: ")
+	for err == nil && !slices.Contains([]string{word, "cancel", "no"}, typed) {
+		typed, err = f.Ask("Type " + word + " to take over, or cancel: ")
 	}
-	if err != nil || typed != f.site {
+	if err != nil || typed != word {
 		return errors.New("nothing was changed")
 	}
 	if refusal := f.leaderInSight(ctx, plan); refusal != "" { // The other site may have come back during the question.
@@ -227,7 +232,8 @@ func (f *failoverCommand) confirm(ctx context.Context, plan *ceremony.FailoverAn
 }
 
 func printFailover(w io.Writer, a *ceremony.FailoverAnswer) {
-	cli.Pairs(w, "SITE", a.Site, "SURVIVORS", strings.Join(a.Survivors, ", "), "VOTERS", strings.Join(a.Voters, ", "),
+	cli.NonZeroPairs(w, "SITE", sitename.Stored(a.Site))
+	cli.Pairs(w, "SURVIVORS", strings.Join(a.Survivors, ", "), "VOTERS", strings.Join(a.Voters, ", "),
 		"LEFT BEHIND", cmp.Or(strings.Join(a.LeftBehind, ", "), "no node"),
 		"FURTHEST LOG", fmt.Sprintf("%s, up to index %d", a.From, a.LastIndex))
 	missing := "changes after " + a.CompleteAt.Format(time.RFC3339) + ", revocations included"
@@ -250,14 +256,20 @@ func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {
 }
 
 func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
-	fmt.Fprintf(w, "Site %s has taken over.\n\n", a.Site)
-	printFailover(w, a)
 	next := []string{"repeat the revocations that may be missing",
-		"review the held deletions before you release them: 'lockstep operator snapshot release --dry-run'",
-		"if acknowledge_sites is 2 and only this site is left, new keys and secrets are refused until " +
-			"'lockstep setting put acknowledge_sites 1'"}
+		"review the held deletions before you release them: 'lockstep operator snapshot release --dry-run'"}
+	rejoin := status.RejoinAdvice
+	if a.Site == sitename.None {
+		fmt.Fprint(w, "The surviving nodes have taken over.\n\n")
+		rejoin = status.ForSite(rejoin, a.Site)
+	} else {
+		fmt.Fprintf(w, "Site %s has taken over.\n\n", a.Site)
+		next = append(next, "if acknowledge_sites is 2 and only this site is left, new keys and secrets are refused "+
+			"until 'lockstep setting put acknowledge_sites 1'")
+	}
+	printFailover(w, a)
 	if len(a.LeftBehind) > 0 {
-		next = append(next, "when the nodes left behind return, "+status.RejoinAdvice)
+		next = append(next, "when the nodes left behind return, "+rejoin)
 	}
 	if len(a.Sealed) > 0 {
 		next = slices.Insert(next, 0, "unseal the nodes: 'lockstep operator unseal --cluster'")

@@ -15,23 +15,26 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-func (a commands) siteRejoin() *cobra.Command {
+const siteRejoinHelp = `Reads from the nodes of SITE what only they have. It adds their keys and
+secrets, repeats their revocations in a form that can be undone, and lets them
+join without votes. Start them as they are, with their old data directories.`
+
+func (a commands) siteRejoin(help string) *cobra.Command {
 	var r ceremony.RejoinSiteRequest
 	g := &keyshares.Collector{App: a.App, Yes: &r.Yes}
 	cmd := &cobra.Command{
 		Use: "rejoin SITE [SHARE...]", Short: "Bring back a site that a failover left behind",
 		Args: cli.AtLeast("SITE"),
-		Long: `Reads from the nodes of SITE what only they have. It adds their keys and
-secrets, repeats their revocations in a form that can be undone, and lets them
-join without votes. Start them as they are, with their old data directories.
+		Long: help + `
 
-It reads a threshold of the key shares that were valid at SITE, lists the
+It reads a threshold of the key shares that those nodes had, lists the
 changes, and asks. It is safe to interrupt and to repeat, and exits with 1 while
 a node is not merged or has not joined.
 
@@ -45,7 +48,8 @@ up. Keys that were given up are then lost for good.`,
 				return err
 			}
 			ctx := cmd.Context()
-			if r.Site = args[0]; !transport.ValidName(r.Site) { // A share in its place must not be sent in a path.
+			// A share in place of the site must not be sent in a path.
+			if r.Site = args[0]; r.Site != sitename.None && !transport.ValidName(r.Site) {
 				return cli.UsageErrorf("the first argument is the name of the site that comes back")
 			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRejoin, Site: r.Site, GiveUp: r.GiveUp, Drill: r.DryRun}
@@ -53,8 +57,8 @@ up. Keys that were given up are then lost for good.`,
 				ask := &ceremony.RejoinSiteRequest{Site: r.Site, GiveUp: r.GiveUp, DryRun: true}
 				asked, err := c.RejoinSite(ctx, ask, client.NoTimeout())
 				if kms.CodeOf(err) == kms.CodeSealed {
-					return 0, errors.New("the nodes at these addresses are sealed: ask the site that took over; " +
-						"only that one has to be unsealed")
+					return 0, errors.New("the nodes at these addresses are sealed: ask the nodes that took over; " +
+						"only those have to be unsealed")
 				}
 				if err != nil {
 					return 0, err
@@ -85,7 +89,7 @@ up. Keys that were given up are then lost for good.`,
 func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest) (
 	*ceremony.RejoinSiteAnswer, error) {
 	for {
-		done := a.PrintIfSlow("Working with the nodes of site " + r.Site + ". If you interrupt this, run it again.")
+		done := a.PrintIfSlow("Working with the nodes left behind. If you interrupt this, run it again.")
 		answer, err := c.RejoinSite(ctx, r, client.NoTimeout())
 		done()
 		if responseLost(err) && !r.DryRun {
@@ -115,8 +119,7 @@ func checkRejoined(r *ceremony.RejoinSiteRequest, answer *ceremony.RejoinSiteAns
 	case !answer.Done && !r.DryRun:
 		return errors.New("nothing was changed: add --yes to agree to these changes")
 	case len(names) > 0:
-		return fmt.Errorf("site %s cannot come back whole yet: see what is listed for %s", r.Site,
-			strings.Join(names, ", "))
+		return fmt.Errorf("the rejoin is not complete: see what is listed for %s", strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -127,7 +130,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		added, joined, givenUp = "ADDED", "MEMBERS AGAIN", "GIVEN UP"
 	}
 	for _, m := range answer.Merges {
-		fmt.Fprintf(w, "Site %s has the state of %s.\n", answer.Site, m.At.Format(time.RFC3339))
+		fmt.Fprintf(w, "The state left behind%s is from %s.\n", sitename.At(answer.Site), m.At.Format(time.RFC3339))
 		if len(m.Added)+len(m.Repeated) == 0 {
 			fmt.Fprint(w, "Nothing is added or repeated now. What an earlier run has repeated is listed by\n"+
 				"  lockstep audit search --event RepeatRevocation -o json\n")
@@ -142,7 +145,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 		backupcmd.ListDifferences(w, "NOT MERGED", left, m.OthersLeft)
 	}
 	if len(answer.Merges) == 0 {
-		fmt.Fprintf(w, "Nothing is merged from site %s now.\n", answer.Site)
+		fmt.Fprintf(w, "Nothing is merged from %s now.\n", sitename.Or(answer.Site, "the nodes left behind"))
 	}
 	for _, list := range []struct {
 		heading string
@@ -157,7 +160,7 @@ func printRejoinChanges(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 
 // atOldSite rewords the texts of a merge, which call its source a backup.
 func atOldSite(all []ceremony.Difference) []ceremony.Difference {
-	words := strings.NewReplacer("in the backup", "at the old site", "the backup", "the old site")
+	words := strings.NewReplacer("in the backup", "in the old state", "the backup", "the old state")
 	all = slices.Clone(all)
 	for i := range all {
 		all[i].How = words.Replace(all[i].How)
@@ -183,7 +186,9 @@ func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
 				"  lockstep operator remove %[1]s\n", cli.Cell(name))
 		}
 	}
-	if len(answer.Joined) > 0 {
+	if len(answer.Joined) > 0 && answer.Site == sitename.None {
+		fmt.Fprint(w, "\nTo unseal those that are sealed:\n  lockstep operator unseal --cluster\n")
+	} else if len(answer.Joined) > 0 {
 		fmt.Fprintf(w, "\nTo unseal those that are sealed, and to move the votes to them:\n"+
 			"  lockstep operator unseal --cluster\n  lockstep operator site switchover %s\n", answer.Site)
 	}

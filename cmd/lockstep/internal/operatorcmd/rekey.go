@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keyshares"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -215,8 +216,8 @@ keep such copies.`,
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
 				}
 				for _, site := range answer.Unmerged {
-					fmt.Fprintf(w, "\nKeep the old shares: site %[1]s is not merged yet, and only they open it.\n"+
-						"  lockstep operator site rejoin %[1]s\n", cli.Cell(site))
+					fmt.Fprintf(w, "\nKeep the old shares: %s is not merged yet, and only they open it.\n"+
+						"  %s\n", cli.Cell(sitename.Or(site, "a former state")), cli.Cell(sitename.Rejoin(site)))
 				}
 				if len(answer.AutoUnsealEnded) > 0 {
 					fmt.Fprint(w, "\nNodes do not unseal by themselves any more: 'lockstep operator auto-unseal add', with the new shares.\n")

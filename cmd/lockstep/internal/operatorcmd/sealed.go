@@ -32,7 +32,7 @@ func (a commands) surveySeals(ctx context.Context) (s sealSurvey) {
 		} else {
 			s.silent = append(s.silent, addrs[i])
 		}
-		waits := h != nil && h.Initialized && h.Sealed && !status.IsQuarantinedAtSite(h)
+		waits := h != nil && h.Initialized && h.Sealed && !status.IsQuarantined(h)
 		if waits {
 			s.sealed = append(s.sealed, m)
 		}

@@ -27,7 +27,8 @@ func (a commands) operatorSite() *cobra.Command {
 	return cli.Group("site", "Show the sites, and move the votes between them",
 		`A site is a group of nodes that may fail together, such as a data center. Each node names its own in the
 setting site. Use switchover while the cluster has a leader, and failover when the site with the votes is lost.`,
-		statuscmd.SitesCommand(a.App), a.siteBound(), a.siteSwitchover(), a.siteFailover(), a.siteRejoin())
+		statuscmd.SitesCommand(a.App), a.siteBound(), a.siteSwitchover(),
+		a.siteFailover(siteFailoverHelp), a.siteRejoin(siteRejoinHelp))
 }
 
 func (a commands) siteBound() *cobra.Command {

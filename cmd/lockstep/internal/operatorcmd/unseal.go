@@ -110,7 +110,7 @@ func (a commands) skipLeftBehind(ctx context.Context, addrs []string) (kept []st
 		cancel()
 		if err != nil {
 			kept = append(kept, addrs[0])
-		} else if !status.IsQuarantinedAtSite(h) {
+		} else if !status.IsQuarantined(h) {
 			break
 		}
 	}

@@ -44,7 +44,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		d.Hidden = append(d.Hidden, "disks, memory and certificates of the members that --addr does not name")
 	}
 	addrs := a.Addrs()
-	if r.HasSites() {
+	if r.ListsSites() {
 		if !r.Writes { // Each further check would wait for a leader in vain.
 			d.Hidden = append(d.Hidden, "votes, audit files, key shares and key policies: no node takes changes")
 			d.Findings, d.Checklist = append([]kms.Finding{}, r.Findings...), openItems(r, nil)

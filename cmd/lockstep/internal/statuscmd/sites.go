@@ -65,7 +65,7 @@ func fetchHealth(ctx context.Context, a *cli.App, r *status.Report) (err error) 
 
 func printSiteStatus(w io.Writer, r *status.Report) {
 	switch {
-	case len(r.Sites.Sites) > 0:
+	case status.HasNamedSites(r.Sites):
 	case r.HasSites():
 		fmt.Fprintln(w, "A node's site counts once it has joined, and from level 3 on: see\n"+
 			"'lockstep operator status' and 'lockstep operator level'.")
@@ -122,9 +122,12 @@ func fetchSites(ctx context.Context, a *cli.App, r *status.Report) error {
 
 // addSites sets r.Sites if the nodes have sites. If the sites cannot be listed, it returns the reason.
 func (c *commands) addSites(ctx context.Context, r *status.Report) (hidden string) {
-	const what = "how far each site is behind: "
+	what := "which nodes were left behind: "
+	if r.HasSites() {
+		what = "how far each site is behind: "
+	}
 	switch {
-	case !r.HasSites():
+	case !r.ListsSites():
 		return ""
 	case !c.HasIdentity():
 		return what + "that needs an identity"
@@ -151,7 +154,7 @@ func PrintSites(w io.Writer, all *kms.SitesAnswer) {
 
 // AppendSites is like PrintSites, for a table that follows other output. It prints nothing if there are no sites.
 func AppendSites(w io.Writer, all *kms.SitesAnswer) {
-	if all != nil && len(all.Sites) > 0 {
+	if status.HasNamedSites(all) {
 		fmt.Fprintln(w)
 		PrintSites(w, all)
 	}
