@@ -81,6 +81,9 @@ func openLedger(o options) (*ledger, error) {
 	if o.careless {
 		code += " (careless)"
 	}
+	if o.unnamed {
+		code += " (unnamed)"
+	}
 	if o.sites {
 		code += " (sites)"
 	}

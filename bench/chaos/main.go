@@ -22,6 +22,7 @@ type options struct {
 	timeLimit, shortenTimeout time.Duration
 	ledger, out               string
 	repeat, plant             string
+	unnamed                   bool
 	real, careless, sites     bool
 	consensus                 bool
 }
@@ -57,6 +58,7 @@ func main() {
 	flag.BoolVar(&o.real, "real", false, "run real processes in network namespaces, in real time; needs root on Linux")
 	flag.BoolVar(&o.careless, "careless", false, "play only schedules in which the operator slips")
 	flag.BoolVar(&o.sites, "sites", false, "play only schedules of clusters that span sites")
+	flag.BoolVar(&o.unnamed, "unnamed", false, "play only failovers and rejoins of clusters without sites")
 	flag.BoolVar(&o.consensus, "consensus", false, "play schedules of consensus alone, on nodes without an API")
 	flag.StringVar(&o.plant, "plant", "", "check that planted bugs are caught: all, or comma-separated `names`")
 	flag.Parse()
@@ -77,6 +79,8 @@ func (o options) scheduleGenerator() func(seed uint64) chaos.Schedule {
 	switch {
 	case o.consensus:
 		return chaos.Consensus
+	case o.unnamed:
+		return chaos.Unnamed
 	case o.sites:
 		return chaos.Sites
 	case o.careless:
@@ -86,6 +90,9 @@ func (o options) scheduleGenerator() func(seed uint64) chaos.Schedule {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.unnamed && (o.careless || o.sites || o.consensus) {
+		return errors.New("-unnamed has schedules of its own: leave out -careless, -sites and -consensus")
+	}
 	if o.careless && o.sites {
 		return errors.New("-sites has a careless operator of its own: leave out -careless")
 	}

@@ -30,6 +30,7 @@ func (r *run) askFailover(ctx context.Context, n *node, h shareHolders,
 	}
 	err = h(func(shares []kms.SensitiveString) (err error) {
 		q.KeyShares = shares
+		q.Site = r.apiName(q.Site)
 		a, err = c.FailoverSite(ctx, q)
 		return err
 	})
@@ -131,7 +132,7 @@ func (r *run) takeOver(n *node, how mistake) error {
 		return err
 	}
 	begin := r.now()
-	t.recordFork(len(t.survivors) == len(here))
+	t.recordFork(len(t.survivors) == len(here) && !r.unnamed()) // Rotations wait only for named sites.
 	do := t.at(n)
 	if how == atTwoNodes {
 		other := t.survivors[(slices.Index(t.survivors, n)+1)%len(t.survivors)]
@@ -155,7 +156,10 @@ func (t *takeover) recordFork(wholeSite bool) {
 		n.votes = slices.Contains(t.survivors, n)
 		n.leftBehind = !n.votes
 	}
-	t.sites.voting, t.abandoned.everRestored = []string{t.site}, true
+	t.abandoned.everRestored = true
+	if !t.unnamed() {
+		t.sites.voting = []string{t.site}
+	}
 	f := check.Failover{Begin: t.now(), CompleteAt: t.sites.wholeAt, LeftBehind: names(t.leftBehind()),
 		Retired: check.Never, WholeSite: wholeSite, AwayAfter: t.sites.awayAfter,
 		NewKeysArrive: t.sites.acknowledgesAtTwo && strings.Count(t.schedule.Sites, "+") == 1}

@@ -216,7 +216,7 @@ func (r *run) flags(n *node) map[string]string {
 	if n.electionTimeout != "" {
 		f["raft-election-timeout"] = n.electionTimeout
 	}
-	if n.site != "" {
+	if n.site != "" && !r.unnamed() {
 		f["site"] = n.site
 	}
 	return f

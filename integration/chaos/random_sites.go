@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,14 +12,7 @@ func Sites(seed uint64) Schedule {
 	// Small clusters are more frequent, because they cost less.
 	layout := pick(a.Rand, "1+1r", "1+2r", "1+2r", "1+2r", "1+3r", "3+1r", "3+2r", "3+2r", "3+3r",
 		"1+1+1", "1+1+1", "2+2+1")
-	all := places(layout)
-	for i, p := range all {
-		if i == 0 || p.site != all[i-1].site {
-			a.sites = append(a.sites, nil)
-		}
-		a.sites[len(a.sites)-1] = append(a.sites[len(a.sites)-1], i+1)
-	}
-	a.nodes = len(all)
+	a.place(layout)
 	a.addNow("distance", 0, pick(a.Rand, 2, 30, 30, 100, 100))
 	a.sometimes(5, func() { a.addNow("bandwidth", 0, 10_000) })
 	a.sometimes(3, func() { a.addNow("auto-unseal", a.near(), 0) })
@@ -48,6 +42,40 @@ func Sites(seed uint64) Schedule {
 		a.restore()
 	}
 	return withAuditFaults(a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout}))
+}
+
+// Unnamed generates a schedule in which a cluster without sites loses its majority, fails over and rejoins.
+func Unnamed(seed uint64) Schedule {
+	a := &siteBuilder{scheduleBuilder: scheduleBuilder{Rand: newRand(seed, 8)}}
+	layout := pick(a.Rand, "2/1", "2/1", "2/1", "2/1", "3/2", "3/2", "3/2r", "2/1/1r")
+	a.place(layout)
+	a.sometimes(3, func() { a.addNow("auto-unseal", a.near(), 0) })
+	a.sometimes(5, a.needlessFailover)
+	for range pick(a.Rand, 1, 1, 1, 2) {
+		a.place(layout) // A rejoin has given the votes back.
+		a.addNow("mend", 0, 0)
+		a.takeover()
+		if !slices.ContainsFunc(a.steps, func(s Step) bool {
+			return strings.HasPrefix(s.Action, "rejoin") && s.Action != "rejoin-by-hand"
+		}) {
+			break // A later rejoin would rightly ask for the directories that were moved aside.
+		}
+	}
+	needNames := []string{"site-bound", "away-after", "acknowledge-sites", "switchover", "failover-wrong-site"}
+	a.steps = slices.DeleteFunc(a.steps, func(s Step) bool { return slices.Contains(needNames, s.Action) })
+	return a.finish(Schedule{Seed: seed, Nodes: a.nodes, Release: ThisRelease, Sites: layout})
+}
+
+func (a *siteBuilder) place(layout string) {
+	a.sites = nil
+	all := places(layout)
+	for i, p := range all {
+		if i == 0 || p.site != all[i-1].site {
+			a.sites = append(a.sites, nil)
+		}
+		a.sites[len(a.sites)-1] = append(a.sites[len(a.sites)-1], i+1)
+	}
+	a.nodes = len(all)
 }
 
 type siteBuilder struct {

@@ -112,7 +112,9 @@ func (w *wayBack) askInVain(how mistake) error {
 	if how == wrongSite {
 		site = pick(w.rng, w.asked.site, "nowhere")
 	}
-	reachable := func(n *node) bool { return n.site == site && !w.links[[2]int{w.asked.index, n.index}].Cut }
+	reachable := func(n *node) bool {
+		return w.apiName(n.site) == w.apiName(site) && !w.links[[2]int{w.asked.index, n.index}].Cut
+	}
 	if slices.ContainsFunc(w.old, reachable) {
 		return nil
 	}
@@ -237,6 +239,7 @@ func (w *wayBack) ask(ctx context.Context, h shareHolders, q ceremony.RejoinSite
 	}
 	err = h(func(shares []kms.SensitiveString) (err error) {
 		q.KeyShares = shares
+		q.Site = w.apiName(q.Site)
 		a, err = c.RejoinSite(ctx, &q)
 		return err
 	})

@@ -20,7 +20,8 @@ type Schedule struct {
 	Nodes   int
 	Release int // the release that the nodes start with, from 1 to ThisRelease
 	// Sites is the number of nodes at each site, such as "2+2+1", or "" for a cluster without sites. In "3+2r" the
-	// second site has replicas. The header then ends with "sites 3+2r".
+	// second site has replicas. The header then ends with "sites 3+2r". In "2/1" the nodes fail in those groups, but
+	// have no setting site.
 	Sites string
 	// Consensus selects bare nodes (see BareNode). The header then begins with "consensus".
 	Consensus bool

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -23,14 +24,14 @@ type place struct {
 	replica bool
 }
 
-var layoutPattern = regexp.MustCompile(`^[1-3](\+[1-3]r?){1,2}$`)
+var layoutPattern = regexp.MustCompile(`^[1-3]((\+[1-3]r?){1,2}|(/[1-3]r?){1,2})$`)
 
 // places returns the place of each node for a value of Schedule.Sites, or nil if the value is invalid.
 func places(layout string) (all []place) {
 	if !layoutPattern.MatchString(layout) {
 		return nil
 	}
-	for i, site := range strings.Split(layout, "+") {
+	for i, site := range strings.Split(strings.ReplaceAll(layout, "/", "+"), "+") {
 		for range site[0] - '0' {
 			all = append(all, place{[]string{"east", "west", "north"}[i], strings.HasSuffix(site, "r")})
 		}
@@ -60,6 +61,17 @@ type siteState struct {
 }
 
 func (r *run) hasSites() bool { return r.schedule.Sites != "" }
+
+// unnamed reports whether the sites only fail together, and the nodes are not configured with them.
+func (r *run) unnamed() bool { return strings.Contains(r.schedule.Sites, "/") }
+
+// apiName returns the name under which the cluster knows a site.
+func (r *run) apiName(site string) string {
+	if r.unnamed() {
+		return sitename.None
+	}
+	return site
+}
 
 func withSites(do action) action {
 	return func(r *run, n *node, amount int) error {

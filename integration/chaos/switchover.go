@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -109,7 +110,7 @@ func (r *run) checkSiteVotes(ctx context.Context, members []kms.Member) error {
 		return err
 	}
 	unsettled := func(s kms.Site) bool { return s.Away || len(s.LeftBehind)+len(s.Unfenced) > 0 }
-	if a.Switching || a.Leader == "" || slices.ContainsFunc(a.Sites, unsettled) {
+	if a.Switching || a.Leader == "" && !r.unnamed() || slices.ContainsFunc(a.Sites, unsettled) {
 		return fmt.Errorf("the sites are %+v", a)
 	}
 	byName := map[string]kms.Member{}
@@ -120,7 +121,7 @@ func (r *run) checkSiteVotes(ctx context.Context, members []kms.Member) error {
 		misplaced := func(n *node) bool {
 			m := byName[n.name]
 			votes := site == "" && !n.replica || site == n.site && !m.Standby
-			return !m.Healthy || m.Site != n.site || m.Voter != votes
+			return !m.Healthy || m.Site != sitename.Stored(r.apiName(n.site)) || m.Voter != votes
 		}
 		if !slices.ContainsFunc(r.members(), misplaced) {
 			r.sites.voting = []string{site}
