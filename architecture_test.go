@@ -55,7 +55,8 @@ var rules = []rule{
 	},
 	{
 		[]string{"server/cluster/..."},
-		[]string{"server/cluster/...", "fsm/...", "storage", "transport", "internal/tick", "internal/platform"},
+		[]string{"server/cluster/...", "fsm/...", "storage", "transport", "internal/tick", "internal/platform",
+			"internal/sitename"},
 		"replication handles sealed records and never has a key",
 	},
 	{[]string{"fsm"}, []string{"storage", "internal/parallel"}, "the state machine never has a key"},
@@ -217,7 +218,7 @@ var outsideCore = map[string][]string{
 		"audit/index", "audit/seekgzip", "audit/sink"},
 	"it holds only encrypted backups, which the core verifies and selects for deletion": {"server/backup/store"},
 	"they read settings and text, which the core validates": {
-		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck"},
+		"server/settings", "internal/awsenv", "internal/text", "internal/jsoncheck", "internal/sitename"},
 	"they only report or advise": {
 		"server/logs", "server/metrics", "auth/vocabulary", "internal/nonblock", "internal/trace", "internal/version"},
 	"they are generic loops and timers": {"internal/listing", "internal/parallel", "internal/tick"},
