@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -162,9 +163,9 @@ func (v *visit) describeLateSites() (said string) {
 	}
 	for _, s := range v.door.Sites(v.q.Context()).Sites {
 		if len(s.Unfenced) > 0 {
-			said += " Site " + s.Name + " was left behind, and may honour the old state while it runs."
+			said += " Nodes" + sitename.At(s.Name) + " were left behind, and may honour the old state while they run."
 		} else if s.ServesUntil != nil {
-			said += " Nodes at site " + s.Name + " are away, and may honour the old state until " +
+			said += " Nodes" + sitename.At(s.Name) + " are away, and may honour the old state until " +
 				s.ServesUntil.Format("2006-01-02 15:04 MST") + "."
 		}
 	}

@@ -62,7 +62,9 @@ var Advice = map[string]string{
 	"unfenced": "keep clients away from these nodes, because revocations do not bind there. They stop serving once " +
 		"the link is back. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
 	"left_behind": RejoinAdvice,
-	"superseded":  "keep clients away from the nodes left behind, but " + RejoinAdvice,
+	"superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice +
+		". After a restore into empty nodes, stop {} instead, keep the data directories, and run " +
+		"'lockstep operator snapshot merge DIR'",
 	"quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",
 	"site_empty": "bring up the other nodes and the link to them. If another site has the cluster's keys, this node " +
 		"then joins by itself: do not make new ones",

@@ -37,10 +37,10 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 	add := func(h leaseHolder, limit time.Duration) {
 		bound := longest(h.site)
 		h.leaseEnd = min(limit, g.electedAt+bound+membership.MaxClockDrift(bound))
-		if h.leftBehind && limit == endless {
-			h.leaseEnd = endless
+		if h.leftBehind && (limit == endless || h.site != "") {
+			h.leaseEnd = limit // Another leader may have renewed its lease since this one was elected.
 		} else if h.leftBehind {
-			// Another leader may have renewed its lease until it was given up, however late that was committed.
+			// Without sites, replacing a node after a recovery must not add a minute to the wait.
 			h.leaseEnd = max(h.leaseEnd, limit-membership.CommitSlack)
 		} else if c := g.members[h.id]; c != nil {
 			// The member has polled this leader, so use the lease recorded then. Polling also cuts any lease from an

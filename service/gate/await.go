@@ -23,7 +23,9 @@ func (r *Request) awaitMembers(ctx context.Context) ([]string, []kms.AwaitedSite
 	case WaitPresent:
 		limit = revokeWait
 	case WaitAll:
-		limit = r.Call.Timeout
+		if limit = r.Call.Timeout; limit == 0 && r.wouldWaitForever(ctx) {
+			limit = backupWait
+		}
 	}
 	if limit > 0 {
 		var cancel context.CancelFunc

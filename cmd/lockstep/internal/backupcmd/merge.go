@@ -143,11 +143,14 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, ""); err != nil {
 		return nil, err
 	}
-	wait, _ := waitForBackupCall(ctx, c)
+	wait, meta := waitForBackupCall(ctx, c)
 	for {
 		done := a.PrintIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
 		answer, err = c.MergeSnapshot(ctx, r, wait...)
 		done()
+		if err == nil && answer.Merged && r.RepeatRevocations {
+			a.SayAwaited(meta)
+		}
 		if err != nil || answer.Merged || r.DryRun {
 			return answer, err
 		}

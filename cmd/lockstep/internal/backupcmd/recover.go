@@ -68,7 +68,8 @@ have been cancelled later. Cancel them again or let them go on with 'lockstep
 operator snapshot release'. If a directory that you kept has keys that this one
 lacks, 'lockstep operator snapshot merge DIR' brings them over. 'lockstep doctor'
 reminds you until each other node is merged, or is given up with 'lockstep
-operator rejoin --give-up NAME'.
+operator rejoin --give-up NAME', and is also replaced or removed ('lockstep
+operator remove NAME').
 
 LAST INDEX is the newest entry in the directory, and HEARD OF is the newest that the node knew any member
 to have. The cluster may have gone further without the node hearing of it.`,

@@ -229,10 +229,10 @@ func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive
 }
 
 // waitForBackupCall returns the options for a merge or a restore, which may take long and then waits for all nodes. In
-// a cluster with sites or nodes left behind that wait has a limit, because they may be away for days.
+// a cluster with sites that wait has a limit, because a site may be away for days.
 func waitForBackupCall(ctx context.Context, c *client.Client) ([]client.Option, *client.Meta) {
 	var limit time.Duration
-	if h, err := c.ClusterHealth(ctx); err == nil && h.ListsSites() {
+	if h, err := c.ClusterHealth(ctx); err == nil && h.Site != "" {
 		limit = 5 * time.Second
 	}
 	meta := &client.Meta{}

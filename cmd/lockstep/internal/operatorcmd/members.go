@@ -300,10 +300,10 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 		if risk := kms.FewVotersRisk(left.Voters); risk != "" {
 			warning = "Warning: " + risk + ".\n"
 		}
-		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy && m.Site != "" }
+		mayBeCutOff := func(m kms.Member) bool { return !m.Healthy }
 		if verb == "remove" && hasMember(answer, without, mayBeCutOff) {
-			said += "Do not remove a node that is only cut off: it goes on serving, and if its\n" +
-				"site takes over, two clusters remain.\n"
+			said += "Do not remove a node that is only cut off: it goes on serving, and after a\n" +
+				"failover to it, two clusters remain.\n"
 		}
 		return said
 	}
