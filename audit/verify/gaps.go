@@ -19,6 +19,7 @@ type gap struct {
 	prev          chain.Hash // of the record before it
 	run           string     // of the record before it
 	linked        bool       // the record reuses a number, and links to an earlier record
+	rewound       bool       // the copy had passed the record's number
 	vouchedSeq    uint64     // the last record before it that a signature covers
 
 	excuses []*claim // about any sink

@@ -201,7 +201,7 @@ func (n *node) rewind(r *record) {
 	if g := n.gapAt(seq); g != nil {
 		g.to = seq - 1
 	}
-	g := &gap{place: r.place, from: seq, to: seq - 1, run: n.run,
+	g := &gap{place: r.place, from: seq, to: seq - 1, run: n.run, rewound: n.last.seq() >= seq,
 		linked: n.recent.has(seq-1, r.link.Prev) || r.link.Prev == n.first.link.Prev}
 	if !g.linked {
 		n.breakLinks(seq-1, seq)
@@ -284,6 +284,16 @@ func (n *node) readStart(r *record, e *startedEvent) {
 		n.excuseTorn()
 		for _, g := range n.open {
 			g.settled = g.settled || g.linked
+		}
+	}
+	for _, g := range n.open {
+		// A run that stops cleanly abandons no record, so the collector has missed the entire run that reused these.
+		if e.Clean && g.rewound && n.v.isStream() {
+			for _, c := range g.excuses {
+				if c.disputes > n.vouchedSeq {
+					c.disputes = 0
+				}
+			}
 		}
 	}
 	if e.PossibleLoss {
