@@ -247,8 +247,13 @@ func TestChangeThatAFailoverLostIsNotAcknowledged(t *testing.T) {
 		for _, name := range siteB {
 			c.nodes[name].transport.CutRaft(true)
 		}
-		result := make(chan error, 1)
+		result := make(chan error, 2)
 		go func() { result <- c.try(c.t.Context(), n, "lost") }()
+		go func() { // A refusal could be that of a second attempt, after the first was applied.
+			_, err := n.r.Propose(c.t.Context(), &fsm.Txn{ID: fsm.TxnID{1}, Event: "test", Based: n.r.LogNow(),
+				Guards: []fsm.Guard{{Kind: fsm.KindMaterial, ID: "-", Revision: 1}}})
+			result <- err
+		}()
 		c.until("site a has it", func() bool { return c.leader().missing([]string{"lost"}) == nil })
 		c.leader().put("by now the response has arrived")
 		c.kill(siteA...)
@@ -256,7 +261,9 @@ func TestChangeThatAFailoverLostIsNotAcknowledged(t *testing.T) {
 			c.nodes[name].transport.CutRaft(false)
 		}
 		c.mustFailOver("node5", "b")
-		wantKind(c.t, <-result, rpc.KindOutcomeUnknown)
+		for range 2 {
+			wantKind(c.t, <-result, rpc.KindOutcomeUnknown)
+		}
 	})
 }
 

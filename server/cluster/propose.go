@@ -79,12 +79,12 @@ func (n *Node) replicate(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outco
 	if err := n.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
 	}
-	// After a failover, another entry may have the index that the old leader named.
-	if v := n.fsm.View(); v.Began() != began && v.FailedOver() &&
-		(outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated) {
+	// After a failover, another entry may have the index that the old leader named. And a refusal by the new leader
+	// does not show that the old one did not apply an earlier attempt.
+	if v := n.fsm.View(); v.Began() != began && v.FailedOver() {
 		if _, kept := v.Txn(t.ID, t.Request); !kept {
-			return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change reached only nodes that a failover "+
-				"has left behind; make it again")
+			return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change may have reached only nodes that a "+
+				"failover has left behind; make it again")
 		}
 	}
 	// The leader's response omits Refs, the records that the first attempt wrote. This node has applied that attempt by
