@@ -250,7 +250,7 @@ func TestRevocationNamesTheSitesThatLackIt(t *testing.T) {
 	}
 	s.send(key+"/retire", "do=disable")
 	w := s.send(key, "")
-	if !has(w, "site b are away, and may honour the old state until 1970-01-02") || !has(w, "Site c was left") ||
+	if !has(w, "site b are away, and may honour the old state until 1970-01-02") || !has(w, "site c were left") ||
 		has(w, "site a ") {
 		t.Error(w.Body)
 	}

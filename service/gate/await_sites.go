@@ -51,7 +51,7 @@ const backupWait = 5 * time.Second // see wouldWaitForever
 // wouldWaitForever reports whether a merge or restore would wait for a node that was left behind. The commands of every
 // release ask for that wait by themselves, also while they merge the directory of that very node.
 func (r *Request) wouldWaitForever(ctx context.Context) bool {
-	if r.Op != kms.OpMergeSnapshot && r.Op != kms.OpRestoreSnapshot {
+	if !r.handler.recovers {
 		return false
 	}
 	return slices.ContainsFunc(r.absentSites(ctx), func(s kms.AwaitedSite) bool { return len(s.Unfenced) > 0 })

@@ -71,6 +71,7 @@ type Handler struct {
 	grows       bool // see Grows
 	itemized    bool // see Itemized
 	countsUse   bool // see CountsUse
+	recovers    bool // see Recovers
 	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
 	// alias and its key should be created now. Otherwise it returns the refusal that it was given.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
@@ -114,6 +115,9 @@ func WhileCutOff(u *Handler) { u.whileCutOff = true }
 
 // CountsUse marks the change that takes one use of a counted token, and so comes before Dialect.CountedUse.
 func CountsUse(u *Handler) { u.countsUse = true }
+
+// Recovers marks a merge or restore, which does not wait indefinitely for nodes that were left behind.
+func Recovers(u *Handler) { u.recovers = true }
 
 // Fresh marks a change whose handler has side effects that no guard takes back, such as fetching key shares. The gate
 // catches up with the leader before it runs such a handler.

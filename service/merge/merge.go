@@ -34,7 +34,7 @@ const (
 
 // Bind registers the handlers for MergeSnapshot and RejoinSite.
 func Bind(t *gate.Table) {
-	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.AuditResponse(auditResponse))
+	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.Recovers, gate.AuditResponse(auditResponse))
 	t.Handlers[kms.OpRejoinSite] = gate.Admin(nil, rejoinSite, gate.AuditResponse(auditRejoin))
 }
 

@@ -48,7 +48,7 @@ func bindClusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpHoldLevel] = gate.Admin(checkHoldLevel, holdLevel)
 	all[kms.OpSaveSnapshot] = gate.Admin(nil, saveSnapshot)
 	all[kms.OpStageSnapshot] = gate.Admin(nil, stageSnapshot)
-	all[kms.OpRestoreSnapshot] = gate.Admin(nil, restoreSnapshot, gate.AuditResponse(restoreAudit))
+	all[kms.OpRestoreSnapshot] = gate.Admin(nil, restoreSnapshot, gate.Recovers, gate.AuditResponse(restoreAudit))
 	all[kms.OpSeal] = gate.Admin(nil, sealNodes, gate.Urgent, gate.AuditResponse(sealAudit))
 }
 
