@@ -23,7 +23,7 @@ func (r *Request) awaitMembers(ctx context.Context) ([]string, []kms.AwaitedSite
 	case WaitPresent:
 		limit = revokeWait
 	case WaitAll:
-		if limit = r.Call.Timeout; limit == 0 && r.wouldWaitForever(ctx) {
+		if limit = r.Call.Timeout; (limit == 0 || limit > backupWait) && r.wouldWaitForever(ctx) {
 			limit = backupWait
 		}
 	}

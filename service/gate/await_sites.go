@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -48,11 +49,13 @@ func (r *Request) sitesAfterWait(ctx context.Context) *kms.SitesAnswer {
 
 const backupWait = 5 * time.Second // see wouldWaitForever
 
-// wouldWaitForever reports whether a merge or restore would wait for a node that was left behind. The commands of every
-// release ask for that wait by themselves, also while they merge the directory of that very node.
+// wouldWaitForever reports whether a merge or restore would wait for a node that was left behind. Without named
+// sites, the commands of every release set no limit, even while they merge the directory of that very node.
 func (r *Request) wouldWaitForever(ctx context.Context) bool {
 	if !r.handler.recovers {
 		return false
 	}
-	return slices.ContainsFunc(r.absentSites(ctx), func(s kms.AwaitedSite) bool { return len(s.Unfenced) > 0 })
+	return slices.ContainsFunc(r.absentSites(ctx), func(s kms.AwaitedSite) bool {
+		return s.Site == sitename.None && len(s.Unfenced) > 0
+	})
 }
