@@ -218,7 +218,10 @@ func TestEventIDs(t *testing.T) {
 
 func TestAppendAllocations(t *testing.T) {
 	s, _ := openSink(t, nil, FileOptions{})
-	l, r := newLog(t, 1, s), sample()
+	l, err := New(Options{Sinks: []Sink{s}, StateFile: s.path + ".state"}) // as in a node
+	must(t, err)
+	defer l.Close()
+	r := sample()
 	n := testing.AllocsPerRun(200, func() {
 		r.EventID = [16]byte{}
 		if err := l.Append(r); err != nil {

@@ -19,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -451,10 +452,15 @@ func TestSyslogCertificates(t *testing.T) {
 			d := listen(t, "tcp", "127.0.0.1:0", c.server)
 			s := openSyslog(t, SyslogTLS, d.addr, SyslogOptions{TLS: c.client})
 			var err error
-			// In TLS 1.3 a client learns late that its certificate was rejected.
+			// In TLS 1.3 a client learns late that its certificate was rejected. A second write could fail before that.
 			wait.Until(t, "a write is refused", func() bool {
+				if s.conn != nil {
+					if _, ended := s.conn.hasEnded(); !ended {
+						return false
+					}
+				}
 				err = write(s, aLine)
-				return err != nil
+				return err != nil && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET)
 			})
 			if !strings.Contains(err.Error(), c.says) {
 				t.Errorf("got %v", err)
