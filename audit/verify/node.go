@@ -287,8 +287,8 @@ func (n *node) readStart(r *record, e *startedEvent) {
 		}
 	}
 	for _, g := range n.open {
-		// A run that stops cleanly abandons no record, so the collector has missed the entire run that reused these.
-		if e.Clean && g.rewound && n.v.isStream() {
+		// The collector may have missed an entire run that reused these numbers. The records stay unverified.
+		if g.rewound && n.v.isStream() {
 			for _, c := range g.excuses {
 				if c.disputes > n.vouchedSeq {
 					c.disputes = 0

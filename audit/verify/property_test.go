@@ -256,6 +256,16 @@ func signedLines(lines []string) map[string]bool {
 	return signed
 }
 
+// rewindsBeforeHead reports whether the lines reuse a number before their first head.
+func rewindsBeforeHead(lines []string) bool {
+	for i := 1; i < len(lines) && !strings.Contains(lines[i-1], `"AuditHead"`); i++ {
+		if linkOf(lines[i]).Seq <= linkOf(lines[i-1]).Seq {
+			return true
+		}
+	}
+	return false
+}
+
 var alterations = []string{"remove", "edit", "rehash", "rewrite", "insert", "unchained", "repeat", "reorder"}
 
 // alter changes lines[i:j], the first of which is a record.
@@ -382,7 +392,8 @@ func (c sinkCopy) checkAltered(t *testing.T, how string, i, j int) {
 			strings.Contains(strings.Join(lines, ""), fmt.Sprintf(`"lastSeq":%d,`, linkOf(c.lines[j-1]).Seq))
 		excusable = slices.Equal(missing, absent(lines)) && (retired || resumes(c.lines[j]) && !confirmed)
 	case "rehash", "rewrite":
-		excusable = named && !signedLines(c.lines)[c.lines[i]] && !c.confirmed[c.lines[i]]
+		lostRun := c.confirmed == nil && rewindsBeforeHead(c.lines[i:])
+		excusable = named && (lostRun || !signedLines(c.lines)[c.lines[i]] && !c.confirmed[c.lines[i]])
 	case "insert": // It looks like a record that the node lost in a crash.
 		excusable = named && resumes(c.lines[i])
 	case "reorder": // It looks like late delivery.

@@ -286,13 +286,15 @@ func TestForgedRecordsWithValidHashes(t *testing.T) {
 
 // After a power loss the node reuses numbers that the collector holds, and the collector loses that entire run.
 func TestCollectorMissesTheRunAfterAPowerLoss(t *testing.T) {
-	before := base().calls(12)
-	tr := before.fork(13)
-	tr.run = "e"
-	tr.started(false, "b2").calls(3)
-	tr.run = "f"
-	tr.lost(1, 17).started(true, "b2").head()
-	if accepted(t, tr.atEnd(syslog), []string{before.all() + tr.text(18, tr.seq)}, "to 17: between").Complete {
-		t.Error("the copy is complete")
+	for _, clean := range []bool{true, false} {
+		before := base().calls(12)
+		tr := before.fork(13)
+		tr.run = "e"
+		tr.started(false, "b2").calls(3)
+		tr.run = "f"
+		tr.lost(1, 17).started(clean, "b2").head()
+		if accepted(t, tr.atEnd(syslog), []string{before.all() + tr.text(18, tr.seq)}, "to 17: between").Complete {
+			t.Error("the copy is complete")
+		}
 	}
 }
