@@ -133,6 +133,7 @@ func (f *FSM) BeginEpoch(epoch uint64, writes ...Write) {
 
 func (s *state) beginEpoch(epoch uint64) {
 	s.keepLineage(s.lineage(epoch))
+	s.beginAncestors()
 	s.epoch = epoch
 	floor := max(s.highestRevision(), epoch)
 	for kind := Kind(1); kind.valid(); kind++ {

@@ -42,6 +42,8 @@ const (
 	KindSecretID      Kind = 27
 	KindStoredToken   Kind = 28
 	KindObject        Kind = 29
+	KindAncestor      Kind = 30 // see ancestors.go
+	KindOpenItem      Kind = 31
 )
 
 // numKinds is one more than the highest kind, so that arrays can be indexed by kind.
@@ -60,7 +62,7 @@ var kindNames = [...]string{
 	KindMount:     "mount",
 	KindAuthMount: "auth mount", KindRevocations: "list of revoked sessions",
 	KindKeyStore: "key store", KindSecretID: "secret id", KindStoredToken: "stored token",
-	KindObject: "KMIP object",
+	KindObject: "KMIP object", KindAncestor: "ancestor", KindOpenItem: "open item",
 }
 
 // String returns the kind's name, for messages.
@@ -82,14 +84,16 @@ func (k Kind) level() uint32 {
 		return 2
 	case k <= KindKeyStore:
 		return 3
+	case k <= KindObject:
+		return 4
 	}
-	return 4
+	return 5
 }
 
 // Clear reports whether records of this kind are stored unencrypted.
 func (k Kind) Clear() bool {
 	switch k {
-	case KindSealConfig, KindNode, KindLevel, KindStaged, KindRestore, KindOldestTerm:
+	case KindSealConfig, KindNode, KindLevel, KindStaged, KindRestore, KindOldestTerm, KindAncestor:
 		return true
 	}
 	return false

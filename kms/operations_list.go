@@ -53,6 +53,7 @@ var operationTable = []struct {
 		OpReleaseRestored, OpSeal,
 		OpMergeSnapshot,
 		OpRelease,
+		OpListOpenItems, OpAcceptOpenItems, OpDismissOpenItems,
 	}},
 	// Identities and sessions
 	{APIREST, []*Operation{

@@ -619,6 +619,21 @@ func (c *Client) ListLockedKeys(ctx context.Context, r *kms.ListLockedKeysReques
 	return do[kms.ListLockedKeysAnswer](ctx, c, c.routes["ListLockedKeys"][0], r, opts)
 }
 
+// ListOpenItems returns one page of the changes that a rejoin did not apply.
+func (c *Client) ListOpenItems(ctx context.Context, r *ceremony.ListOpenItemsRequest, opts ...Option) (*ceremony.ListOpenItemsAnswer, error) {
+	return do[ceremony.ListOpenItemsAnswer](ctx, c, c.routes["ListOpenItems"][0], r, opts)
+}
+
+// AcceptOpenItems applies open items, such as new credentials and permissions.
+func (c *Client) AcceptOpenItems(ctx context.Context, r *ceremony.OpenItemsRequest, opts ...Option) (*ceremony.OpenItemsAnswer, error) {
+	return do[ceremony.OpenItemsAnswer](ctx, c, c.routes["AcceptOpenItems"][0], r, opts)
+}
+
+// DismissOpenItems closes open items without applying them.
+func (c *Client) DismissOpenItems(ctx context.Context, r *ceremony.OpenItemsRequest, opts ...Option) (*ceremony.OpenItemsAnswer, error) {
+	return do[ceremony.OpenItemsAnswer](ctx, c, c.routes["DismissOpenItems"][0], r, opts)
+}
+
 // Seal seals the first address's node, or every node of the cluster.
 func (c *Client) Seal(ctx context.Context, r *kms.SealRequest, opts ...Option) (*kms.SealAnswer, error) {
 	return do[kms.SealAnswer](ctx, c, c.routes["Seal"][0], r, opts)

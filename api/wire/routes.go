@@ -273,6 +273,12 @@ func clusterRoutes() []Route {
 			"Resets a key of any account to the default policy. Requires a threshold of the key shares."),
 		opRoute(kms.OpListLockedKeys, "GET", "/v1/sys/locked-keys", "Lists the keys whose policy nobody can change.",
 			"Returns one page of the keys whose policy nobody can change."),
+		opRoute(kms.OpListOpenItems, "GET", "/v1/sys/open-items", "Lists the changes that a rejoin did not apply.",
+			"Returns one page of the changes that a rejoin did not apply."),
+		opRoute(kms.OpAcceptOpenItems, "POST", "/v1/sys/open-items/accept",
+			"Applies open items, such as new credentials and permissions."),
+		opRoute(kms.OpDismissOpenItems, "POST", "/v1/sys/open-items/dismiss",
+			"Closes open items without applying them."),
 		opRoute(kms.OpSeal, "POST", "/v1/sys/seal", "Seals this node, or every node.",
 			"Seals the first address's node, or every node of the cluster."),
 	}

@@ -49,6 +49,9 @@ var Table = []*Feature{
 	RestoredBounds,
 	RoleLogins,
 	BuiltinPolicies,
+	Ancestors,
+	OpenItems,
+	RestoredTokens,
 }
 
 // These are the features of level 2.
@@ -234,3 +237,14 @@ var BoundedStorage = &Feature{Name: "Bounded tombstones of all kinds", Level: fs
 // BuiltinPolicies are managed policies without a record. Release 3 would deny everything to whoever has one.
 var BuiltinPolicies = &Feature{Name: "Built-in policies", Level: 4,
 	Schemas: []string{"kms.Identity and auth.Session that name a built-in policy"}}
+
+// Ancestors are the versions that records had before a failover or recovery, which a rejoin compares both sides with.
+var Ancestors = &Feature{Name: "Three-way merges", Level: fsm.AncestorLevel, Records: []fsm.Kind{fsm.KindAncestor}}
+
+// OpenItems are the changes that a rejoin did not apply.
+var OpenItems = &Feature{Name: "Open items", Level: 5, Records: []fsm.Kind{fsm.KindOpenItem},
+	Fields: []string{"membership.Former.Compared"}}
+
+// RestoredTokens is the record by which stored tokens stay valid after a restore. Release 4 would refuse them.
+var RestoredTokens = &Feature{Name: "Tokens that survive a restore", Level: 5,
+	Schemas: []string{"fsm.KindRestore for tokens"}}

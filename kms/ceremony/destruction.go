@@ -17,6 +17,17 @@ type (
 		Keys   []DeletedKey `json:"keys"`
 		Others int          `json:"others,omitempty"` // the number of unlisted keys, which were deleted earlier
 		Nodes  []NodeCopies `json:"nodes"`
+		// the earlier versions of records that the cluster keeps for a rejoin; absent if it keeps none
+		Ancestor *AncestorState `json:"ancestor,omitempty"`
+	}
+
+	// AncestorState describes the metadata from before a failover or recovery that is kept for a rejoin. It contains
+	// no destroyed key material or secret value.
+	AncestorState struct {
+		Since   time.Time `json:"since"`   // when the cluster began to keep it
+		Records int       `json:"records"` // the number of records
+		// when it is removed; absent until every node has been merged or given up
+		Until *time.Time `json:"until,omitempty"`
 	}
 
 	// DeletedKey describes a deleted key and the places where its encrypted material may remain.

@@ -53,6 +53,10 @@ type (
 		OthersRepeated int          `json:"others_repeated,omitempty"` // the number of those that are not listed
 		// the revocations of the backup that the cluster still lacks after the merge
 		Missing []Difference `json:"missing,omitempty"`
+		// The changes in the backup that the cluster still lacks, including those in `missing`; at most 1,000. They
+		// have an ID if the merge stores them as open items.
+		Open       []OpenItem `json:"open,omitempty"`
+		OthersOpen int        `json:"others_open,omitempty"` // the number of those that are not listed
 		// whether key material or values that nobody destroyed are among the objects that are not merged
 		Incomplete bool `json:"incomplete,omitempty"`
 		// the number of records in the backup that cannot be decrypted

@@ -13,6 +13,8 @@ type (
 		Agreed string `json:"agreed,omitempty" is:"noted,HeldList"`
 		// confirm that every key whose deletion date has passed may be destroyed
 		Destroy bool `json:"destroy,omitempty" is:"noted"`
+		// resume scheduled backups and rotations, but keep deletions on hold
+		HoldDeletions bool `json:"hold_deletions,omitempty" is:"noted"`
 	}
 
 	// ReleaseAnswer lists the deletions that were on hold.
@@ -33,6 +35,8 @@ type (
 		AheadSeconds int64 `json:"ahead_seconds,omitempty"`
 		// whether releasing the hold also sets the log's time back to the voters' clocks; this needs format level 3
 		SetBack bool `json:"set_back,omitempty"`
+		// reasons to keep deletions on hold, such as nodes that have not rejoined
+		Warnings []string `json:"warnings,omitempty"`
 	}
 
 	// HeldKey is a key with a deletion on hold. The deletion is of either the key itself or its imported material.

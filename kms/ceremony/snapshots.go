@@ -49,6 +49,8 @@ type (
 		// The value of `list` in an earlier response. The restore proceeds only if its effects are limited to those
 		// listed in that response.
 		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
+		// End all Vault tokens. By default, the backup's renewable tokens stay valid.
+		EndTokens bool `json:"end_tokens,omitempty" is:"noted"`
 		// Run every step except the restore itself, and discard the uploaded backup.
 		Drill bool `json:"drill,omitempty" is:"noted"`
 		// The init token from the node's configuration. It is needed while the cluster is not initialized.
@@ -82,7 +84,7 @@ type (
 		PreviousStateNode string `json:"previous_state_node,omitempty"`
 		// When the backup of the replaced state is removed.
 		PreviousStateUntil *time.Time `json:"previous_state_until,omitempty"`
-		// What a restore into empty nodes does with the backup's bounds of sites, votes and removed nodes.
+		// What the restore does with tokens and, in empty nodes, with the bounds of sites, votes and removed nodes.
 		Notes []string `json:"notes,omitempty"`
 	}
 

@@ -140,6 +140,14 @@ func (c codec) open(b *seal.Barrier, ref fsm.Ref, r fsm.Record) (any, error) {
 	return c.decode(ref.Kind, plain)
 }
 
+// Unmarshal decodes the body of a record of the given kind.
+func Unmarshal(kind fsm.Kind, plain []byte) (any, error) { return recordCodec.decode(kind, plain) }
+
+// OpenVersion decrypts a version of a record that is not in the view: an ancestor, or a planned write.
+func OpenVersion(v *View, ref fsm.Ref, revision uint64, body []byte) (any, error) {
+	return recordCodec.open(v.session.barrier, ref, fsm.Record{Revision: revision, Body: body})
+}
+
 // Marshal encodes v in the same way as record bodies. If the encoding takes at most size bytes, the returned slice is
 // its only copy in memory, so the caller can wipe it.
 func Marshal(v any, size int) ([]byte, error) {
@@ -162,6 +170,9 @@ func Write(b *seal.Barrier, ref fsm.Ref, revision uint64, body any, scopes ...fs
 	}
 	if o, ok := body.(*kms.Object); ok {
 		size += ObjectSize(o)
+	}
+	if i, ok := body.(*kms.OpenItem); ok {
+		size += len(i.Name) + len(i.How) + len(i.Field) + len(i.Body) + 1024*(1+len(i.Needs))
 	}
 	plain, err := Marshal(body, size)
 	if err != nil {
@@ -188,6 +199,8 @@ func WipeBody(body any) {
 		secret.Wipe(body.Secret)
 	case *kms.Object:
 		secret.Wipe(body.Value)
+	case *kms.OpenItem:
+		secret.Wipe(body.Body)
 	case *kms.Provider:
 		secret.Wipe(body.ClientSecret)
 	}

@@ -94,6 +94,9 @@ func (of body[T]) describe(how func(one, other *T) string) func(one, other any) 
 	}
 }
 
+// NewBody returns an empty body of an encrypted kind.
+func (k *Kind) NewBody() any { return k.newBody() }
+
 func (k *Kind) isIndexed() bool { return k.put != nil }
 
 var kindsByID [math.MaxUint8 + 1]Kind

@@ -236,6 +236,14 @@ var kinds = []*Kind{
 		Merge:      Merge{Adds: never, Uncompared: "a finished rekey shows in the seal configuration"},
 		Limit:      Limit{Few: "one", FewTombstones: "one"},
 	}, body[kms.Rekey]{}),
+	encrypted(Kind{
+		ID:    fsm.KindOpenItem,
+		Merge: Merge{Adds: "unless it was closed here"},
+		Limit: Limit{Few: "only a rejoin adds them"},
+	}, body[kms.OpenItem]{
+		name: func(r *kms.OpenItem) (_, _ string) { return "open item", r.What + " " + r.Name },
+		lost: lostIfMissing[kms.OpenItem],
+	}),
 
 	// These are in clear text, and other packages read them.
 	{
@@ -267,6 +275,12 @@ var kinds = []*Kind{
 		Unreported: "the restore writes it",
 		Merge:      Merge{Adds: never, Uncompared: "it permits nothing"},
 		Limit:      Limit{Few: "fixed ids", FewTombstones: "fixed ids"},
+	},
+	{
+		ID:         fsm.KindAncestor,
+		Unreported: "it permits nothing",
+		Merge:      Merge{Adds: never, Uncompared: "it permits nothing"},
+		Limit:      Limit{Few: "one for each record that existed at a failover", FewTombstones: "one"},
 	},
 	{
 		ID:         fsm.KindOldestTerm,

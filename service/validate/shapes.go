@@ -300,7 +300,10 @@ var shapes = map[string]*Shape{
 	"HeldList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Message: "To confirm what a release may destroy, give the list id from an earlier response: 32 hexadecimal " +
 			"digits."},
-	"NodeNames":     {Max: 250, Each: "NodeName"},
+	"NodeNames":   {Max: 250, Each: "NodeName"},
+	"OpenItemIDs": {Min: 1, Max: 1000, Each: "OpenItemID"},
+	"OpenItemID": {Pattern: pattern(`[0-9a-f]{16}`), Code: kms.CodeValidation,
+		Message: "The ID of an open item has 16 hexadecimal digits. 'lockstep operator open-item list' shows them."},
 	"MergedNames":   {Max: 1000, Each: "MergedName"},
 	"MergedName":    {Min: 1, Max: 2048},
 	"PreviousState": {Min: 1, Max: 255},

@@ -22,6 +22,8 @@ type Former struct {
 	Restore uint64 `cbor:"6,keyasint,omitempty"` // the epoch of the cluster's last restore before the merge
 	// Name is set if the state is that of another node, which joined the old site and has no record here.
 	Name string `cbor:"7,keyasint,omitempty"`
+	// Compared is set once every change that the merge did not apply is recorded as an open item.
+	Compared bool `cbor:"8,keyasint,omitempty"`
 }
 
 // KeepFormer is how long a node keeps a former state after it was settled. It equals the default waiting period for
