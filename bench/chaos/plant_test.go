@@ -94,7 +94,7 @@ func newBugSearch(t *testing.T, with, without player) plantedBugSearch {
 }
 
 func TestKeptScheduleDecides(t *testing.T) {
-	const schedule = "seed 77 nodes 3 release 4"
+	const schedule = "seed 77 nodes 3"
 	hit := verdicts{77: check.Level}
 	for name, c := range map[string]struct {
 		text          string

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,8 @@ import (
 //	seed 16 nodes 3 release 3
 //	1.2s kill 3
 //	40ms delay 1 200
+//
+// A header without a release means ThisRelease, so that a stored schedule always tests the newest code.
 type Schedule struct {
 	Seed    uint64 // seeds the configuration, the users and the world's randomness
 	Nodes   int
@@ -52,10 +55,11 @@ func (s Schedule) actions() map[string]action {
 	return actions
 }
 
-const headerFormat = "seed %d nodes %d release %d"
-
 func (s Schedule) String() string {
-	lines := []string{fmt.Sprintf(headerFormat, s.Seed, s.Nodes, s.Release)}
+	lines := []string{fmt.Sprintf("seed %d nodes %d", s.Seed, s.Nodes)}
+	if s.Release != ThisRelease {
+		lines[0] += fmt.Sprint(" release ", s.Release)
+	}
 	if s.Consensus {
 		lines[0] = "consensus " + lines[0]
 	}
@@ -83,19 +87,21 @@ func Parse(text string) (s Schedule, err error) {
 			if s.Consensus = words[0] == "consensus"; s.Consensus {
 				words = words[1:]
 			}
+			if len(words) >= 4 && !slices.Contains(words, "release") {
+				words = slices.Insert(words, 4, "release", strconv.Itoa(ThisRelease))
+			}
 			if len(words) == 8 && words[6] == "sites" {
 				s.Sites = words[7]
 			}
-			if _, err := fmt.Sscanf(strings.Join(words, " "), headerFormat, &s.Seed, &s.Nodes,
+			if _, err := fmt.Sscanf(strings.Join(words, " "), "seed %d nodes %d release %d", &s.Seed, &s.Nodes,
 				&s.Release); err != nil || s.Sites == "" && s.Nodes != 3 && s.Nodes != 5 {
-				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3 release 3', "+
-					"with 3 or 5 nodes", i+1)
+				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3', with 3 or 5 nodes", i+1)
 			}
 			if s.Release < 1 || s.Release > ThisRelease {
 				return s, fmt.Errorf("line %d: the releases are 1 to %d", i+1, ThisRelease)
 			}
 			if len(words) > 6 && (s.Nodes == 0 || len(places(s.Sites)) != s.Nodes || s.Release < sitesRelease) {
-				return s, fmt.Errorf("line %d: sites are given like 'nodes 5 release 3 sites 3+2r', "+
+				return s, fmt.Errorf("line %d: sites are given like 'nodes 5 sites 3+2r', "+
 					"with 1 to 3 nodes at each of 2 or 3 sites", i+1)
 			}
 		default:

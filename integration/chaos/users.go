@@ -75,7 +75,7 @@ func (u *users) prepare() (err error) {
 		u.setUp(newKey(kms.CreateKeyRequest{}, &u.key)), u.setUp(newKey(kms.CreateKeyRequest{}, &u.probeKey)))
 	u.keys = []string{u.key, u.probeKey}
 	u.ownedFolder = newFolder("owned", u.key)
-	if err == nil && u.schedule.Release == ThisRelease {
+	if err == nil && u.schedule.Release >= 4 {
 		err = u.addAppRole(countedRole, countedUses)
 	}
 	for _, kind := range u.pickRights(rng) {
@@ -122,7 +122,7 @@ func (u *users) start() {
 	u.do(func(ctx context.Context) { u.keepEditing(ctx, editing) })
 	registering := newRand(u.schedule.Seed, 1_000_000+uint64(u.serial.Load()))
 	u.do(func(ctx context.Context) { u.keepRegistering(ctx, registering) })
-	if u.schedule.Release == ThisRelease {
+	if u.schedule.Release >= 4 {
 		logins := newRand(u.schedule.Seed, 1<<32+uint64(u.serial.Load()))
 		u.do(func(ctx context.Context) { u.keepLoggingIn(ctx, logins) })
 	}
