@@ -9,7 +9,7 @@ import (
 // state keeps it by copy-on-write: the first write of a record in a new epoch moves the previous version to a
 // KindAncestor record. That has the version's revision, stamp and encrypted body, under the id
 //
-//	kind 1 | id | revision 8
+//	kind 1 | id | revision 8 | keyring term 4
 
 // AncestorLevel is the format level from which a failover or recovery begins to keep ancestors.
 const AncestorLevel = 5
@@ -42,7 +42,8 @@ func (t *tables) ancestors() (epoch uint64, since int64) {
 	return r.uint(maxEpoch), e.stamp
 }
 
-// Ancestor returns the version that a record had at the end of the given epoch, if it was overwritten and kept.
+// Ancestor returns the version that a record had at the end of the given epoch, if it was overwritten and kept. Its
+// body cannot be decrypted once its keyring term has been retired.
 func (v *View) Ancestor(ref Ref, epoch uint64) (last Record, found bool) {
 	if first, _ := v.Ancestors(); epoch < first {
 		return last, false
@@ -65,8 +66,8 @@ func (v *View) DropAncestors() Write {
 func (t *tables) ancestorsOf(kind Kind, id ID) (all []ID) {
 	prefix := ancestorPrefix(kind, id)
 	t.records[KindAncestor].Ascend(prefix, func(id ID, _ *entry) bool {
-		revision, ok := strings.CutPrefix(string(id), string(prefix))
-		if ok && len(revision) == 8 {
+		suffix, ok := strings.CutPrefix(string(id), string(prefix))
+		if ok && len(suffix) == 8+4 {
 			all = append(all, id)
 		}
 		return ok
@@ -82,20 +83,33 @@ func (s *state) beginAncestors() {
 	}
 }
 
-// updateAncestors is called when w has replaced old.
+// updateAncestors is called when w has replaced old, which is nil for a new record.
 func (s *state) updateAncestors(w *Write, old *entry) {
 	switch first, _ := s.ancestors(); {
 	case w.Kind == KindAncestor && w.Delete:
 		s.dropKind(KindAncestor, func(_ Kind, id ID) bool { return id == keepingID })
-	case first == 0 || !w.Kind.hasAncestors():
+	case w.Kind == KindOldestTerm:
+		s.retireAncestors()
+	case first == 0 || old == nil || !w.Kind.hasAncestors():
 	case w.Delete && w.Kind.Irreplaceable(): // An erased value must not survive in an ancestor.
 		for _, id := range s.ancestorsOf(w.Kind, w.ID) {
 			e, _ := s.records[KindAncestor].Delete(id)
 			s.removeDerived(KindAncestor, id, e)
 		}
 	case old.revision <= s.epoch && !old.deleted():
-		if id := ancestorPrefix(w.Kind, w.ID) + ID(binary.BigEndian.AppendUint64(nil, old.revision)); len(id) <= MaxID {
+		suffix := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, old.revision), old.term())
+		if id := ancestorPrefix(w.Kind, w.ID) + ID(suffix); len(id) <= MaxID {
 			s.setEntry(KindAncestor, id, newEntry(old.revision, 0, false, old.stamp, []byte(old.body()), nil))
 		}
 	}
+}
+
+// retireAncestors removes the bodies that retired keys encrypted, so that a leaked keyring opens no later backup.
+func (s *state) retireAncestors() {
+	s.records[KindAncestor].Snapshot().All(func(id ID, _ *entry) bool {
+		if len(id) > 8+4 && binary.BigEndian.Uint32([]byte(id[len(id)-4:])) < s.oldestTerm {
+			s.dropBody(KindAncestor, id)
+		}
+		return true
+	})
 }

@@ -151,8 +151,8 @@ func (s *state) memoLimit(t *Txn) int {
 func (s *state) write(w *Write) {
 	e := newEntry(w.Revision, w.Term, w.Delete, s.logTime, w.Body, w.Scopes)
 	old, replaced := s.setEntry(w.Kind, w.ID, e)
+	s.updateAncestors(w, old)
 	if replaced {
-		s.updateAncestors(w, old)
 		for i := range old.numMemberships() {
 			if id := old.scope(i); !e.inScope(id) {
 				s.updateScope(id, -1)

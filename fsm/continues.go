@@ -23,6 +23,7 @@ func (v *View) Continues(old *View) error {
 				since = e.stamp
 			}
 			switch {
+			case Kind(kind) == KindAncestor: // These are copies, which are removed without tombstones.
 			case there && (now.revision > e.revision || now.revision == e.revision && now.data == e.data):
 			case there && now.revision == e.revision && e.deleted() && now.deleted() && now.body() == bareBody:
 				// The tombstone of a record that was still alive had a revision above the old floor.

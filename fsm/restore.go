@@ -183,6 +183,15 @@ func (v *View) Held() bool {
 	return !released
 }
 
+// ExceptDeletions is the body of the ReleasedID record if the operator has kept deletions on hold.
+const ExceptDeletions = "\x01"
+
+// DeletionsHeld is like Held, but is also true while only the deletions of a restored state remain on hold.
+func (v *View) DeletionsHeld() bool {
+	released, _ := v.Get(KindRestore, ReleasedID)
+	return v.Held() || string(released.Body) == ExceptDeletions && v.Clock().Recovered > 0
+}
+
 // StagedAt returns the log time, in ms, at which the newest KindStaged record was written. Such records hold the parts
 // of a backup that is about to be restored. It returns 0 if there are none.
 func (v *View) StagedAt() (last int64) {

@@ -88,6 +88,10 @@ func (v *View) Floor(kind Kind) uint64 {
 // the same record with a lower revision, and this write would then overwrite that change unnoticed.
 func (v *View) NextRevision(kind Kind, id ID) uint64 {
 	old, _ := v.Revision(kind, id)
+	if !kind.Clear() && v.t.epoch != FirstEpoch {
+		// A kind has no floor if its level was taken during the epoch, but Lineage needs revisions to show their epoch.
+		old = max(old, v.t.epoch)
+	}
 	return max(old, v.Index(), v.Floor(kind)) + 1
 }
 

@@ -68,7 +68,7 @@ func TestRelease3SavesThisRelease(t *testing.T) {
 			}
 		}
 		said, err := snapshotOfRelease(t, release, c, "restore", file, "--yes")
-		if err == nil || !strings.Contains(said, "install release 4") {
+		if err == nil || !strings.Contains(said, "install the cluster's release") {
 			t.Errorf("release %d restores the wrapper: %v: %s", release, err, said)
 		}
 		for _, verb := range []string{"verify", "inspect"} {
@@ -89,7 +89,7 @@ func TestRelease3SavesThisRelease(t *testing.T) {
 	o.must(nil, "operator", "snapshot", "restore", file, "--yes")
 	c.Unseal()
 	said, err := snapshotOfRelease(t, 3, c, "merge", later, "--yes")
-	if err == nil || !strings.Contains(said, "install release 4") {
+	if err == nil || !strings.Contains(said, "install the cluster's release") {
 		t.Errorf("release 3 merges the wrapper: %v: %s", err, said)
 	}
 	_, err = c.Client().EnableKey(background(t), &kms.KeyRequest{KeyID: key})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 )
 
 const (
@@ -23,20 +24,37 @@ func (n *node) countHeldDeletions() int {
 	return n.service.Held(heldScanLimit)
 }
 
+func (n *node) hasUnmerged() bool {
+	v := n.fsm.View()
+	return len(membership.Unmerged(v, membership.All(v))) > 0
+}
+
+// safeReleaseCommand keeps deletions on hold while a node that was left behind may have cancelled them.
+func (n *node) safeReleaseCommand() string {
+	if n.hasUnmerged() {
+		return "'lockstep operator snapshot release --hold-deletions'"
+	}
+	return releaseCommand
+}
+
 // onHoldWarning returns a warning if scheduled rotations or deletions are on hold, and otherwise "".
 func (n *node) onHoldWarning() string {
 	v := n.fsm.View()
 	if v.Held() {
 		return "the cluster was restored from a backup, and no key is rotated or deleted by itself before " +
-			releaseCommand
+			n.safeReleaseCommand()
 	}
 	held := n.countHeldDeletions()
-	if held == 0 {
+	if held == 0 && !v.DeletionsHeld() {
 		return ""
 	}
 	why := "the clocks jumped or the cluster was off or sealed during their waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {
-		why = "the cluster was recovered and they may have been cancelled"
+		why = "the cluster was restored or recovered and they may have been cancelled"
+	}
+	if n.hasUnmerged() {
+		return fmt.Sprintf("deletions of keys are held (%d), since the nodes left behind may have cancelled them: "+
+			"rejoin those nodes first, then run %s", held, releaseCommand)
 	}
 	return fmt.Sprintf("deletions of keys are held (%d), since %s: %s shows them and asks", held, why, releaseCommand)
 }
@@ -52,7 +70,7 @@ func (n *node) timeAheadWarning() string {
 		when += " and level 3 is taken"
 	}
 	return fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks, which were ahead or are behind: "+
-		"%s, %s sets it back", roughDuration(ahead), when, releaseCommand)
+		"%s, %s sets it back", roughDuration(ahead), when, n.safeReleaseCommand())
 }
 
 // roughDuration formats a duration of a minute or more as whole days, hours or minutes.

@@ -38,8 +38,14 @@ func (s *Server) openRejoins() {
 	n.rejoins.Register()
 	s.runInBackground("former states", func(ctx context.Context) {
 		for tick.Wait(ctx, 10*time.Minute) {
-			if upToDate, _ := n.mayBackUp(); !upToDate {
+			upToDate, leads := n.mayBackUp()
+			if !upToDate {
 				continue
+			}
+			if leads {
+				if err := n.rejoins.DropExpiredAncestor(ctx); err != nil {
+					n.log.Warn("the metadata from before a failover could not be removed", "error", err)
+				}
 			}
 			removed, err := n.rejoins.RemoveExpired()
 			for _, path := range removed {
@@ -63,6 +69,9 @@ func (n *node) NoteMerged(ctx context.Context, proof []byte) error {
 
 // MergedUpTo implements gate.Cluster.
 func (n *node) MergedUpTo(epoch uint64) uint64 { return n.rejoins.MergedUpTo(epoch) }
+
+// Ancestor implements gate.Cluster.
+func (n *node) Ancestor() *ceremony.AncestorState { return n.rejoins.Ancestor() }
 
 // OpenPrevious implements gate.Cluster, for former states as well as those from before a restore.
 func (n *node) OpenPrevious(ctx context.Context, file string) (*ceremony.SnapshotAnswer, error) {

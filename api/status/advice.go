@@ -89,7 +89,7 @@ var Advice = map[string]string{
 	"backup": "look at the node's log, and at where its backups go (backup.to); until then: 'lockstep operator snapshot save FILE'",
 
 	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
-		"'lockstep operator snapshot release'",
+		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
 	"not_restored": "backup.to has backups. To get their keys back: 'lockstep operator snapshot restore FILE'. " +
 		"A new cluster needs a backup.to of its own",

@@ -91,7 +91,7 @@ groups:
         annotations:
           summary: "The time of {{ $labels.job }} is ahead of its clocks"
           description: "The clocks of most voters were ahead, or are behind now."
-          runbook: "Repair time synchronization on all nodes. Then 'lockstep operator snapshot release' sets the cluster's time back."
+          runbook: "Repair time synchronization on all nodes. Then 'lockstep operator snapshot release' sets the cluster's time back. Add --hold-deletions while nodes are left behind."
       - alert: LockstepDeletionsHeld
         expr: max by (job) (lockstep_deletions_held) > 0
         for: 5m
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "Deletions of keys in {{ $labels.job }} are held"
           description: "The cluster has not seen their waiting period pass: it was restored, recovered, off or sealed, or its clocks jumped."
-          runbook: "Check the nodes' clocks. 'lockstep operator snapshot release --dry-run' lists the keys. Cancel the deletions that you do not want, then release."
+          runbook: "After a failover or recovery, first rejoin the nodes left behind. Check the nodes' clocks. 'lockstep operator snapshot release --dry-run' lists the keys. Cancel the deletions that you do not want, then release."
       - alert: LockstepStateDiffers
         expr: lockstep_quarantined == 1 or lockstep_digest_split == 1
         labels: {severity: critical}

@@ -109,6 +109,7 @@ func TestErasureIsHeldAfterARestore(t *testing.T) {
 	if len(held) != 1 || !strings.HasSuffix(held[0].ARN, id) || w.objectsAfter(31*day) != 1 {
 		t.Fatalf("the object is erased, or not among %v", held)
 	}
+	w.do(kms.OpRelease, &ceremony.ReleaseRequest{HoldDeletions: true})
 	a := w.do(kms.OpRelease, &ceremony.ReleaseRequest{}).(*ceremony.ReleaseAnswer)
 	if !strings.Contains(fmt.Sprint(a), id) || w.objectsAfter(0) != 1 {
 		t.Fatalf("a release without a yes: %+v", a)

@@ -168,7 +168,7 @@ func (k *Keeper) RemovePrevious() (removed []string, err error) {
 	v := k.FSM.View()
 	clock := v.Clock()
 	for _, p := range all {
-		if v.Held() || clock.Seen == 0 || !clock.Elapsed(p.SavedAt.UnixMilli(), p.Until.UnixMilli()) {
+		if v.DeletionsHeld() || clock.Seen == 0 || !clock.Elapsed(p.SavedAt.UnixMilli(), p.Until.UnixMilli()) {
 			continue
 		}
 		if failed := os.Remove(p.File); failed != nil {

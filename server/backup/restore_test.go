@@ -147,6 +147,10 @@ func TestSavedStateHasAnEnd(t *testing.T) {
 	}
 	w.Advance(backup.KeepPrevious + time.Hour)
 	removes("before the release", 0)
+	w.do(kms.OpRelease, &ceremony.ReleaseRequest{HoldDeletions: true})
+	if removed, err := w.keeper.RemovePrevious(); err != nil || len(removed) > 0 {
+		t.Fatalf("while deletions are held: %v, %v", removed, err)
+	}
 	w.release()
 	removes("after a jump of the clocks", 0, fsm.Gap{From: w.Now() - (8 * day).Milliseconds(), To: w.Now()})
 	removes("after its end", 1)

@@ -98,6 +98,9 @@ type Difference struct {
 func Compare(a, b State) []Difference {
 	var all []Difference
 	for _, kind := range fsm.Kinds() {
+		if kind == fsm.KindAncestor { // These are only copies of earlier versions.
+			continue
+		}
 		d := Difference{Kind: kind.String()}
 		a.view.Ascend(kind, "", func(id fsm.ID, one fsm.Record) bool {
 			other, live := b.view.Get(kind, id)

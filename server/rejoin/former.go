@@ -59,6 +59,15 @@ func (k kept) settledAt(v *fsm.View, name string) int64 {
 	return 0
 }
 
+// expiry returns when the cluster will have observed membership.KeepFormer since the given time.
+func expiry(v *fsm.View, from int64) int64 {
+	return v.Clock().End(from, from+membership.KeepFormer.Milliseconds())
+}
+
+func hasExpired(v *fsm.View, from int64) bool {
+	return !v.DeletionsHeld() && expiry(v, from) <= v.Clock().Seen
+}
+
 // FormerStates lists the states that this node has set aside.
 func (n *Node) FormerStates() (all []ceremony.FormerState, err error) {
 	states, err := keptIn(n.Dir)
@@ -66,7 +75,7 @@ func (n *Node) FormerStates() (all []ceremony.FormerState, err error) {
 	for _, k := range states {
 		s := ceremony.FormerState{Path: k.aside.Path, Since: kms.Time(k.Since)}
 		if from := k.settledAt(v, n.Name); from != 0 {
-			s.Until = new(kms.Time(v.Clock().End(from, from+membership.KeepFormer.Milliseconds())))
+			s.Until = new(kms.Time(expiry(v, from)))
 		}
 		all = append(all, s)
 	}
@@ -107,7 +116,7 @@ func (n *Node) RemoveExpired() (removed []string, err error) {
 	v := n.FSM.View()
 	for _, k := range states {
 		from := k.settledAt(v, n.Name)
-		if from == 0 || v.Held() || v.Clock().End(from, from+membership.KeepFormer.Milliseconds()) > v.Clock().Seen {
+		if from == 0 || !hasExpired(v, from) {
 			continue
 		}
 		if failed := n.Dir.RemoveAside(k.aside); failed != nil {

@@ -95,6 +95,8 @@ type Cluster interface {
 	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
 	// Copies reports the age of the oldest copies of records that this node keeps.
 	Copies() ceremony.Copies
+	// Ancestor describes the metadata that is kept for a rejoin, or returns nil if there is none.
+	Ancestor() *ceremony.AncestorState
 	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
 	// arrived within a second, and the number of members that did not respond.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)

@@ -63,6 +63,7 @@ func (l *lookupQueues) destructionStatus(r *gate.Request, _ *ceremony.Destructio
 		return nil, err
 	}
 	answer := &ceremony.DestructionStatusAnswer{Keys: make([]ceremony.DeletedKey, len(keys)), Others: others, Nodes: nodes}
+	answer.Ancestor = r.Cluster.Ancestor()
 	brought := r.View.BroughtAt()
 	for i, k := range keys {
 		d := &answer.Keys[i]

@@ -192,6 +192,9 @@ func (m fakeCluster) OpenPrevious(context.Context, string) (*ceremony.SnapshotAn
 // NoteMerged implements gate.Cluster.
 func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
 
+// Ancestor implements gate.Cluster.
+func (fakeCluster) Ancestor() *ceremony.AncestorState { return nil }
+
 // MergedUpTo implements gate.Cluster.
 func (fakeCluster) MergedUpTo(uint64) uint64 { return 0 }
 

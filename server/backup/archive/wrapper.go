@@ -24,7 +24,7 @@ const (
 
 // ErrWrapped is a node's answer to a command that has uploaded the wrapper instead of the backup inside.
 var ErrWrapped = errors.New("the backup is of a later release than this command; " +
-	"install release 4 or later where the command runs, and give it the same file")
+	"install the cluster's release where the command runs, and give it the same file")
 
 // fromRelease4 matches the versions from 1.4 on.
 var fromRelease4 = regexp.MustCompile(`^v?1\.([4-9]|[1-9]\d+)\b`)

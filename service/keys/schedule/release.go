@@ -1,11 +1,13 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -41,7 +43,10 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 	var a *ceremony.ReleaseAnswer
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
 		now := r.LogNow()
-		a = describeHeldDeletions(r, now)
+		a = describeHeldDeletions(r, r.Node.Seen(r.View.State()), now)
+		if q.HoldDeletions && !q.DryRun {
+			return planHold(r, now, a)
+		}
 		if a.Released = !q.DryRun && (a.Passed == 0 || q.Destroy || q.Agreed == a.List); !a.Released {
 			return nil, nil
 		}
@@ -50,7 +55,30 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 	if err != nil {
 		return nil, 0, err
 	}
+	if !q.HoldDeletions {
+		a.Warnings = reasonsToHold(r.View.State(), r.Cluster.Sites(ctx).Sites)
+	}
 	return a, r.View.Index(), nil
+}
+
+// reasonsToHold returns a warning for each place that may have a cancellation which the cluster lacks.
+func reasonsToHold(v *fsm.View, sites []kms.Site) (warnings []string) {
+	for _, s := range sites {
+		nodes := s.Unmerged
+		if !level.Taken(v, level.Rejoins) {
+			nodes = s.LeftBehind
+		}
+		if len(nodes) > 0 {
+			warnings = append(warnings, fmt.Sprintf("The changes on %s are not merged, and may include cancelled "+
+				"deletions. 'lockstep doctor' shows how to merge them.", strings.Join(nodes, ", ")))
+		}
+	}
+	v.Ascend(fsm.KindOpenItem, "", func(fsm.ID, fsm.Record) bool {
+		warnings = append(warnings, "A rejoin left open items, which may concern these deletions. Review them with "+
+			"'lockstep operator open-item list'.")
+		return false
+	})
+	return warnings
 }
 
 // releaseRestored is like release, but its request has no way to confirm the destruction of keys. It therefore fails if
@@ -69,8 +97,8 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 
 // describeHeldDeletions returns a response that lists the deletions and expiries that need an operator's approval at
 // the given time.
-func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
-	held := HeldDeletions(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
+func describeHeldDeletions(r *gate.Request, clock fsm.Clock, now int64) *ceremony.ReleaseAnswer {
+	held := HeldDeletions(r.View, clock, now, math.MaxInt)
 	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
 	a.Keys = append([]ceremony.HeldKey{}, held[:min(len(held), maxHeldListed)]...)
 	list := sha256.New()
@@ -89,15 +117,38 @@ func describeHeldDeletions(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	return a
 }
 
+func putMark(v *fsm.View, id fsm.ID, body string) fsm.Write {
+	return fsm.Write{Kind: fsm.KindRestore, ID: id, Revision: v.NextRevision(fsm.KindRestore, id), Body: []byte(body)}
+}
+
+// planHold returns the change that resumes backups and rotations, and holds every pending deletion. It uses the hold of
+// a recovery, which nodes of earlier releases also honor.
+func planHold(r *gate.Request, now int64, a *ceremony.ReleaseAnswer) (*gate.Change, error) {
+	if err := r.View.RequireLevel(level.SeenTime); err != nil {
+		return nil, err
+	}
+	v := r.View.State()
+	clock := r.Node.Seen(v)
+	clock.Seen = cmp.Or(clock.Seen, now)
+	clock.Recovered = max(clock.Recovered, max(now, v.LogTime())+fsm.BasedAhead)
+	*a = *describeHeldDeletions(r, clock, now)
+	write, _ := v.PutClock(clock)
+	c := &gate.Change{Event: "deletions.held", Writes: []fsm.Write{write}}
+	if v.Held() {
+		c.Writes = append(c.Writes, putMark(v, fsm.ReleasedID, fsm.ExceptDeletions))
+	}
+	if a.SetBack {
+		c.Writes = append(c.Writes, putMark(v, fsm.SetBackID, "\x00"))
+	}
+	return c, nil
+}
+
 // planRelease returns the change that releases the held deletions that the response describes. It returns nil if there
 // is nothing to write.
 func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
 	c := &gate.Change{Event: "hold.released"}
-	mark := func(id fsm.ID) {
-		c.Writes = append(c.Writes,
-			fsm.Write{Kind: fsm.KindRestore, ID: id, Revision: v.NextRevision(fsm.KindRestore, id), Body: []byte{0}})
-	}
-	if v.Held() {
+	mark := func(id fsm.ID) { c.Writes = append(c.Writes, putMark(v, id, "\x00")) }
+	if v.DeletionsHeld() {
 		c.Event = "restore.released"
 		mark(fsm.ReleasedID)
 	} else if a.Held > 0 && v.Clock().Seen == 0 {

@@ -64,9 +64,9 @@ What only the lost nodes had acknowledged is lost. A recovered node does not sta
 its cluster that have a leader: then no majority was lost.
 
 Deletions of keys that are pending in the directory are held, since they may
-have been cancelled later. Cancel them again or let them go on with 'lockstep
-operator snapshot release'. If a directory that you kept has keys that this one
-lacks, 'lockstep operator snapshot merge DIR' brings them over. 'lockstep doctor'
+have been cancelled later. First merge the directories that you kept, with
+'lockstep operator snapshot merge DIR --repeat-revocations'. Then resume the
+deletions with 'lockstep operator snapshot release'. 'lockstep doctor'
 reminds you until each other node is merged, or is given up with 'lockstep
 operator rejoin --give-up NAME', and is also replaced or removed ('lockstep
 operator remove NAME').
@@ -107,8 +107,8 @@ to have. The cluster may have gone further without the node hearing of it.`,
 				cli.NonZeroPairs(w, "LEFT BEHIND SINCE", answer.LeftBehind)
 				if answer.Recovered {
 					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
-					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
 					cli.Row(w, "THEN", a.Aim("'lockstep doctor', for directories to merge"))
+					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
 				}
 			})
 		},

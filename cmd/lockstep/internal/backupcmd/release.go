@@ -19,7 +19,7 @@ import (
 )
 
 func (a commands) snapshotRelease() *cobra.Command {
-	var dry, yes bool
+	var dry, yes, hold bool
 	cmd := &cobra.Command{
 		Use: "release", Short: "Resume deletions after a restore, recovery, outage or clock jump", Args: cobra.NoArgs,
 		Long: `Deletions of keys are held when their waiting period proves nothing: after a
@@ -35,15 +35,31 @@ a restore, rotations are held, too. Destroyed KMIP objects are held like keys.
 
 Keys whose date has passed are destroyed within minutes, so it asks first, and
 without a terminal it needs --yes. If wrong clocks have left the cluster's time
-in the future, it also sets that back.`,
+in the future, it also sets that back.
+
+Release deletions only after you have rejoined the nodes left behind, or merged
+newer backups: they may contain cancellations. Until then, --hold-deletions
+resumes backups and rotations, and holds every deletion that is pending.`,
 		Example: `  lockstep operator snapshot release --dry-run
+  lockstep operator snapshot release --hold-deletions
   lockstep operator snapshot release`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
 			if err != nil {
 				return err
 			}
-			answer, err := releaseHeldDeletions(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
+			q := &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes && !hold, HoldDeletions: hold}
+			answer, err := releaseHeldDeletions(cmd.Context(), c, q)
+			if err != nil {
+				return err
+			}
+			if hold && !dry {
+				return a.Print(answer, func(w io.Writer) { printHold(w, answer) })
+			}
+			for _, warning := range answer.Warnings {
+				a.Say("Warning: " + warning + " To hold deletions until then, run " +
+					"'lockstep operator snapshot release --hold-deletions'.")
+			}
 			// The cluster releases the deletions only after the user has confirmed every key that would be destroyed at
 			// once. More deletion dates may pass while the user reads the list, so ask until the release succeeds.
 			for err == nil && !dry && !answer.Released {
@@ -60,6 +76,7 @@ in the future, it also sets that back.`,
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what is held")
 	cmd.Flags().BoolVar(&yes, "yes", false, "let keys whose date has passed be destroyed")
+	cmd.Flags().BoolVar(&hold, "hold-deletions", false, "resume only backups and rotations")
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
 
@@ -70,7 +87,7 @@ func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.Rel
 	error) {
 	answer, err := c.Release(ctx, q)
 	switch {
-	case kms.CodeOf(err) != kms.CodeNotFound:
+	case kms.CodeOf(err) != kms.CodeNotFound || q.HoldDeletions:
 		return answer, err
 	case q.DryRun || !q.Destroy:
 		return nil, errors.New("this node runs an earlier release and cannot say what would be destroyed: " +
@@ -118,6 +135,14 @@ func printHeldKeys(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	if answer.Held > 0 || answer.AheadSeconds > 0 {
 		fmt.Fprintf(w, "By the nodes' clocks it is %s.\n", answer.Now.UTC().Format(time.RFC3339))
 	}
+}
+
+func printHold(w io.Writer, answer *ceremony.ReleaseAnswer) {
+	if answer.SetBack {
+		fmt.Fprintf(w, "The cluster's time was set back by %v.\n", time.Duration(answer.AheadSeconds)*time.Second)
+	}
+	fmt.Fprintf(w, "Backups and rotations run on schedule. Deletions on hold: %d.\n", answer.Held)
+	fmt.Fprintln(w, "After the rejoin or merge, run this command without --hold-deletions.")
 }
 
 func printReleaseResult(w io.Writer, answer *ceremony.ReleaseAnswer) {

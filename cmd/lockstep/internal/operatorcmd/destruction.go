@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -92,6 +93,15 @@ func printDeletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 			fmt.Fprintf(w, "\n%s keeps the state from before it rejoined until %s:\n  %s\n",
 				n.Node, formerStateEnd(f), cli.Cell(f.Path))
 		}
+	}
+	if a := s.Ancestor; a != nil {
+		until := "30 days after every node is merged or given up"
+		if a.Until != nil {
+			until = a.Until.Format(time.DateOnly)
+		}
+		fmt.Fprintf(w, "\nThe cluster keeps metadata from before the failover or recovery of %s\n(%s) until %s.\n"+
+			"It contains no destroyed key material or secret value.\n",
+			a.Since.Format(time.DateOnly), text.Count(a.Records, "record"), until)
 	}
 }
 

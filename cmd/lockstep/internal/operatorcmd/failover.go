@@ -256,8 +256,7 @@ func (f *failoverCommand) printDrill(w io.Writer, a *ceremony.FailoverAnswer) {
 }
 
 func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
-	next := []string{"repeat the revocations that may be missing",
-		"review the held deletions before you release them: 'lockstep operator snapshot release --dry-run'"}
+	next := []string{"repeat the revocations that may be missing"}
 	rejoin := status.RejoinAdvice
 	if a.Site == sitename.None {
 		fmt.Fprint(w, "The surviving nodes have taken over.\n\n")
@@ -271,6 +270,8 @@ func (f *failoverCommand) printDone(w io.Writer, a *ceremony.FailoverAnswer) {
 	if len(a.LeftBehind) > 0 {
 		next = append(next, "when the nodes left behind return, "+rejoin)
 	}
+	next = append(next, "only after the rejoin, review and release the held deletions: "+
+		"'lockstep operator snapshot release --dry-run'")
 	if len(a.Sealed) > 0 {
 		next = slices.Insert(next, 0, "unseal the nodes: 'lockstep operator unseal --cluster'")
 	}

@@ -1,0 +1,96 @@
+//go:build long
+
+package integration
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/server/config"
+)
+
+// TestHoldDeletions follows the advice about held deletions after a failover and after a restore.
+func TestHoldDeletions(t *testing.T) {
+	t.Parallel()
+	const release = "operator snapshot release"
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
+	o := &outage{rekeying: &rekeying{t: t, c: c}, survivor: c.Nodes[2], lost: c.Nodes[:2]}
+	o.takeLevel()
+	key, other := createKey(t, c.Client(), "pending"), createKey(t, c.Client(), "changed later")
+	o.wantText(true, "key schedule-deletion "+key+" --wait all")
+	c.Stop()
+	o.survivor.Start()
+	o.wantText(true, "operator failover --yes", "only after the rejoin")
+	o.survivor.Unseal()
+	o.survivor.WaitServing()
+	o.wantText(true, "key disable "+other+" --wait none")
+	o.wantText(false, "doctor", "rejoin those nodes first")
+	o.wantText(true, "operator destruction status", "until 30 days after every node is merged")
+	o.wantText(true, release+" --dry-run", "are not merged", key)
+	o.wantText(true, release, release+" --hold-deletions")
+	o.wantText(true, release+" --hold-deletions", "on hold: 1.")
+	for _, n := range o.lost {
+		n.Start()
+	}
+	o.awaitReason("quarantined", o.lost...)
+	o.wantText(true, "operator rejoin --yes")
+	c.Unseal()
+	o.wantText(true, "operator destruction status", ") until 2")
+
+	file := filepath.Join(t.TempDir(), "backup")
+	o.wantText(true, "operator snapshot save "+file)
+	o.wantText(true, "operator snapshot restore --yes "+file)
+	c.Unseal()
+	o.wantText(true, release+" --hold-deletions --yes", "on hold: 1.")
+	o.wantText(false, "doctor", "deletions of keys are held (1)")
+	o.wantText(true, release, key)
+	o.wantText(true, release+" --dry-run", "No deletion is held")
+}
+
+func (r *rekeying) takeLevel() {
+	r.c.Eventually(30*time.Second, "the level is taken", func(ctx context.Context) error {
+		_, err := r.c.Client().TakeLevel(ctx)
+		return err
+	})
+}
+
+// TestUpgradeAfterFailover checks that nodes which release 4 left behind do not block the next level, and can rejoin.
+func TestUpgradeAfterFailover(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 2, Processes: true,
+		Binary: testcluster.Release(t, testcluster.Release4), Config: func(i int, c *config.Node) {
+			c.Site = []string{"a", "b"}[i]
+			c.Replica = i == 1
+		}})
+	o := &outage{rekeying: &rekeying{t: t, c: c}}
+	a, b := c.Nodes[0], c.Nodes[1]
+	upgrade := func(n *testcluster.Node) {
+		check(t, n.Stop())
+		n.Binary = testcluster.Binary(t)
+		n.Start()
+	}
+	o.takeLevel()
+	createKey(t, b.Client(), "both have it")
+	o.wantText(false, "operator snapshot release --hold-deletions")
+	check(t, b.Stop())
+	late := createKey(t, a.Client(), "only site a has it")
+	check(t, a.Stop())
+	b.Start()
+	o.wantText(true, "operator site failover b --yes")
+	upgrade(b)
+	b.Unseal()
+	b.WaitServing()
+	o.takeLevel()
+	o.wantText(true, "operator level", "release 4 and earlier are refused")
+
+	a.Start()
+	o.awaitReason("quarantined", a)
+	t.Log(o.run("lockstep operator site rejoin a --yes", c.Shares)) // PROBE
+	upgrade(a)
+	o.wantText(true, "operator site rejoin a --yes")
+	c.Unseal()
+	check(t, roundTrip(background(t), late, a.Client(), b.Client()))
+}
