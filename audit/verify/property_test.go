@@ -256,9 +256,9 @@ func signedLines(lines []string) map[string]bool {
 	return signed
 }
 
-// rewindsBeforeHead reports whether the lines reuse a number before their first head.
+// rewindsBeforeHead reports whether the lines reuse a number before a head signs the first of them.
 func rewindsBeforeHead(lines []string) bool {
-	for i := 1; i < len(lines) && !strings.Contains(lines[i-1], `"AuditHead"`); i++ {
+	for i := 1; i < len(lines) && !strings.Contains(lines[i], `"AuditHead"`); i++ {
 		if linkOf(lines[i]).Seq <= linkOf(lines[i-1]).Seq {
 			return true
 		}
