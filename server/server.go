@@ -154,6 +154,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	n.cluster.Schedule("keys that are due", svc.RunDue)
 	n.cluster.Schedule("sealing records anew", svc.Reseal)
 	n.cluster.Schedule("revoked sessions that expired", svc.SweepRevocations)
+	n.cluster.Schedule("open items that are resolved", svc.SweepOpenItems)
 	n.cluster.Schedule("restores that were given up", n.DropAbandoned)
 	if err := s.openBackups(cfg); err != nil {
 		return nil, err

@@ -72,6 +72,9 @@ func (s *Service) SweepRevocations(ctx context.Context) error {
 	return s.revocations.Sweep(ctx, s.Gate)
 }
 
+// SweepOpenItems closes the open items whose change the cluster now has. The leader calls it periodically.
+func (s *Service) SweepOpenItems(ctx context.Context) error { return merge.Sweep(ctx, s.Gate) }
+
 // WriteUsage stores the usage of keys and access keys that this node has recorded since the last call. A node calls it
 // hourly, and before it is sealed or stopped. Usage that cannot be written, or that occurs during the write, is kept
 // for the next call.

@@ -1,7 +1,6 @@
 package backup_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -152,60 +151,6 @@ func TestRepeatedRevocationsHold(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// outcomes says what a merge makes of each operation's valid request, if the other history has served it.
-var outcomes = map[string]string{
-	"repeated": `DisableKey ScheduleKeyDeletion DeleteImportedKeyMaterial RevokeGrant RetireGrant DeleteAlias
-		DisconnectCustomKeyStore DeleteUser UntagUser RemoveUserFromGroup DeleteRole RevokeSessions DeleteSecretID
-		UpdateAccessKey DeleteAccessKey DeletePolicy DetachUserPolicy DetachGroupPolicy DetachRolePolicy
-		DeleteUserPolicy DeleteGroupPolicy DeleteRolePolicy PutUserPermissionsBoundary PutRolePermissionsBoundary
-		DeleteOpenIDConnectProvider RemoveClientIDFromOpenIDConnectProvider DeleteTrustAnchor RevokeKMIPClient
-		SetObjectAttribute ActivateObject RevokeObject RekeyObject DestroyObject RenameObject`,
-	"named": `DisableAccount PutSetting DeleteAuthMount DeleteMount UpdateOpenIDConnectProvider UpdateCustomKeyStore`,
-	// These requests take nothing away. The other tests narrow policies, and change tags, aliases and bounds.
-	"harmless": `PutKeyPolicy ResetKeyPolicy TagResource UntagResource UpdateAlias TagUser TagRole TagPolicy UntagPolicy
-		AddUserToGroup UpdateRole UpdateAssumeRolePolicy CreatePolicyVersion SetDefaultPolicyVersion DeleteGroup
-		DeletePolicyVersion AttachUserPolicy AttachGroupPolicy AttachRolePolicy PutUserPolicy PutGroupPolicy
-		PutRolePolicy DeleteUserPermissionsBoundary DeleteRolePermissionsBoundary AddClientIDToOpenIDConnectProvider
-		UpdateOpenIDConnectProviderThumbprint TagOpenIDConnectProvider UntagOpenIDConnectProvider UpdateTrustAnchor
-		PutAuthMount CreateMount UpdateMount SetSiteBound UntagRole`,
-	"made of the others": `RestoreSnapshot MergeSnapshot RejoinSite`,
-}
-
-func TestMergeCoversEveryRevokingOperation(t *testing.T) {
-	is := func(outcome string, op *kms.Operation) bool {
-		return slices.Contains(strings.Fields(outcomes[outcome]), op.Name)
-	}
-	for _, op := range st.Operations {
-		if !op.Revokes || op.Resource == kms.ResourceSecret || is("made of the others", op) {
-			continue
-		}
-		t.Run(op.Name, func(t *testing.T) {
-			t.Parallel()
-			w := newWorld(t)
-			w.node.CreateAccount(st.AliceID)
-			w.node.CreateAccount(st.BobID)
-			tenants := &st.World{Cluster: w.Cluster, Node: w.node}
-			s := tenants.NewSubject(t, w.Root, op, "alias/a")
-			if op == kms.OpDeleteImportedKeyMaterial {
-				st.PrepareImport(t, tenants, w.Root, s)
-				w.do(kms.OpImportKeyMaterial, st.ValidRequests[kms.OpImportKeyMaterial].Request(s))
-			}
-			lost := w.leaveBehind()
-			lost.tenants().Must(t, s.Caller, op, st.ValidRequests[op].Request(s))
-			answer := w.repeatRevocations(lost.save())
-			got := "harmless"
-			if len(answer.Missing) > 0 {
-				got = "named"
-			} else if len(answer.Repeated) > 0 {
-				got = "repeated"
-			}
-			if !is(got, op) {
-				t.Errorf("it is %s; give it a rule in service/merge and a place in outcomes: %+v", got, answer)
-			}
-		})
 	}
 }
 

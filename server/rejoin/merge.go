@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -32,6 +33,8 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 		return nil, err
 	}
 	v := r.FSM.View()
+	recording := level.Taken(v, level.OpenItems)
+	isComplete := func(f membership.Former) bool { return isMergedWhole(f) && (f.Compared || !recording) }
 	var all []outcome
 	for i := 0; i < len(r.states); i++ { // A merge may find further states.
 		s := r.states[i]
@@ -43,7 +46,7 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 			continue
 		case s.offer == nil:
 			o = outcome{stays: true, problem: s.whyUnread()}
-		case len(s.offer.SealConfig) == 0 || slices.ContainsFunc(covering(v, s), isMergedWhole):
+		case len(s.offer.SealConfig) == 0 || slices.ContainsFunc(covering(v, s), isComplete):
 		case furthest < i && isMergedWhole(all[furthest].record):
 		case r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil:
 			o = outcome{stays: true, problem: "needs the key shares that it had, because one site was rekeyed: " +
@@ -62,6 +65,7 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 		}
 		if o.problem == "" {
 			o.record.Settled = r.Cluster.Clock()
+			o.record.Compared = recording && !o.record.GivenUp
 		}
 		all = append(all, o)
 	}
@@ -96,7 +100,7 @@ func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *s
 	v := r.FSM.View()
 	q := &ceremony.MergeSnapshotRequest{Yes: commit, DryRun: !commit, RepeatRevocations: len(covering(v, s)) == 0}
 	err = r.read(ctx, s, func(from *catalog.View) error {
-		m, err := r.merge(from, q)
+		m, err := r.merge(from, q, true)
 		if err != nil {
 			return err
 		}
@@ -148,10 +152,11 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 		return nil
 	}
 	return r.read(ctx, s, func(from *catalog.View) error {
-		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true})
+		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true}, false)
 		if err == nil {
 			a.Merges = append(a.Merges, ceremony.MergeSnapshotAnswer{Merged: true, ClusterID: m.ClusterID, At: m.At,
-				Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing})
+				Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing,
+				Open: m.Open, OthersOpen: m.OthersOpen})
 		}
 		return err
 	})

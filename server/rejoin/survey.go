@@ -29,11 +29,13 @@ type state struct {
 	offer   *offer // nil unless the node has listed it
 	silent  error  // why the node has listed nothing, or nil
 	awaited bool   // the node is meant to be a member
+	// uncompared is true if the state was merged before the cluster could store open items, and can be read again.
+	uncompared bool
 }
 
 // isOpen reports whether a rejoin has to merge the state. A node that still runs with it is read even after it was
 // given up or merged by hand: it has turned up after all, or its revocations were only named.
-func (s *state) isOpen() bool { return s.record.Settled == 0 || s.isRunning() }
+func (s *state) isOpen() bool { return s.record.Settled == 0 || s.isRunning() || s.uncompared }
 
 func (s *state) isRunning() bool { return s.offer != nil && s.offer.Running }
 
@@ -104,6 +106,7 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	for _, o := range offers {
 		if i := slices.IndexFunc(all, func(s *state) bool { return s.record.ID == o.ID }); i >= 0 {
 			all[i].offer = &o
+			all[i].uncompared = isMergedWhole(all[i].record) && !all[i].record.Compared && level.Taken(v, level.OpenItems)
 		} else {
 			all = append(all, &state{node: record.Name, host: record.Name,
 				record: membership.Former{ID: o.ID, Site: site}, offer: &o})

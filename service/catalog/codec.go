@@ -140,8 +140,8 @@ func (c codec) open(b *seal.Barrier, ref fsm.Ref, r fsm.Record) (any, error) {
 	return c.decode(ref.Kind, plain)
 }
 
-// Unmarshal decodes the body of a record of the given kind.
-func Unmarshal(kind fsm.Kind, plain []byte) (any, error) { return recordCodec.decode(kind, plain) }
+// Unmarshal is the inverse of Marshal.
+func Unmarshal(data []byte, v any) error { return recordCodec.dec.Unmarshal(data, v) }
 
 // OpenVersion decrypts a version of a record that is not in the view: an ancestor, or a planned write.
 func OpenVersion(v *View, ref fsm.Ref, revision uint64, body []byte) (any, error) {

@@ -115,9 +115,8 @@ var kinds = []*Kind{
 		revived: revivedAs[kms.Grant](""),
 	}),
 	encrypted(Kind{
-		ID: fsm.KindSecret,
-		Merge: Merge{Adds: "unless it was deleted here and is not named",
-			Uncompared: "the step of each secret compares it"},
+		ID:    fsm.KindSecret,
+		Merge: Merge{Adds: "unless it was deleted here and is not named"},
 		Limit: Limit{CountedIn: kms.OpPutSecret},
 	}, body[kms.Secret]{
 		foundByName: true,
@@ -161,7 +160,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:    fsm.KindPolicy,
-		Merge: Merge{Adds: "with its key", Uncompared: "it is written and compared with its key"},
+		Merge: Merge{Adds: "with its key"},
 		Limit: Limit{CountedIn: kms.OpPutKeyPolicy},
 	}, body[kms.Policy]{
 		foundByName: true,
@@ -238,7 +237,7 @@ var kinds = []*Kind{
 	}, body[kms.Rekey]{}),
 	encrypted(Kind{
 		ID:    fsm.KindOpenItem,
-		Merge: Merge{Adds: "unless it was closed here"},
+		Merge: Merge{Adds: never, Uncompared: "if a failover loses a rejoin, that rejoin is repeated"},
 		Limit: Limit{Few: "only a rejoin adds them"},
 	}, body[kms.OpenItem]{
 		name: func(r *kms.OpenItem) (_, _ string) { return "open item", r.What + " " + r.Name },

@@ -105,7 +105,9 @@ type Cluster interface {
 }
 
 // Merge merges a state that was left behind into the cluster's. Of the request, only the options count.
-type Merge func(from *catalog.View, q *ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error)
+// If record is true, it stores the changes that it does not apply as open items.
+type Merge func(from *catalog.View, q *ceremony.MergeSnapshotRequest, record bool) (
+	*ceremony.MergeSnapshotAnswer, error)
 
 // Trail is this node's part of the audit trail.
 type Trail interface {

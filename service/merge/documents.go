@@ -24,29 +24,98 @@ const (
 	trustNobody  = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"sts:*"}]}`
 )
 
-// compareDocuments returns the document that is to replace ours, if theirs has a revocation that is to be repeated. An
-// absent document is "". Without an undo, the report quotes the former document.
-func (c *comparison) compareDocuments(noun string, kind policy.Kind, ours, theirs, undo string) (string, bool) {
+// policyField completes a field that holds policy documents by name. An absent document is "".
+func policyField[T any](f field, kind policy.Kind, get func(*T) map[string]string, set func(_ *T, _, _ string)) field {
+	f.values = listing(func(body *T, into map[string]any) {
+		for key, text := range get(body) {
+			if text != "" {
+				into[key] = phrase(parseDocument(text).canonical())
+			}
+		}
+	})
+	f.copy = copying(func(to, from *T, key string) { set(to, key, get(from)[key]) })
+	first := f.decide
+	f.decide = on(func(d *difference, ours, theirs *T) {
+		if first != nil {
+			if first(d); d.irrelevant {
+				return
+			}
+		}
+		if base, ok := d.base.(*T); ok && d.conflict && !d.same(base, ours) {
+			if both, ok := combine(kind, get(base)[d.key], get(ours)[d.key], get(theirs)[d.key]); ok {
+				// The item then offers the other history's statements without undoing the cluster's.
+				c := *d.comparison
+				theirs = new(T)
+				set(theirs, d.key, both)
+				c.theirs = theirs
+				d.comparison = &c
+				d.conflict = false
+			}
+		}
+		ask(d)
+		if text, ok := d.narrow(kind, get(ours)[d.key], get(theirs)[d.key], d.key); ok {
+			set(ours, d.key, text)
+		}
+	})
+	return f
+}
+
+// narrow returns the document that is to replace ours, if theirs has a revocation that is to be repeated.
+func (d *difference) narrow(kind policy.Kind, ours, theirs, inlineName string) (string, bool) {
 	narrowed, revokes := narrow(kind, ours, theirs)
-	there := "has " + noun + " that takes access away there"
+	there := "has the " + d.label() + " that takes access away there"
 	if theirs == "" {
-		there = "has " + noun + " that does not exist there"
+		there = "has the " + d.label() + " that does not exist there"
 	}
-	if undo == "" {
-		undo = "put " + oneLine(ours)
+	undo := "put " + oneLine(ours)
+	managed, _ := d.ours.(*kms.ManagedPolicy)
+	if managed != nil {
+		undo = fmt.Sprintf("make v%d its default version", managed.Default)
+	} else if ours == "" {
+		undo = "delete the inline policy " + inlineName
 	}
 	switch {
 	case !revokes:
-	case c.contested:
-		c.missing(there + bothChanged + thereItIs(theirs))
+	case d.unsure:
+		d.missing(there + bothChanged + thereItIs(theirs))
 	case narrowed == "":
-		c.missing(there + couldWiden + thereItIs(theirs))
-	case !c.rejoining:
-		c.missing(there + thereItIs(theirs))
+		d.missing(there + couldWiden + thereItIs(theirs))
+	case managed != nil && len(managed.Versions) >= maxPolicyVersions && versionWith(managed, versionKey(narrowed)) == nil:
+		d.missing("allows less there, and has no room for another version here" + thereItIs(theirs))
+	case !d.edits:
+		d.missing(there + thereItIs(theirs))
 	default:
-		return narrowed, c.repeat(there, "loses that access here", undo)
+		return narrowed, d.repeat(there, "loses that access here", undo)
 	}
 	return "", false
+}
+
+// combine returns a document with the statements that both sides kept or either side added. It fails if a statement
+// that one side added may allow what the other side has removed.
+func combine(kind policy.Kind, base, ours, theirs string) (string, bool) {
+	was, our, their := parseDocument(base), parseDocument(ours), parseDocument(theirs)
+	added := func(side, other document) []statement { return except(except(side.Statement, was), other) }
+	for _, pair := range [][2]document{{our, their}, {their, our}} {
+		removed := except(was.Statement, pair[1])
+		for _, s := range added(pair[0], pair[1]) {
+			if s["Effect"] == "Allow" && slices.ContainsFunc(removed, s.mayOverlap) {
+				return "", false
+			}
+		}
+	}
+	kept := except(their.Statement, document{Statement: except(was.Statement, our)})
+	both := document{their.Version, append(kept, added(our, their)...)}.String()
+	_, err := policy.Parse(kind, both)
+	return both, err == nil && (ours == "" || our.Version == their.Version)
+}
+
+// except returns the statements that a document lacks. A different Sid does not count.
+func except(all []statement, d document) []statement {
+	return slices.DeleteFunc(slices.Clone(all), func(s statement) bool {
+		return slices.ContainsFunc(d.Statement, func(other statement) bool {
+			return s["Effect"] == other["Effect"] && s.within(other) && other.within(s)
+		})
+	})
 }
 
 func thereItIs(theirs string) string {
@@ -136,6 +205,12 @@ func (d document) String() string {
 		}
 		seen[s["Sid"]] = true
 	}
+	return asJSON(d)
+}
+
+// canonical returns a text that does not depend on white space or the order of statements.
+func (d document) canonical() string {
+	slices.SortFunc(d.Statement, func(a, b statement) int { return strings.Compare(asJSON(a), asJSON(b)) })
 	return asJSON(d)
 }
 
@@ -262,14 +337,20 @@ func flatten(v any) (all []string) {
 // negation matches the elements and operators by which a statement can apply because something is absent.
 var negation = regexp.MustCompile(`Not|Null|IfExists|ForAllValues|\$\{[^}]*,`)
 
-// refusingText returns, in lower case, the statements of both histories that can refuse because a tag or alias exists.
-func refusingText(views ...*catalog.View) string {
-	found := map[string]bool{}
+// conditionTexts returns, in lower case, the statements of both histories that have a condition or a variable, and
+// those of them that can refuse because a tag or alias exists.
+func conditionTexts(views ...*catalog.View) (all, refusing string) {
+	found, refuses := map[string]bool{}, map[string]bool{}
 	add := func(documents ...string) {
 		allows, denies := byEffect(documents...)
 		for i, s := range slices.Concat(allows, denies) {
-			if text := asJSON(s); i >= len(allows) || negation.MatchString(text) {
-				found[strings.ToLower(text)] = true
+			text := asJSON(s)
+			if s["Condition"] == nil && !strings.Contains(text, "${") {
+				continue
+			}
+			found[strings.ToLower(text)] = true
+			if i >= len(allows) || negation.MatchString(text) {
+				refuses[strings.ToLower(text)] = true
 			}
 		}
 	}
@@ -280,15 +361,21 @@ func refusingText(views ...*catalog.View) string {
 			add(slices.AppendSeq([]string{i.Trust}, maps.Values(i.Inline))...)
 		})
 	}
-	return strings.Join(slices.Collect(maps.Keys(found)), "")
+	return strings.Join(sortedKeys(found), ""), strings.Join(sortedKeys(refuses), "")
+}
+
+// reliesOn reports whether a policy may use a condition key, so that its value can give access.
+func (c *comparison) reliesOn(key string) bool {
+	c.conditionsOnce.Do(func() {
+		now := c.r.View.Peek("a policy that is put meanwhile counts as put afterwards")
+		c.conditions, c.refusing = conditionTexts(now, c.backup)
+	})
+	return strings.Contains(c.conditions, strings.ToLower(key))
 }
 
 // refusesBy reports whether a policy may refuse because of a condition key, so that taking its value could give access.
 func (c *comparison) refusesBy(key string) bool {
-	c.refusingOnce.Do(func() {
-		c.refusing = refusingText(c.r.View.Peek("a policy that is put meanwhile counts as put afterwards"), c.backup)
-	})
-	return strings.Contains(c.refusing, strings.ToLower(key))
+	return c.reliesOn(key) && strings.Contains(c.refusing, strings.ToLower(key))
 }
 
 func asObject(v any) map[string]any {
@@ -307,6 +394,8 @@ func oneLine(document string) string { return asJSON(json.RawMessage(document)) 
 func without(all, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(others, s) })
 }
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 func union(a, b iter.Seq[string]) []string {
 	all := slices.AppendSeq(slices.Collect(a), b)

@@ -84,6 +84,13 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	if err != nil {
 		return m.skipUnreadable(p, "key", name.id, err)
 	}
+	for i, k := range ours {
+		if m.previewing() {
+			if ours[i], err = current[kms.Key](m, r, ids.Key(k.Scope, k.ID)); err != nil {
+				return nil, err
+			}
+		}
+	}
 	offer, err := m.loadBackupMaterial(r, p, theirs)
 	if err != nil {
 		return nil, err
@@ -242,7 +249,7 @@ func (m *merger) restoreAliases(r *gate.Request, p *plan, k *kms.Key, raw [16]by
 		switch {
 		case r.View.Peek("an alias that is skipped is only reported").Has(ref):
 			p.noteAliasClash(a.Name, k)
-		case m.rejoining && m.compare(r, p, ref).contested:
+		case m.rejoining && m.parting.changedHere(ref):
 			p.noteSkipped("alias", a.Name, "was deleted here, and does not name %s again", k.ID)
 		case len(p.Writes) >= maxAliases:
 			p.noteSkipped("alias", a.Name, "is one of very many of key %s: create it again", k.ID)

@@ -2,8 +2,8 @@
 // an earlier state that the cluster did not continue. The source can be a backup, the state that a restore replaced, or
 // the data directory of a node whose state a recovery discarded.
 //
-// A merge names the revocations that only the other history has, and repeats them on request. Apart from that, it
-// only adds. It never replaces key material or a secret's value, and it restores a deliberately destroyed
+// A merge also compares all other records three ways. A rejoin applies the safe changes, and stores the others as open
+// items. It never replaces key material or a secret's value, and it restores a deliberately destroyed
 // object only if the request names that object. Each key and each secret is merged in its own transaction, which is
 // planned against the latest state. An interrupted merge can therefore be run again. DESIGN.md explains the rules.
 package merge
@@ -21,6 +21,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -32,10 +33,13 @@ const (
 	maxConcurrentCommits = 32   // concurrent transactions, so that many share one log entry
 )
 
-// Bind registers the handlers for MergeSnapshot and RejoinSite.
+// Bind registers the handlers for merges, rejoins and open items.
 func Bind(t *gate.Table) {
 	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.Recovers, gate.AuditResponse(auditResponse))
 	t.Handlers[kms.OpRejoinSite] = gate.Admin(nil, rejoinSite, gate.AuditResponse(auditRejoin))
+	t.Handlers[kms.OpListOpenItems] = gate.Read(nil, listItems)
+	t.Handlers[kms.OpAcceptOpenItems] = gate.Admin(nil, acceptItems)
+	t.Handlers[kms.OpDismissOpenItems] = gate.Admin(nil, dismissItems)
 }
 
 func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pair {
@@ -49,7 +53,7 @@ func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pai
 func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest) (any, uint64, error) {
 	var answer *ceremony.MergeSnapshotAnswer
 	index, err := r.Cluster.ReadStaged(ctx, q, func(from *catalog.View) (keep bool, err error) {
-		m := &merger{request: r, backup: from, rejoining: q.RepeatRevocations}
+		m := &merger{request: r, backup: from, rejoining: q.RepeatRevocations, recording: q.RepeatRevocations}
 		if answer, err = m.run(ctx, q); err != nil {
 			return false, err
 		}
@@ -74,18 +78,21 @@ type merger struct {
 	mergedUpTo uint64
 	// rejoining is true if the backup's history went on beside the cluster's, and its revocations are to be repeated.
 	rejoining bool
+	recording bool // what is not applied is stored as open items
 	parting   *parting
+	found     sync.Map // the references of this merge's open items
 
-	refusingOnce sync.Once
-	refusing     string // see refusingText
+	conditionsOnce       sync.Once
+	conditions, refusing string // see conditionTexts
 
 	// previewedKeys holds the ARNs of the keys that the merge would restore, or that would gain material. The preview
 	// of a secret assumes that these keys are usable. The map is nil except during the preview.
 	previewedKeys map[string]bool
-	// previewed is the same for key stores, so that the preview lists a store with its first key only, and for KMIP
-	// objects that take over a name.
-	previewed map[fsm.Ref]bool
+	overlay
 }
+
+// isSuperseded reports whether a later state of the backup's history was merged, so that its changes may be outdated.
+func (m *merger) isSuperseded() bool { return m.mergedUpTo > m.backup.Index() }
 
 // previewing reports whether plans are only being listed, not committed. A previewed plan may exceed the size of a
 // transaction.
@@ -100,6 +107,9 @@ type plan struct {
 	added, skipped []ceremony.Difference
 	repeated       []ceremony.Difference // revocations of the backup that the writes repeat
 	missing        []ceremony.Difference // revocations of the backup that the cluster still lacks after the writes
+	items          []*kms.OpenItem       // the changes of the backup that the cluster still lacks after the writes
+	open           []ceremony.OpenItem   // those of the items that were not closed before
+	recorded       []*audit.Record       // the events of those that the writes store
 	stranded       bool                  // see noteStranded
 	owner          kms.Scope             // whose audit trail shows the repeated revocations; the caller's if empty
 	keys           []*kms.Key            // the keys that the change writes
@@ -136,7 +146,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 		return nil, err
 	}
 	preview, done := m.newReport(), m.newReport()
-	m.previewedKeys, m.previewed = map[string]bool{}, map[fsm.Ref]bool{}
+	m.previewedKeys, m.overlay = map[string]bool{}, overlay{}
 	for i, steps := range stages {
 		stages[i] = nil
 		for _, s := range steps {
@@ -145,7 +155,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 				return nil, err
 			}
 			preview.addPlan(p)
-			if len(p.Writes) > 0 {
+			if len(p.Writes) > 0 || i >= remainderStage { // What remains depends on how the other steps end.
 				stages[i] = append(stages[i], s)
 			} else {
 				done.addPlan(p)
@@ -155,7 +165,7 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 	if a := preview.response(); q.DryRun || a.List != "" && !q.Yes && q.Agreed != a.List {
 		return a, nil
 	}
-	m.previewedKeys, m.previewed = nil, nil
+	m.previewedKeys, m.overlay = nil, nil
 	for stage, steps := range stages {
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(maxConcurrentCommits)
@@ -169,8 +179,23 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 			return nil, errUnfinished(err)
 		}
 	}
+	if err := m.closeOutdated(ctx); err != nil {
+		return nil, errUnfinished(err)
+	}
 	done.Merged = true
 	return done.response(), nil
+}
+
+func (m *merger) closeOutdated(ctx context.Context) error {
+	if !m.rejoining || m.isSuperseded() {
+		return nil
+	}
+	r, err := m.request.BackgroundForCaller(ctx)
+	if err != nil {
+		return err
+	}
+	defer r.Release()
+	return closeWhere(ctx, r, m.isOutdated)
 }
 
 // These are the stages of a merge. Each depends on those before it.
@@ -180,6 +205,7 @@ const (
 	keyStage
 	mountStage
 	secretStage
+	remainderStage
 	callerStage
 )
 
@@ -207,13 +233,14 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 		}
 	}
 	m.parting = newParting(r.View.State(), m.backup.State())
-	revocations, callers := m.revocationSteps(r.View)
+	m.recording = m.recording && r.View.Taken(level.OpenItems)
 	keys, accounts := m.keySteps(r.View)
 	objects, owners := m.objectSteps(r.View)
 	accounts = union(slices.Values(accounts), slices.Values(owners))
-	return [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
-		secretStage:     append(m.secretSteps(r.View), objects...),
-		revocationStage: revocations, callerStage: callers}, nil
+	stages := [][]step{accountStage: m.accountSteps(accounts), keyStage: keys, mountStage: m.mountSteps(r.View),
+		secretStage: append(m.secretSteps(r.View), objects...), callerStage: nil}
+	m.addComparisons(stages)
+	return stages, nil
 }
 
 // checkLevel rejects a backup of a level that this cluster has not taken. Package backup has checked its origin.
@@ -225,6 +252,14 @@ func (m *merger) checkLevel(now *catalog.View) error {
 	return nil
 }
 
+func (m *merger) plan(r *gate.Request, s step) (*plan, error) {
+	p, err := s(r)
+	if err != nil {
+		return nil, err
+	}
+	return p, m.storeItems(r, p)
+}
+
 func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
 	r, err := m.request.Background(ctx)
 	if err != nil {
@@ -234,9 +269,14 @@ func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	p, err := s(r)
+	p, err := m.plan(r, s)
 	if err != nil {
 		return nil, err
+	}
+	for _, w := range p.Writes {
+		if catalog.KindOf(w.Kind).Merge.Uncompared == "" {
+			m.overlay[fsm.Ref{Kind: w.Kind, ID: w.ID}] = w
+		}
 	}
 	for _, k := range p.keys {
 		m.previewedKeys[m.keyARN(k)] = true
@@ -254,7 +294,7 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 	p := &plan{partial: true}
 	for p.partial && err == nil {
 		_, err = r.Commit(ctx, func() (*gate.Change, error) {
-			next, err := s(r)
+			next, err := m.plan(r, s)
 			if err != nil {
 				return nil, err
 			}
@@ -266,7 +306,7 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 			return &p.Change, nil
 		})
 		if p.partial && err == nil {
-			done.addPlan(&plan{added: p.added})
+			done.addPlan(&plan{added: p.added, repeated: p.repeated})
 		}
 	}
 	if err != nil && kms.CodeOf(err) != kms.CodeOutcomeUnknown {
@@ -305,6 +345,9 @@ func (r *report) addPlan(p *plan) {
 	repeated := min(len(p.repeated), maxListed-len(r.Repeated))
 	r.Repeated = append(r.Repeated, p.repeated[:repeated]...)
 	r.OthersRepeated += len(p.repeated) - repeated
+	open := min(len(p.open), maxListed-len(r.Open))
+	r.Open = append(r.Open, p.open[:open]...)
+	r.OthersOpen += len(p.open) - open
 	r.Missing = append(r.Missing, p.missing...)
 	r.Incomplete = r.Incomplete || p.stranded
 	added, left := min(len(p.added), maxListed-len(r.Added)), min(len(p.skipped), maxListed-len(r.Left))

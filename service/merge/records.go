@@ -2,6 +2,7 @@ package merge
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -13,16 +14,109 @@ import (
 // A record has the same ID and scopes in a backup as in the cluster, because both derive them from the same secret key
 // (the index key). One fsm.Ref can therefore be used to look up a record in either.
 
-// openLive decrypts a record in v. It returns nil if the record does not exist or is a tombstone.
-func openLive[T any](v *catalog.View, ref fsm.Ref) (*T, error) {
+// openAny decrypts a record in v. It returns nil if the record does not exist or is a tombstone.
+func openAny(v *catalog.View, ref fsm.Ref) (any, error) {
 	if !v.Has(ref) {
 		return nil, nil
 	}
-	body, err := v.Open(ref)
-	if err != nil {
-		return nil, err
+	return v.Open(ref)
+}
+
+// openLive is openAny for a known type.
+func openLive[T any](v *catalog.View, ref fsm.Ref) (*T, error) {
+	body, err := openAny(v, ref)
+	typed, _ := body.(*T)
+	return typed, err
+}
+
+// ancestor decrypts the result of parting.common. After a rekey, only one side may still have its key.
+func (m *merger) ancestor(r *gate.Request, ref fsm.Ref) (body any, known bool) {
+	record, known := m.parting.common(ref)
+	if !known || record.Body == nil {
+		return nil, known
 	}
-	return body.(*T), nil
+	for _, v := range []*catalog.View{r.View, m.backup} {
+		if body, err := catalog.OpenVersion(v, ref, record.Revision, record.Body); err == nil {
+			return body, true
+		}
+	}
+	return nil, false
+}
+
+// overlay holds the writes that a preview has planned, so that its later steps see them. It is nil outside a preview.
+type overlay map[fsm.Ref]fsm.Write
+
+func (o overlay) has(r *gate.Request, ref fsm.Ref) bool {
+	w, planned := o[ref]
+	return planned && !w.Delete || !planned && r.View.Has(ref)
+}
+
+// current is openAny for the cluster's state.
+func (o overlay) current(r *gate.Request, ref fsm.Ref) (any, error) {
+	w, planned := o[ref]
+	switch {
+	case !planned:
+		return openAny(r.View, ref)
+	case w.Delete:
+		return nil, nil
+	}
+	return catalog.OpenVersion(r.View, ref, w.Revision, w.Body)
+}
+
+func current[T any](m *merger, r *gate.Request, ref fsm.Ref) (*T, error) {
+	body, err := m.current(r, ref)
+	typed, _ := body.(*T)
+	return typed, err
+}
+
+// checkFits returns an error if an alias or a key store from the other history conflicts with other resources here.
+func (o overlay) checkFits(r *gate.Request, body any) error {
+	why := ""
+	switch body := body.(type) {
+	case *kms.Alias:
+		k, err := o.current(r, r.View.IDs().Key(body.Scope, body.KeyID))
+		switch mount, _ := kms.SplitMountedAlias(body.Name); {
+		case err != nil:
+			return err
+		case k == nil || isPending(k.(*kms.Key)):
+			why = "Its key is deleted or pending deletion."
+		case !r.View.HasFewer(r.View.IDs().AliasesOf(body.Scope, body.KeyID), gate.MaxAliasesOfKey):
+			why = "Its key has too many aliases."
+		case mount != kms.TransitMount && r.View.HoldsSecrets(body.Scope, mount):
+			why = "Its mount holds secrets here."
+		}
+	case *kms.KeyStore:
+		for other := range r.View.KeyStores(body.Scope) {
+			if other.Name == body.Name && other.ID != body.ID {
+				why = "Another key store has its name."
+			}
+		}
+	}
+	if why != "" {
+		return kms.Errorf(kms.CodeConflict, "%s Change that first, or dismiss the item.", why)
+	}
+	return nil
+}
+
+// put adds the write of a compared record. A new one gets the scopes that it has in the other history.
+func (o overlay) put(r *gate.Request, c *gate.Change, ref fsm.Ref, body any, scopes []fsm.ScopeID) error {
+	ids := r.View.IDs()
+	old, live := r.View.Peek("the record whose scopes are kept is also written").State().Get(ref.Kind, ref.ID)
+	if live && ref.Kind != fsm.KindAlias { // The scopes of an alias follow its target.
+		scopes = old.Scopes
+	}
+	if p, ok := body.(*kms.Policy); ok {
+		other, err := o.current(r, ids.Key(p.Scope, p.KeyID))
+		if other == nil {
+			return cmp.Or(err, catalog.ErrNotFound)
+		}
+		k := other.(*kms.Key)
+		k.DefaultPolicy = false
+		if err := c.Put(r, ids.Key(k.Scope, k.ID), k, ids.ScopesOfKey(k)...); err != nil {
+			return err
+		}
+	}
+	return c.Put(r, ref, body, scopes...)
 }
 
 // isDeleted reports whether v holds a tombstone for the record.

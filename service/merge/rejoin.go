@@ -2,6 +2,7 @@ package merge
 
 import (
 	"context"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -11,8 +12,8 @@ import (
 
 func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
 	answer, index, err := r.Cluster.Rejoin(ctx, q,
-		func(from *catalog.View, how *ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error) {
-			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations}
+		func(from *catalog.View, how *ceremony.MergeSnapshotRequest, record bool) (*ceremony.MergeSnapshotAnswer, error) {
+			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record}
 			return m.run(ctx, how)
 		})
 	if err != nil {
@@ -37,7 +38,8 @@ func auditRejoin(_ *gate.Request, a *ceremony.RejoinSiteAnswer) []audit.Pair {
 // noteMerged tells the cluster of a merge that left nothing in a data directory, which ends the reminders of it.
 func noteMerged(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest,
 	a *ceremony.MergeSnapshotAnswer) error {
-	if !q.Unsigned || len(q.Keys)+len(q.Secrets) > 0 || !a.Merged || a.Incomplete || a.Unreadable > 0 {
+	if !q.Unsigned || len(q.Keys)+len(q.Secrets) > 0 || !a.Merged || a.Incomplete || a.Unreadable > 0 ||
+		!q.RepeatRevocations && slices.ContainsFunc(a.Open, func(i ceremony.OpenItem) bool { return i.ID == "" }) {
 		return nil
 	}
 	if err := r.Cluster.NoteMerged(ctx, q.Proof); err != nil {

@@ -1,8 +1,10 @@
 package merge
 
 import (
+	"fmt"
 	"path"
 	"slices"
+	"strconv"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/retention"
@@ -58,8 +60,7 @@ func (m *merger) planDestroyedSecret(r *gate.Request, ref fsm.Ref, arn string) (
 // findRevocations names the readable versions that the backup's history has deleted or destroyed. A rejoin deletes
 // them, which can be undone.
 func (s *secretMerge) findRevocations() {
-	c := s.compare(s.r, s.p, s.r.View.IDs().Secret(s.theirs.Scope, s.theirs.Name))
-	if !s.parting.changedThere(c.state(), c.ref) {
+	if !s.parting.changedThere(s.r.View.IDs().Secret(s.theirs.Scope, s.theirs.Name)) {
 		return // The cluster has seen all that the backup's history did to the secret.
 	}
 	for _, v := range s.before.Versions {
@@ -86,6 +87,48 @@ func (s *secretMerge) findRevocations() {
 	default:
 		s.p.noteMissing("secret", s.arn, "still has a current value, although its newest version %d was removed there",
 			newest.Version)
+	}
+}
+
+// compareVersions opens items for the destructions, undeletions and current value that the plan does not take over.
+func (s *secretMerge) compareVersions() {
+	c := s.compare(s.r, s.p, s.r.View.IDs().Secret(s.theirs.Scope, s.theirs.Name))
+	if !s.parting.changedThere(c.ref) {
+		return
+	}
+	c.describe(s.ours)
+	c.ours = s.ours
+	for _, v := range s.ours.Versions {
+		if v.Destroyed || s.before.Version(v.Version) == nil {
+			continue
+		}
+		d := &difference{comparison: c, field: &versionsField, key: strconv.Itoa(v.Version)}
+		wanted := kms.SecretVersion{Version: v.Version}
+		same := s.there(v)
+		switch how, at := s.revocationOf(v); {
+		case how != "" && at == v.Undeleted, how == "deleted" && v.Deleted != 0:
+			continue
+		case how != "":
+			wanted.Deleted = at
+			wanted.Destroyed = how != "deleted"
+			d.text = "version " + d.key + " was " + how + " there, and still exists here"
+		case v.Deleted != 0 && same != nil && !isGone(*same) && same.Undeleted >= v.Deleted && v.Deleted <= s.parting.at:
+			d.text = "version " + d.key + " was undeleted there, and is deleted here"
+			d.acceptable = true
+		default:
+			continue
+		}
+		c.theirs = &kms.Secret{Versions: []kms.SecretVersion{wanted}}
+		d.open()
+	}
+	newest := s.theirs.Current()
+	added := s.here(s.ours, newest)
+	if added == nil || isGone(newest) || s.here(&s.before, newest) != nil || added.Version == s.ours.Current().Version {
+		return
+	}
+	if same, _ := s.compareValues(s.before.Current(), newest); !same {
+		s.p.remind(c.subject, fmt.Sprintf("has a different current value there, which is version %d here. "+
+			"Write that value again if it should be current", added.Version))
 	}
 }
 

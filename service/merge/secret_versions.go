@@ -113,12 +113,14 @@ func (s *secretMerge) followsBackup() bool {
 
 // isKeyEnabled reports whether a key of the secret's scope is enabled once the keys have been merged.
 func (s *secretMerge) isKeyEnabled(id string) bool {
-	raw, _ := kms.KeyIDBytes(id) // A malformed id finds no key.
-	if k, err := s.r.View.Key(s.theirs.Scope, raw); err == nil {
-		return s.r.KeyState(k) == kms.StateEnabled
+	ref := s.r.View.IDs().Key(s.theirs.Scope, id)
+	if _, planned := s.overlay[ref]; planned {
+		k, _ := current[kms.Key](s.merger, s.r, ref)
+		return k != nil && k.State == kms.StateEnabled
 	}
-	k, err := s.backup.Key(s.theirs.Scope, raw)
-	return err == nil && s.previewedKeys[k.ARN] && (k.Managed != "" || s.rejoining && k.State == kms.StateEnabled)
+	raw, _ := kms.KeyIDBytes(id) // A malformed id finds no key.
+	k, err := s.r.View.Key(s.theirs.Scope, raw)
+	return err == nil && s.r.KeyState(k) == kms.StateEnabled
 }
 
 // chooseNumber returns the number for a value from the backup, which is its own unless the cluster has used that. It
@@ -252,17 +254,24 @@ func (s *secretMerge) sameVersion(ours, theirs kms.SecretVersion) bool {
 	if !sameNumber && (ours.MergedFrom != 0 || ours.Epoch != 0 || ours.Version < theirs.Version) {
 		return false
 	}
-	if !ours.Destroyed && !theirs.Destroyed {
-		a, errOurs := s.open(s.r.View, ours)
-		defer secret.Wipe(a.plaintext)
-		b, errTheirs := s.open(s.backup, theirs)
-		defer secret.Wipe(b.plaintext)
-		if errOurs == nil && errTheirs == nil {
-			return bytes.Equal(a.plaintext, b.plaintext)
-		}
+	if same, known := s.compareValues(ours, theirs); known {
+		return same
 	}
 	rival := s.theirs.Version(ours.Version)
 	return sameNumber || rival == nil || rival.Created != ours.Created
+}
+
+// compareValues reports whether a version in the cluster and one in the backup have the same value, if both decrypt.
+func (s *secretMerge) compareValues(ours, theirs kms.SecretVersion) (same, known bool) {
+	if ours.Destroyed || theirs.Destroyed {
+		return false, false
+	}
+	a, errOurs := s.open(s.r.View, ours)
+	defer secret.Wipe(a.plaintext)
+	b, errTheirs := s.open(s.backup, theirs)
+	defer secret.Wipe(b.plaintext)
+	known = errOurs == nil && errTheirs == nil
+	return known && bytes.Equal(a.plaintext, b.plaintext), known
 }
 
 // keepCurrent makes the value that was current before the merge current again.

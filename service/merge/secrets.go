@@ -63,7 +63,7 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 	p := &plan{Change: gate.Change{Event: "secret.merged"}}
 	s := &secretMerge{merger: m, r: r, p: p, theirs: theirs, arn: m.secretARN(theirs)}
 	var err error
-	if s.ours, err = openLive[kms.Secret](r.View, r.View.IDs().Secret(theirs.Scope, theirs.Name)); err != nil {
+	if s.ours, err = current[kms.Secret](m, r, r.View.IDs().Secret(theirs.Scope, theirs.Name)); err != nil {
 		return m.skipUnreadable(p, "secret", s.arn, err)
 	}
 	isNew := s.ours == nil
@@ -87,6 +87,7 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 	}
 	if !p.partial {
 		s.findRevocations()
+		s.compareVersions()
 	}
 	return p, s.finish()
 }
@@ -153,7 +154,7 @@ func (s *secretMerge) keepLimit() {
 	if then, err := s.backup.MountOf(s.ours.Scope, folder); err == nil {
 		limit = retention.Of(own, then)
 	}
-	now, err := s.r.View.MountOf(s.ours.Scope, folder)
+	now, err := s.mountOf(s.r, s.ours)
 	if err != nil {
 		now = &kms.Mount{}
 	}
@@ -165,7 +166,7 @@ func (s *secretMerge) keepLimit() {
 
 // noteDoomed warns if the merge leaves a secret with more versions than its writes keep.
 func (s *secretMerge) noteDoomed() {
-	m, err := s.r.View.MountOf(s.ours.Scope, s.ours.Name[:strings.LastIndexByte(s.ours.Name, '/')])
+	m, err := s.mountOf(s.r, s.ours)
 	if err != nil || s.p.partial {
 		return
 	}
@@ -241,9 +242,10 @@ func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (
 // to decrypt the value and must not be pending deletion.
 func (s *secretMerge) checkKey(opened decryptedValue, ciphertext []byte, context map[string]string) (why string) {
 	k, err := s.r.View.Key(s.theirs.Scope, opened.key.Raw)
+	planned, _ := current[kms.Key](s.merger, s.r, s.r.View.IDs().Key(s.theirs.Scope, opened.key.ID))
 	switch {
-	case err == nil && (k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion):
-		return "needs key " + k.ID + ": cancel its deletion, and merge again"
+	case planned != nil && isPending(planned):
+		return "needs key " + planned.ID + ": cancel its deletion, and merge again"
 	case s.previewedKeys[opened.key.ARN]:
 		return ""
 	case err == nil:

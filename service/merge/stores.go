@@ -14,11 +14,8 @@ func (m *merger) restoreKeyStore(r *gate.Request, p *plan, k *kms.Key) error {
 	}
 	ids := r.View.IDs()
 	ref, all := ids.KeyStore(k.Scope, k.External.Store), ids.KeyStoresOf(k.Scope)
-	if r.View.Has(ref) || m.previewed[ref] {
+	if m.has(r, ref) {
 		return nil
-	}
-	if m.previewing() {
-		m.previewed[ref] = true
 	}
 	s, err := m.backup.OpenKeyStore(k.Scope, k.External.Store)
 	if kms.CodeOf(err) == kms.CodeSealed {

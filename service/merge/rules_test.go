@@ -13,9 +13,23 @@ import (
 
 func TestEveryKindHasARule(t *testing.T) {
 	for _, kind := range fsm.Kinds() {
-		if (rules[kind].plan == nil) == (catalog.KindOf(kind).Merge.Uncompared == "") {
+		if !kind.Clear() && (rules[kind].about == nil) == (catalog.KindOf(kind).Merge.Uncompared == "") {
 			t.Errorf("the kind %v needs either a rule, or Merge.Uncompared in catalog/kinds.go", kind)
 		}
+	}
+}
+
+func TestFieldWithoutARuleIsCompared(t *testing.T) {
+	type future struct {
+		Schema, Date int
+		Password     string
+	}
+	u := &rule{ignored: "Date"}
+	u.complete(&future{})
+	d := &difference{field: &u.fields[0],
+		comparison: &comparison{rule: u, ours: &future{}, theirs: &future{Password: "hunter2"}}}
+	if len(u.fields) != 1 || d.same(d.ours, d.theirs) || d.compared() != "field Password differs there" {
+		t.Errorf("%+v: %s", u.fields, d.compared())
 	}
 }
 
