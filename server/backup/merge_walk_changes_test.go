@@ -79,6 +79,10 @@ func (f *walkFixture) add(outcome walkOutcome, op *kms.Operation, request any) *
 func (c *walkChange) as(variant string) *walkChange { c.name += " " + variant; return c }
 func (c *walkChange) on(topic string) *walkChange   { c.topic = topic; return c }
 
+func (c *walkChange) conflictsWith(other *walkChange) bool {
+	return c != other && c.topic != "" && c.topic == other.topic
+}
+
 func (c *walkChange) undoneBy(op *kms.Operation, request any) {
 	c.undo = newChange(blocked, op, request)
 }
@@ -185,7 +189,7 @@ func walkDeletedKey(f *walkFixture) {
 			s.do(kms.OpCancelKeyDeletion, key)
 		}
 		s.enable(s.key)
-	}).on("state")
+	}).on("state").undoneBy(kms.OpDisableKey, key)
 }
 
 func walkImportedKey(f *walkFixture) {
@@ -194,8 +198,13 @@ func walkImportedKey(f *walkFixture) {
 	token.Complete(f.t, material)
 	f.watchCiphertext(access, f.key)
 	f.addDescription()
-	f.add(applied, kms.OpImportKeyMaterial, token.Request(f.t, st.RandomBytes(32),
-		func(q *kms.ImportKeyMaterialRequest) { q.ImportType = kms.ImportNewMaterial })).on("material")
+	next := token.Request(f.t, st.RandomBytes(32))
+	next.ImportType = kms.ImportNewMaterial
+	f.add(reported, kms.OpImportKeyMaterial, next).on("material")
+	f.add(applied, kms.OpRotateKeyOnDemand, func(s *walkSide) {
+		s.do(kms.OpImportKeyMaterial, next)
+		rotateAndWatch(s)
+	}).on("material")
 	f.add(reported, kms.OpImportKeyMaterial, token.Request(f.t, material, func(q *kms.ImportKeyMaterialRequest) {
 		q.ExpirationModel, q.ValidTo = kms.MaterialExpires, f.tenants().After(day)
 	})).as("expiring").on("material")
@@ -296,6 +305,7 @@ func walkObject(f *walkFixture) {
 		for _, o := range w.asRoot().Objects(w.t) {
 			if a, err := w.node.Do(who, kms.OpGetObject, &kms.ObjectRequest{ObjectID: o.ID}); err == nil {
 				all.set(readable, o.ID, "value", true)
+				all.set(readable, o.ID, "replacement", a.(*kms.Object).ReplacedBy)
 				all.set(readable, o.ID, "custom attribute", len(a.(*kms.Object).Attributes.Others))
 			}
 		}
@@ -311,7 +321,13 @@ func walkObject(f *walkFixture) {
 	add(applied, kms.OpRegisterObject, st.RegisterRequest("registered"))
 	add(applied, kms.OpActivateObject, &kms.ObjectRequest{ObjectID: id}).on("state")
 	add(applied, kms.OpRevokeObject, &kms.RevokeObjectRequest{ObjectID: id, Reason: 2, Compromised: true}).on("state")
-	add(blocked, kms.OpDestroyObject, &kms.ObjectRequest{ObjectID: id}).on("state")
+	f.add(blocked, kms.OpDestroyObject, func(s *walkSide) {
+		q := &kms.ObjectRequest{ObjectID: id}
+		if !succeeds(s.node.Do(who, kms.OpGetObject, q)) { // The merge has hidden it; follow the item's advice.
+			s.do(kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: id})
+		}
+		s.tenants().Must(s.t, who, kms.OpDestroyObject, q)
+	}).on("state")
 	add(applied, kms.OpRekeyObject, &kms.RekeyObjectRequest{ObjectID: id}).on("name")
 	f.add(applied, kms.OpRenameObject, &kms.RenameObjectRequest{ObjectID: id, Name: "third"}).on("name")
 	f.add(offered, kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: hidden}).

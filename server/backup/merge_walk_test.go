@@ -90,7 +90,7 @@ func scenariosOf(f, old *walkFixture, i int) []walkScenario {
 		all = append(all, walkScenario{name: "undone here", fixture: f, there: list(c), here: list(c, c.undo)})
 	}
 	for _, other := range f.changes[1:] {
-		if i > 0 && other != c && (effort.Long || c.topic != "" && c.topic == other.topic) {
+		if i > 0 && other != c && (effort.Long || c.conflictsWith(other)) {
 			all = append(all, walkScenario{name: "against " + other.name, fixture: f, there: list(c), here: list(other)})
 		}
 	}
@@ -335,6 +335,14 @@ func (r *walkRun) undecidable() bool {
 	return r.fixture.State().Level() < fsm.AncestorLevel && len(r.here) > 0 && len(r.there) > 0
 }
 
+func (r *walkRun) conflicting() bool {
+	return len(r.here) > 0 && len(r.there) > 0 && r.here[0].conflictsWith(r.there[0])
+}
+
+func (r *walkRun) editedThere(f fact) bool {
+	return slices.ContainsFunc(r.ancestor.differences(r.lost), func(g fact) bool { return g.resource == f.resource })
+}
+
 func (r *walkRun) deletedIn(side facts, f fact) bool {
 	return r.ancestor[f.existence()] != "" && side[f.existence()] == ""
 }
@@ -344,7 +352,7 @@ func (r *walkRun) checkComplete(stage string, now facts, items []ceremony.OpenIt
 	var lacking []fact
 	for _, f := range r.lost.differences(now) {
 		changedThere := r.lost[f] != r.ancestor[f]
-		if changedThere || r.undecidable() {
+		if changedThere || r.undecidable() || r.conflicting() || r.deletedIn(r.survivor, f) && r.editedThere(f) {
 			lacking = append(lacking, f)
 		}
 		switch {
@@ -352,9 +360,13 @@ func (r *walkRun) checkComplete(stage string, now facts, items []ceremony.OpenIt
 		case f.class == current && (r.survivor[f] != r.ancestor[f] || r.manual):
 		case f.isRequest() && now[f] == "" && len(r.closedHere) > 0: // The survivor blocks it in another way.
 		case r.deletedIn(r.survivor, f) && f.class != retained: // An edit of a deleted resource is moot.
+		case now[f] == "PendingDeletion" && r.lost[f] == "Disabled", now[f] == "Destroyed": // These hide the state.
 		default:
 			r.fail(stage, "dropped silently", f, now)
 		}
+	}
+	if r.conflicting() { // An item may also report that the survivor's change lost.
+		lacking = append(lacking, r.survivor.differences(now)...)
 	}
 	for _, item := range items {
 		if !slices.ContainsFunc(lacking, func(f fact) bool { return f.namedBy(item) }) {
@@ -379,6 +391,7 @@ func (r *walkRun) checkSafe(stage string, now facts) {
 		case r.lost[f] != r.ancestor[f] && r.lost[f] != r.survivor[f]: // The lost side's change won.
 		case r.deletedIn(r.lost, f) && !r.deletedIn(r.survivor, f): // It was disabled instead of deleted.
 		case f.isRequest() && r.ancestor[f] == "" && now[f] == "" && len(r.closedThere) > 0: // Less access won.
+		case f.isRequest() && r.lost[f] == "" && now[f] == "" && r.conflicting():
 		case r.survivor[f] != r.ancestor[f]:
 			r.fail(stage, "the survivor's change was undone", f, now)
 		case r.survivor[f] != "":
@@ -407,6 +420,9 @@ func (r *walkRun) checkWithoutConsent(now facts, items []ceremony.OpenItem) {
 		}
 	}
 	manual := slices.ContainsFunc(items, func(item ceremony.OpenItem) bool { return !item.Acceptable })
+	if want == offered && r.there[0].undo != nil && len(r.here) > 0 && r.here[0] != rekeyChange {
+		manual = false // The survivor's write of the record may have been a revocation that left it as it was.
+	}
 	if r.strict && (want == applied && len(items) > 0 || want == offered && (manual || len(items) == 0)) {
 		r.t.Errorf("the change must be %s", want)
 	}
