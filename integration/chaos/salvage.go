@@ -67,6 +67,11 @@ func (r *run) salvage() error {
 
 // readVersions records which material decrypts each ciphertext of a rotated key.
 func (r *run) readVersions(ctx context.Context, all []ciphertext) error {
+	q := &kms.ListKeyRotationsRequest{KeyID: r.users.key, IncludeKeyMaterial: "ALL_KEY_MATERIAL"}
+	listed, err := r.users.root.clientFor(r.nodesByNumber[0]).ListKeyRotations(ctx, q)
+	if err != nil {
+		return err
+	}
 	for _, c := range all {
 		header, err := material.ParseHeader(c.blob)
 		if err != nil || header.KeyVersion == 1 {
@@ -77,7 +82,13 @@ func (r *run) readVersions(ctx context.Context, all []ciphertext) error {
 			return err
 		}
 		if err == nil {
-			v := check.KeyVersion{Key: c.key, Number: header.KeyVersion, Material: a.KeyMaterialID}
+			v := check.KeyVersion{Key: c.key, Number: header.KeyVersion, Material: a.KeyMaterialID,
+				Rotated: check.Never, EncryptedBy: c.node, EncryptedAt: c.createdAt}
+			for _, e := range listed.Rotations {
+				if e.KeyMaterialID == v.Material && e.RotationDate != nil {
+					v.Rotated = e.RotationDate.Sub(r.startTime)
+				}
+			}
 			r.withLock(func(h *check.History) { h.KeyVersions = append(h.KeyVersions, v) })
 		}
 	}
