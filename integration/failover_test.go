@@ -19,16 +19,27 @@ type outage struct {
 	survivor    *testcluster.Node
 	lost        []*testcluster.Node
 	early, late string
+	changes     *lostChanges
 }
 
 func startOutage(t *testing.T, options testcluster.Options) *outage {
+	return startOutageWith(t, options, false)
+}
+
+func startOutageWith(t *testing.T, options testcluster.Options, changes bool) *outage {
 	c := testcluster.Start(t, options)
 	last := len(c.Nodes) - 1
 	o := &outage{rekeying: &rekeying{t: t, c: c}, survivor: c.Nodes[last], lost: c.Nodes[:last]}
 	o.early = createKey(t, c.ClientOf(o.survivor), "all have it")
 	o.wantText(false, "operator failover --yes", "needs no failover")
+	if changes {
+		o.changes = prepareLostChanges(o.rekeying)
+	}
 	check(t, o.survivor.Stop())
 	o.late = createKey(t, c.ClientOf(o.lost...), "the survivor lacks it")
+	if changes {
+		o.changes.makeAt(o.lost[0])
+	}
 	c.Stop()
 	return o
 }
@@ -71,8 +82,9 @@ func (o *outage) wantNoReminder() {
 
 func TestMajorityDownByTheManual(t *testing.T) {
 	t.Parallel()
-	o := startOutage(t, testcluster.Options{})
+	o := startOutageWith(t, testcluster.Options{Processes: true}, true)
 	o.survivor.Start()
+	o.awaitReason("sealed", o.survivor)
 	o.follow("When the majority is down", 2)
 	o.survivor.WaitServing()
 	o.wantText(false, "operator failover --yes", "already taken over")
@@ -86,6 +98,7 @@ func TestMajorityDownByTheManual(t *testing.T) {
 	for _, n := range o.lost {
 		n.Start()
 	}
+	o.awaitReason("sealed", o.lost...)
 	for _, n := range o.lost {
 		n.Unseal()
 		n.WaitServing()
@@ -108,6 +121,7 @@ func TestMajorityDownByTheManual(t *testing.T) {
 		check(t, roundTrip(background(t), key, o.survivor.Client(), o.lost[0].Client()))
 	}
 	o.wantText(true, "key disable "+o.early+" --wait all --wait-timeout 10s")
+	o.changes.review(o.survivor)
 	o.wantNoReminder()
 }
 

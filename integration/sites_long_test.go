@@ -68,8 +68,8 @@ func TestSitesByThePage(t *testing.T) {
 		}
 	}
 	run(pageBlock(t, sitesPage, "with the share holders:")...)
-	key, doomed := createKey(t, c.Client(), "both have it"), createKey(t, c.Client(), "pending")
-	run("lockstep key schedule-deletion " + doomed + " --wait all")
+	key := createKey(t, c.Client(), "both have it")
+	changes := prepareLostChanges(r)
 	session, err := c.Client().GetSessionToken(ctx, &kms.GetSessionTokenRequest{})
 	check(t, err)
 	for _, n := range b[:2] {
@@ -102,6 +102,7 @@ func TestSitesByThePage(t *testing.T) {
 	check(t, a[2].Stop())
 	a[2].Start()
 	a[2].WaitServing() // It unseals itself, although half of the members are away.
+	changes.makeAt(a[0])
 	late := createKey(t, c.ClientOf(a[0]), "only site a has it")
 	lost, err := a[0].Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: late, Plaintext: []byte("late")})
 	check(t, err)
@@ -145,6 +146,7 @@ func TestSitesByThePage(t *testing.T) {
 		_, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: lost.CiphertextBlob})
 		check(t, err)
 	}
+	changes.review(a[0])
 }
 
 // The power fails at both sites, and returns only at the second. Each holder submits one share.

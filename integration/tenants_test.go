@@ -390,6 +390,18 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			_, err := cl.ResetKeyPolicy(ctx, q)
 			return err
 		},
+		kms.OpListOpenItems: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.ListOpenItems(ctx, &ceremony.ListOpenItemsRequest{})
+			return err
+		},
+		kms.OpAcceptOpenItems: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.AcceptOpenItems(ctx, &ceremony.OpenItemsRequest{IDs: []string{strings.Repeat("0a", 8)}})
+			return err
+		},
+		kms.OpDismissOpenItems: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.DismissOpenItems(ctx, &ceremony.OpenItemsRequest{IDs: []string{strings.Repeat("0a", 8)}})
+			return err
+		},
 		kms.OpListLockedKeys: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.ListLockedKeys(ctx, &kms.ListLockedKeysRequest{})
 			return err

@@ -86,6 +86,8 @@ func (n *node) metricsState() metrics.State {
 		s.Memory.Shed += n.doors.Shed()
 	}
 	n.addKeyMetrics(&s)
+	s.OpenItems = n.countOpenItems()
+	s.Uncompared = len(n.cluster.Uncompared())
 	s.Site, s.CutOff = health.Site, health.CutOff
 	n.addSiteMetrics(&s)
 	return s

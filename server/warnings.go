@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/sitename"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
@@ -26,9 +29,11 @@ func (all healthWarnings) fields() (string, *[]wire.NodeWarning) {
 	if len(all) == 0 {
 		return "", nil
 	}
-	texts := make([]string, len(all))
-	for i, w := range all {
-		texts[i] = w.Text
+	var texts []string
+	for _, w := range all {
+		if !w.Code.IsReminder() { // Before release 5, doctor fails for any text in Warning.
+			texts = append(texts, w.Text)
+		}
 	}
 	return strings.Join(texts, "; "), (*[]wire.NodeWarning)(&all)
 }
@@ -41,6 +46,14 @@ func (n *node) warnings(st cluster.Status, initialized bool) healthWarnings {
 	all.add(wire.WarningTimeAhead, n.timeAheadWarning())
 	all.add(wire.WarningPeersIncomplete, n.peersWarning())
 	all.add(wire.WarningLeftBehind, n.leftBehindWarning())
+	if count := n.countOpenItems(); count > 0 {
+		all.add(wire.WarningOpenItems, "a rejoin left "+text.Count(count, "open item")+
+			": 'lockstep operator open-item list'")
+	}
+	if sites := n.cluster.Uncompared(); len(sites) > 0 {
+		all.add(wire.WarningNotCompared, "a merge below level 5 may have omitted changes; at level 5, run '"+
+			sitename.Rejoin(sites[0])+"'")
+	}
 	return append(all, n.watch.current()...)
 }
 
@@ -60,4 +73,13 @@ func clusterWarnings(st cluster.Status, initialized bool) (all healthWarnings) {
 		all.add(wire.WarningNotJoined, st.Reason)
 	}
 	return all
+}
+
+// countOpenItems works while the node is sealed. View.Count would include closed items.
+func (n *node) countOpenItems() (count int) {
+	n.fsm.View().Ascend(fsm.KindOpenItem, "", func(fsm.ID, fsm.Record) bool {
+		count++
+		return true
+	})
+	return count
 }

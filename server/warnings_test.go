@@ -43,3 +43,10 @@ func TestWatcherWarningsHaveCodes(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestRemindersDoNotFailOlderCommands(t *testing.T) {
+	all := healthWarnings{{Code: wire.WarningOpenItems, Text: "a"}, {Code: wire.WarningNotCompared, Text: "b"}}
+	if text, list := all.fields(); text != "" || len(*list) != 2 {
+		t.Errorf("got %q and %v", text, list)
+	}
+}

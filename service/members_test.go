@@ -21,6 +21,7 @@ var excused = map[string]string{
 	"ImportSecretIDRequest.Metadata": "the caller's text, which might be secret",
 	"DeleteSecretIDRequest.Accessor": "shown once it is found, since it might be a secret id in the wrong place",
 
+	"ListOpenItemsRequest.Marker": "only a position in the list",
 	"ImportSecretRequest.Planned": "only a dry run has it, and it is the sum of other requests",
 
 	"EncryptRequest.Plaintext":                                     "plaintext",
@@ -107,6 +108,8 @@ var fieldValues = map[string]any{
 	"SearchKeysRequest.KeyState":             "Enabled",
 	"SearchKeysRequest.KeySpec":              "HMAC_256",
 	"PreviousState":                          "before-restore.backup",
+	"OpenItemsRequest.IDs":                   []string{"5d41402abc4b2a76"},
+	"ListOpenItemsRequest.Marker":            "5d41402abc4b2a76",
 	"RejoinSiteRequest.GiveUp":               []string{"given-up"},
 	"MergeSnapshotRequest.Keys":              []string{"alias/merged"},
 	"MergeSnapshotRequest.Secrets":           []string{"merged"},

@@ -387,5 +387,5 @@ func TestRetryIsAuthorizedAgain(t *testing.T) {
 var adminOps = []*kms.Operation{kms.OpSeal, kms.OpAllowMember, kms.OpRemoveMember, kms.OpPromoteMember,
 	kms.OpDemoteMember, kms.OpTransferLeadership, kms.OpSetSiteBound, kms.OpSwitchoverSite,
 	kms.OpTakeLevel, kms.OpHoldLevel,
-	kms.OpRejoinSite,
+	kms.OpRejoinSite, kms.OpAcceptOpenItems, kms.OpDismissOpenItems,
 	kms.OpMergeSnapshot, kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpReleaseRestored, kms.OpRelease}

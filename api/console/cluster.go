@@ -37,6 +37,12 @@ func showBackups(v *visit) error {
 	return nil
 }
 
+func showOpenItems(v *visit) error {
+	q := &ceremony.ListOpenItemsRequest{Marker: v.Field("marker")}
+	_, err := v.loadPart("Items", kms.OpListOpenItems, q)
+	return err
+}
+
 // newShare is one key share of a pending rekey.
 type newShare struct {
 	Number int

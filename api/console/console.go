@@ -44,6 +44,7 @@ var pages = []page{
 	{"/ui/cluster", "cluster", "Cluster", showCluster, nil},
 	{"/ui/cluster/backups", "backups", "Cluster", showBackups, nil},
 	{"/ui/cluster/shares", "shares", "Cluster", showShares, nil},
+	{"/ui/cluster/open-items", "open-items", "Cluster", showOpenItems, nil},
 	{"/ui/keys", "keys", "Keys", showKeys, nil},
 	{"/ui/keys/new", "key-new", "Keys", showNewKey, createKey},
 	{storesPath, "key-stores", "Keys", showStores, changeStore},

@@ -28,6 +28,7 @@ var commands = func() map[*kms.Operation]string {
 	all := map[*kms.Operation]string{
 		kms.OpGetSessionToken:   "get-session-token --duration 1h",
 		kms.OpGetClusterStatus:  "operator report",
+		kms.OpListOpenItems:     "operator open-item list",
 		kms.OpRekeyStatus:       "operator rekey status",
 		kms.OpDestructionStatus: "operator destruction status",
 		kms.OpLookupEvents: "audit search --event {EventName} --principal {Principal} --key {KeyID} --error {ErrorCode} --source {SourceIPAddress} " +

@@ -75,6 +75,10 @@ var Advice = map[string]string{
 
 	"unmerged": "run '" + rejoinAnySite + "'. Until then, keep the old data directories of these nodes, " +
 		"and the key shares that they had. For a disk that is lost permanently, add --give-up NAME",
+	"open_items": "the cluster lacks these changes. Repeat each one manually, or run " +
+		"'lockstep operator open-item accept ID' or 'lockstep operator open-item dismiss ID'",
+	"not_compared": "do so within 30 days of the merge, to record the changes as open items. If you merged a " +
+		"directory, run 'lockstep operator snapshot merge DIR --repeat-revocations' instead",
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
 		"'lockstep operator reset-key-policy KEY'",
 	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // knownWarnings lists the codes of this release. Any other code comes from a newer node.
@@ -12,8 +13,11 @@ var knownWarnings = []wire.WarningCode{
 	wire.WarningReceivingSnapshot, wire.WarningCutOff, wire.WarningScheduleHeld, wire.WarningTimeAhead,
 	wire.WarningPeersIncomplete, wire.WarningTLSReload, wire.WarningCertificateExpiry, wire.WarningRegionMissing,
 	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry, wire.WarningAuditDegraded,
-	wire.WarningLeftBehind,
+	wire.WarningLeftBehind, wire.WarningOpenItems, wire.WarningNotCompared,
 }
+
+// IsReminder reports whether a finding only asks for a review, and so must not change an exit status.
+func IsReminder(f kms.Finding) bool { return wire.WarningCode(f.Check).IsReminder() }
 
 // warningsOf returns the warnings of a node of any release.
 func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
@@ -53,6 +57,10 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 			if len(r.sites()) == 0 && !slices.Contains(r.Warnings, w.Text) { // Otherwise JudgeSites names the nodes.
 				r.Warn("left_behind", "%s", w.Text)
 				r.adviseRejoin(r.anySite())
+			}
+		case w.Code.IsReminder(): // Every node reports it, and their counts may differ briefly.
+			if !slices.ContainsFunc(r.Findings, func(f kms.Finding) bool { return f.Check == string(w.Code) }) {
+				r.Warn(string(w.Code), "%s", w.Text)
 			}
 		default:
 			r.Warn("told", "%s: %s", h.Name, w.Text)

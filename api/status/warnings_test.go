@@ -120,3 +120,10 @@ func TestCodesSurviveANodeReport(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestReminderIsReportedOnce(t *testing.T) {
+	got := findingsOf(warnedOf(wire.WarningOpenItems, wire.WarningOpenItems, wire.WarningTLSReload), nil)
+	if len(got) != 2 || !IsReminder(got[0]) || got[0].Advice == "" || IsReminder(got[1]) {
+		t.Error(got)
+	}
+}

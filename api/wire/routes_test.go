@@ -95,6 +95,9 @@ var specialRoutes = map[*kms.Operation][]string{
 	kms.OpMergeSnapshot:       {"POST /v1/sys/snapshot/merge"},
 	kms.OpReleaseRestored:     {"POST /v1/sys/snapshot/release"},
 	kms.OpResetKeyPolicy:      {"POST /v1/sys/reset-key-policy"},
+	kms.OpListOpenItems:       {"GET /v1/sys/open-items"},
+	kms.OpAcceptOpenItems:     {"POST /v1/sys/open-items/accept"},
+	kms.OpDismissOpenItems:    {"POST /v1/sys/open-items/dismiss"},
 	kms.OpListLockedKeys:      {"GET /v1/sys/locked-keys"},
 	kms.OpSeal:                {"POST /v1/sys/seal"},
 

@@ -41,7 +41,8 @@ type HealthAnswer struct {
 
 	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
-	// Warnings lists the same problems, each with a stable code. It is absent if there are none, and before release 5.
+	// Warnings lists the same problems and any reminders, each with a stable code. It is absent if there are none, and
+	// before release 5.
 	Warnings *[]NodeWarning `json:"warnings,omitempty"`
 
 	// Level is the cluster's format level and the progress of an upgrade, as far as this node knows. It is absent if

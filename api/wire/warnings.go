@@ -32,7 +32,12 @@ const (
 	WarningKMIPClientExpiry  WarningCode = "kmip_client_expiry"
 	WarningAuditDegraded     WarningCode = "audit_degraded"
 	WarningLeftBehind        WarningCode = "left_behind"
+	WarningOpenItems         WarningCode = "open_items"
+	WarningNotCompared       WarningCode = "not_compared"
 )
+
+// IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.
+func (c WarningCode) IsReminder() bool { return c == WarningOpenItems || c == WarningNotCompared }
 
 // ListsSites reports whether the node's cluster has named sites, or nodes that were left behind. ListSites then says
 // more, and a wait for all nodes may take days. h may be nil.

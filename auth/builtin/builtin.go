@@ -46,10 +46,12 @@ func managesKeys(o *kms.Operation) bool {
 	return o.Source == kms.OpCreateKey.Source && !o.Used || slices.Contains(lookUps, o)
 }
 
-// runsCluster leaves out the operations that decide who has an account, and to which one a login leads.
+// runsCluster leaves out the operations that decide who has an account, and to which one a login leads. It also leaves
+// out accepting open items, with which operators could restore their own permissions.
 func runsCluster(o *kms.Operation) bool {
-	accounts := []*kms.Operation{kms.OpCreateAccount, kms.OpDisableAccount, kms.OpPutAuthMount, kms.OpDeleteAuthMount}
-	return o.Resource == kms.ResourceCluster && !slices.Contains(accounts, o) || o == kms.OpLookupEvents
+	access := []*kms.Operation{kms.OpCreateAccount, kms.OpDisableAccount, kms.OpPutAuthMount, kms.OpDeleteAuthMount,
+		kms.OpAcceptOpenItems}
+	return o.Resource == kms.ResourceCluster && !slices.Contains(access, o) || o == kms.OpLookupEvents
 }
 
 // Named returns the built-in policy with a name in any case, or nil.

@@ -47,3 +47,15 @@ func TestNobodyGainsTooMuch(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoHandlesOpenItems(t *testing.T) {
+	for name, want := range map[string]string{
+		"LockstepOperator": "lockstep:DismissOpenItems lockstep:ListOpenItems",
+		"LockstepAuditor":  "lockstep:ListOpenItems",
+	} {
+		got := slices.DeleteFunc(Named(name).Actions(), func(a string) bool { return !strings.Contains(a, "OpenItem") })
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s allows %v", name, got)
+		}
+	}
+}

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/auditcmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -36,7 +38,7 @@ is put away. These items count as problems only with --production.
 With --data-dir it checks a stopped node's data directory instead. With --config it also checks that node's
 certificates and audit files, including rotated ones. It changes nothing.
 
-Exit status 1 if it finds a problem.`,
+Exit status 1 if it finds a problem. Reminders, such as the open items of a rejoin, never change the exit status.`,
 		Example: `  lockstep doctor
   lockstep doctor --production
   LOCKSTEP_METRICS_TOKEN=... lockstep doctor -o json
@@ -65,12 +67,12 @@ Exit status 1 if it finds a problem.`,
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&production, "production", false, "also fail for open checklist items and checks not run")
+	cmd.Flags().BoolVar(&production, "production", false, "also fail for missed checklist items and checks not run")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
 	cmd.Flags().StringVar(&configFile, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
-		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites"))
+		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys", "ListSites", "ListOpenItems"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, configFile, token string) (*statuscmd.Diagnosis, error) {
@@ -135,7 +137,7 @@ func checkConfiguredFiles(d *statuscmd.Diagnosis, cfg config.Node) error {
 
 func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	switch {
-	case len(d.Findings) > 0:
+	case len(d.Findings)+len(d.Reminders) > 0:
 	case len(d.Hidden) > 0:
 		fmt.Fprintln(w, "No problem was found, but not everything could be checked.")
 	case len(d.Checklist) > 0:
@@ -143,7 +145,7 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	default:
 		fmt.Fprintln(w, "Nothing needs doing.")
 	}
-	for _, f := range d.Findings {
+	for _, f := range slices.Concat(d.Findings, d.Reminders) {
 		fmt.Fprintf(w, "! %s\n  %s\n", f.Text, f.Advice)
 	}
 	if d.Bearing != nil && len(d.Findings) == 0 {
@@ -152,6 +154,7 @@ func printDiagnosis(w io.Writer, d *statuscmd.Diagnosis) {
 	for _, text := range d.Hidden {
 		fmt.Fprintf(w, "? not looked at: %s\n", text)
 	}
+	backupcmd.ListOpenItems(w, "FIRST OPEN ITEMS", d.OpenItems)
 	statuscmd.AppendSites(w, d.Sites)
 	if len(d.Checklist) > 0 {
 		fmt.Fprintln(w, "\nBefore production:")

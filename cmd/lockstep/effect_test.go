@@ -56,14 +56,14 @@ func TestLessThanAsked(t *testing.T) {
 
 func TestMergeListsRevocations(t *testing.T) {
 	const policy = `{"Sid":"two  blanks","Effect":"Allow"}`
-	how := strings.Repeat("was narrowed there, ", 7) + "To undo: put " + policy
+	how := strings.Repeat("was narrowed there, ", 7) + "To undo: put " + policy + ` in place of {"cut`
 	env := serve(t, &node{answers: map[*kms.Operation]any{kms.OpStageSnapshot: &kms.Empty{},
 		kms.OpMergeSnapshot: &ceremony.MergeSnapshotAnswer{Merged: true,
 			Repeated: []ceremony.Difference{{What: "key", Name: "k", How: how}},
 			Missing:  []ceremony.Difference{{What: "user", Name: "u", How: "was deleted there"}}}}})
 	_, out, problem := lockstep(t, env, "one\ntwo\n", "operator", "snapshot", "merge", testBackup, "--yes",
 		"--repeat-revocations")
-	for _, want := range []string{"merged\n", "AND NOW HERE\n  key k\n", "\n    " + policy + "\n",
+	for _, want := range []string{"merged\n", "AND NOW HERE\n  key k\n", "\n    " + policy + "\n", "of\n    {\"cut\n",
 		"BUT NOT HERE\n  user u\n    was deleted there\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in:\n%s%s", want, out, problem)

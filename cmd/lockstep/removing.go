@@ -84,6 +84,10 @@ var removals = []struct {
 	{[]string{"operator rejoin", "operator site rejoin"},
 		"The command asks first, and says how to undo each revocation that it repeats. `lockstep operator " +
 			"destruction status` shows where and how long each node keeps its former state."},
+	{[]string{"operator open-item accept"},
+		"With `--all`, the command asks first. To undo it, revoke the access or set the old value again."},
+	{[]string{"operator open-item dismiss"},
+		"With `--all`, the command asks first. A dismissed item cannot be accepted: repeat its change manually."},
 	{[]string{"operator init"},
 		"`--again` makes the earlier shares invalid. There are no keys to lose at that time."},
 	{[]string{"operator rekey finish"},

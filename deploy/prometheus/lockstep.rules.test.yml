@@ -1598,6 +1598,54 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 61m
         exp_samples: []
+  - name: LockstepOpenItems fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_open_items{job="lockstep",instance="a"}'
+        values: '3x61'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples:
+          - labels: '{alertname="LockstepOpenItems"}'
+            value: 1
+  - name: LockstepOpenItems is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_open_items{job="lockstep",instance="a"}'
+        values: '3x50 0x11'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples: []
+  - name: LockstepStateNotCompared fires
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_uncompared_states{job="lockstep",instance="a"}'
+        values: '3x61'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples:
+          - labels: '{alertname="LockstepStateNotCompared"}'
+            value: 1
+  - name: LockstepStateNotCompared is silent
+    interval: 1m
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x61'
+      - series: 'lockstep_uncompared_states{job="lockstep",instance="a"}'
+        values: '3x50 0x11'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 61m
+        exp_samples: []
   - name: LockstepKeyVersionsWait fires
     interval: 15s
     input_series:

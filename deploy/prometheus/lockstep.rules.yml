@@ -181,6 +181,22 @@ groups:
           summary: "Site {{ $labels.site }} of {{ $labels.job }} may have changes that are not merged"
           description: "Acknowledged keys and revocations may exist only in the data directories that a failover left behind."
           runbook: "Run 'lockstep operator site rejoin SITE', or without named sites 'lockstep operator rejoin'. Until then, keep those directories and the key shares that open them."
+      - alert: LockstepOpenItems
+        expr: max by (job) (lockstep_open_items) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has open items from a rejoin"
+          description: "The cluster lacks acknowledged changes, which may include revocations and credentials."
+          runbook: "Run 'lockstep operator open-item list'. Accept each item, repeat its change manually, or dismiss it."
+      - alert: LockstepStateNotCompared
+        expr: max by (job) (lockstep_uncompared_states) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} may lack changes after a merge below level 5"
+          description: "The merge could not record open items. The nodes keep their former states for only 30 days."
+          runbook: "Finish the upgrade, then repeat the rejoin or merge. 'lockstep doctor' shows the command."
   - name: lockstep-audit
     rules:
       - alert: LockstepAuditBlocked

@@ -86,6 +86,24 @@ func (n *Node) mayHaveAbsentNodes() bool {
 	return false
 }
 
+// Uncompared returns the site of each kept former state whose merge could not record open items, in order.
+func (n *Node) Uncompared() []string {
+	v := n.fsm.View()
+	return uncompared(v, n.memberCache.All(v), n.Clock())
+}
+
+func uncompared(v *fsm.View, records map[string]membership.Node, now int64) (sites []string) {
+	for _, record := range records {
+		for _, f := range record.FormerStates(v) {
+			if f.Settled != 0 && !f.GivenUp && !f.Compared && now < f.Settled+membership.KeepFormer.Milliseconds() {
+				sites = append(sites, f.Site)
+			}
+		}
+	}
+	slices.Sort(sites)
+	return sites
+}
+
 // AwaitsRejoin returns a site with a node that is still left behind, or whose former state is not merged.
 func (n *Node) AwaitsRejoin() (site string, awaits bool) {
 	v := n.fsm.View()

@@ -29,6 +29,10 @@ var siteMetrics = []metricDef{
 				to(oneIf(s.CutOff))
 			}
 		}),
+	gauge("open_items", "Changes that a rejoin did not apply, and that nobody has accepted, repeated or dismissed.",
+		number(func(s *State) int { return s.OpenItems })),
+	gauge("uncompared_states", "Former states that were merged below level 5 in the last 30 days, without open items.",
+		number(func(s *State) int { return s.Uncompared })),
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),
 	siteGauge("voters", "Members at a site that have a vote", func(s kms.Site) int { return s.Voters }),

@@ -43,6 +43,8 @@ type State struct {
 	Waiting   int           // number of key versions that wait for other sites
 	TimeAhead time.Duration // lead of the log's timestamps over the voters' clocks; 0 if at most a minute
 
+	OpenItems  int // changes that a rejoin did not apply
+	Uncompared int // former states whose merge could not record open items
 	Unreadable int // live records that cannot be decrypted; -1 while sealed
 	OldKeys    int // live records encrypted under keys that a rekey has replaced; -1 while sealed
 

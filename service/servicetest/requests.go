@@ -67,6 +67,10 @@ func MACRequest(s *Subject) any {
 	return &kms.GenerateMacRequest{KeyID: s.Name, Message: []byte(Message), MacAlgorithm: kms.HMACSHA256}
 }
 
+func openItemsRequest(*Subject) any {
+	return &ceremony.OpenItemsRequest{IDs: []string{"5d41402abc4b2a76"}}
+}
+
 func encapsulateRequest(s *Subject) any {
 	return &kms.EncapsulateRequest{KeyID: s.Name, EncapsulationAlgorithm: kms.MLKEM}
 }
@@ -315,6 +319,9 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 	kms.OpRemoveAutoUnseal: {Request: func(*Subject) any { return &ceremony.RemoveAutoUnsealRequest{Name: "file:a"} }},
 	kms.OpRekeyCancel:      {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpSaveSnapshot:     {Request: func(*Subject) any { return &ceremony.SaveSnapshotRequest{} }},
+	kms.OpListOpenItems:    {Request: func(*Subject) any { return &ceremony.ListOpenItemsRequest{} }},
+	kms.OpAcceptOpenItems:  {Request: openItemsRequest},
+	kms.OpDismissOpenItems: {Request: openItemsRequest},
 	kms.OpRejoinSite: {Request: func(*Subject) any {
 		return &ceremony.RejoinSiteRequest{Site: "a", KeyShares: []kms.SensitiveString{"a key share"}}
 	}},

@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -30,7 +31,7 @@ func (a commands) snapshotMerge() *cobra.Command {
 		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
 		Args: cli.AtLeast("FILE"),
 		Long: `Adds the keys, key versions, secret versions and KMIP objects that FILE has and
-the cluster lacks. Nothing is removed or overwritten, so it is safe to run again.
+the cluster lacks. Nothing is destroyed, so it is safe to run again.
 FILE is a backup of this cluster, the state that a restore saved, or the data
 directory of a stopped node.
 
@@ -41,9 +42,11 @@ A key that comes back is Disabled: review its policy, then enable it. A key or
 secret that was destroyed on purpose comes back only if you name it. The
 command fails if it leaves a part of a named key or secret in the backup.
 
-It also lists the revocations that FILE has and the cluster lacks. If FILE is of
-a node that a failover or recovery went on without, --repeat-revocations repeats
-them in a form that can be undone, and brings keys back in their state.`,
+It also lists the revocations and other changes that the cluster lacks. If FILE
+is of a node that a failover or recovery left behind, --repeat-revocations merges
+it as a rejoin does: it repeats revocations reversibly, brings keys back in their
+state, applies safe changes and records the rest as open items. Without that
+flag, the node counts as merged only if no change is missing.`,
 		Example: `  lockstep operator snapshot merge yesterday.backup --dry-run
   lockstep operator snapshot merge yesterday.backup --key alias/payroll
   lockstep operator snapshot merge /var/lib/lockstep.old --yes < shares.txt`,
@@ -66,11 +69,11 @@ them in a form that can be undone, and brings keys back in their state.`,
 				return err
 			}
 			r.Proof = f.Proof
-			answer, err := a.merge(cmd.Context(), c, f, &r)
+			answer, advice, err := a.merge(cmd.Context(), c, f, &r)
 			if err != nil {
 				return err
 			}
-			if err := a.Print(answer, func(w io.Writer) { printMergeResult(w, answer) }); err != nil {
+			if err := a.Print(answer, func(w io.Writer) { printMergeResult(w, answer, advice) }); err != nil {
 				return err
 			}
 			return checkNamedMerged(&r, answer)
@@ -139,9 +142,9 @@ func (a commands) fetchPreviousState(ctx context.Context, at string) (store.Cont
 
 // merge uploads a backup and, once the user has confirmed, asks the cluster to merge it.
 func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
-	answer *ceremony.MergeSnapshotAnswer, err error) {
+	answer *ceremony.MergeSnapshotAnswer, advice string, err error) {
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, ""); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	wait, meta := waitForBackupCall(ctx, c)
 	for {
@@ -150,9 +153,16 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 		done()
 		if err == nil && answer.Merged && r.RepeatRevocations {
 			a.SayAwaited(meta)
+			advice = OpenItemAdvice(ctx, a.App, meta.Addr, *answer)
+		} else if err == nil && !r.RepeatRevocations {
+			advice = "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n"
+			if r.Unsigned && len(slices.DeleteFunc(slices.Clone(answer.Open), isRecorded)) > 0 {
+				advice += "Changes are still missing. If this node was left behind, its reminder stays.\n" +
+					"To apply or record them, run this command again with --repeat-revocations.\n"
+			}
 		}
 		if err != nil || answer.Merged || r.DryRun {
-			return answer, err
+			return answer, advice, err
 		}
 		changes := func(w io.Writer) { PrintMergeDifferences(w, answer, "WOULD ADD") }
 		agreed, err := a.ConfirmChanges(changes, "", "merge")
@@ -168,7 +178,7 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 				summarizeDifferences(slices.Concat(answer.Added, withoutUndo(answer.Repeated)),
 					answer.OthersAdded+answer.OthersRepeated))
 		}
-		return nil, errors.Join(err, dropped)
+		return nil, "", errors.Join(err, dropped)
 	}
 }
 
@@ -198,27 +208,38 @@ func PrintMergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, ad
 		repeated = "REVOKED THERE, AND NOW HERE"
 	}
 	listRevocations(w, repeated, answer.Repeated, answer.OthersRepeated)
-	listRevocations(w, "REVOKED THERE, BUT NOT HERE", answer.Missing, 0)
+	listUnapplied(w, answer)
 }
 
-// listRevocations is like ListDifferences, for longer texts. A policy in a text stays on one line, to be copied.
+// listRevocations is like ListDifferences, for longer texts.
 func listRevocations(w io.Writer, heading string, all []ceremony.Difference, others int) {
 	if len(all) > 0 {
 		fmt.Fprintf(w, "\n%s\n", heading)
 	}
 	for _, d := range all {
-		name := d.What + " " + cli.Cell(d.Name)
-		if len(name) > 78 && strings.HasPrefix(d.Name, "arn:") {
-			name = cli.Cell(d.Name)
-		}
-		words, document, quotes := strings.Cut(d.How, ` {"`)
-		fmt.Fprintf(w, "  %s\n    %s\n", name, strings.Join(cli.Wrap(cli.Cell(words), 76), "\n    "))
-		if quotes {
-			fmt.Fprintf(w, "    %s\n", cli.Cell(`{"`+document))
-		}
+		printChange(w, d)
 	}
 	if others > 0 {
 		fmt.Fprintf(w, "  and %d more; the audit trail gets a RepeatRevocation event for each\n", others)
+	}
+}
+
+// printChange prints a difference with a long text. A policy in the text stays on one line, to be copied.
+func printChange(w io.Writer, d ceremony.Difference) {
+	name := cli.Cell(d.What) + " " + cli.Cell(d.Name)
+	if len(name) > 78 && strings.HasPrefix(d.Name, "arn:") {
+		name = cli.Cell(d.Name)
+	}
+	fmt.Fprintf(w, "  %s\n", name)
+	for rest := d.How; rest != ""; {
+		words, _, _ := strings.Cut(rest, ` {"`)
+		fmt.Fprintf(w, "    %s\n", strings.Join(cli.Wrap(cli.Cell(words), 76), "\n    "))
+		if rest = strings.TrimSpace(rest[len(words):]); rest != "" {
+			document := json.RawMessage(rest) // A truncated policy does not decode, and is printed as it is.
+			_ = json.NewDecoder(strings.NewReader(rest)).Decode(&document)
+			fmt.Fprintf(w, "    %s\n", cli.Cell(string(document)))
+			rest = strings.TrimLeft(rest[len(document):], "., ")
+		}
 	}
 }
 
@@ -230,7 +251,7 @@ func withoutUndo(repeated []ceremony.Difference) (short []ceremony.Difference) {
 	return short
 }
 
-func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
+func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer, advice string) {
 	result, added := "nothing was changed: this was a dry run", "WOULD ADD"
 	switch {
 	case len(answer.Added)+len(answer.Repeated) == 0:
@@ -238,12 +259,15 @@ func printMergeResult(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	case answer.Merged:
 		result, added = "merged", "ADDED"
 	}
+	if len(answer.Open) > 0 && !strings.HasSuffix(result, "dry run") {
+		result += "; some changes are not applied"
+	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "RESULT", result)
 	if answer.Unreadable > 0 {
 		cli.Row(w, "DAMAGED", text.Count(answer.Unreadable, "record")+" of the backup cannot be opened")
 	}
 	PrintMergeDifferences(w, answer, added)
-	fmt.Fprint(w, "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n")
+	fmt.Fprint(w, advice)
 	isDisabled := func(d ceremony.Difference) bool {
 		return d.What == "key" && (strings.HasSuffix(d.How, "Disabled") || strings.Contains(d.How, "deleted version"))
 	}

@@ -34,7 +34,7 @@ sealed. With --cluster, unseal and seal act on every node.`,
 		a.operatorSite(), a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
 		statuscmd.ReportCommand(a.App), backupcmd.Snapshot(app), a.operatorRootKey(),
 		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
-		a.operatorFailover(), a.operatorRejoin(), backupcmd.Fsck(app), backupcmd.Recover(app))))
+		a.operatorFailover(), a.operatorRejoin(), a.operatorOpenItem(), backupcmd.Fsck(app), backupcmd.Recover(app))))
 }
 
 // askEach asks all addresses at once, without credentials. An address that fails to answer soon has a nil result.

@@ -34,6 +34,10 @@ func (a commands) siteRejoin(help string) *cobra.Command {
 		Args: cli.AtLeast("SITE"),
 		Long: help + `
 
+It also applies their other changes, unless those allow more, destroy data or
+conflict. Such changes become open items, and --yes does not accept them: see
+'lockstep operator open-item --help'. Open items do not change the exit status.
+
 It reads a threshold of the key shares that those nodes had, lists the
 changes, and asks. It is safe to interrupt and to repeat, and exits with 1 while
 a node is not merged or has not joined.
@@ -68,11 +72,13 @@ up. Keys that were given up are then lost for good.`,
 			if err != nil {
 				return err
 			}
-			answer, err := a.rejoin(ctx, c, &r)
+			var meta client.Meta
+			answer, err := a.rejoin(ctx, c, &r, &meta)
 			if err != nil {
 				return err
 			}
-			if err := a.Print(answer, func(w io.Writer) { printRejoin(w, answer) }); err != nil {
+			advice := backupcmd.OpenItemAdvice(ctx, a.App, meta.Addr, answer.Merges...)
+			if err := a.Print(answer, func(w io.Writer) { printRejoin(w, answer, advice) }); err != nil {
 				return err
 			}
 			return checkRejoined(&r, answer)
@@ -86,11 +92,11 @@ up. Keys that were given up are then lost for good.`,
 }
 
 // rejoin asks for the rejoin, and again once the user has agreed to its changes.
-func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest) (
+func (a commands) rejoin(ctx context.Context, c *client.Client, r *ceremony.RejoinSiteRequest, meta *client.Meta) (
 	*ceremony.RejoinSiteAnswer, error) {
 	for {
 		done := a.PrintIfSlow("Working with the nodes left behind. If you interrupt this, run it again.")
-		answer, err := c.RejoinSite(ctx, r, client.NoTimeout())
+		answer, err := c.RejoinSite(ctx, r, client.NoTimeout(), client.WithMeta(meta))
 		done()
 		if responseLost(err) && !r.DryRun {
 			return nil, fmt.Errorf("the rejoin may have begun, and repeating the command is safe: %w", err)
@@ -168,18 +174,13 @@ func atOldSite(all []ceremony.Difference) []ceremony.Difference {
 	return all
 }
 
-func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer) {
+func printRejoin(w io.Writer, answer *ceremony.RejoinSiteAnswer, advice string) {
 	printRejoinChanges(w, answer)
 	if !answer.Done {
 		fmt.Fprint(w, "\nNothing was changed.\n")
 		return
 	}
-	if len(answer.Merges) > 0 {
-		fmt.Fprint(w, "\nUsers, roles and rights that were added there are not merged: add them again.\n")
-	}
-	if slices.ContainsFunc(answer.Merges, func(m ceremony.MergeSnapshotAnswer) bool { return len(m.Missing) > 0 }) {
-		fmt.Fprint(w, "Repeat by hand those of the missing revocations that are to hold.\n")
-	}
+	fmt.Fprint(w, advice)
 	for _, name := range answer.GivenUp {
 		if !slices.Contains(answer.Joined, name) {
 			fmt.Fprintf(w, "\nStart %[1]s with an empty data directory, or if its machine is gone:\n"+

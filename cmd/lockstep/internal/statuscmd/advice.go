@@ -2,11 +2,13 @@ package statuscmd
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // Diagnosis is the result of checking a cluster for problems.
@@ -18,6 +20,16 @@ type Diagnosis struct {
 	Hidden []string `json:"hidden"`
 	// Checklist has the items of the checklist for production that the cluster misses.
 	Checklist []kms.Finding `json:"checklist"`
+	// Reminders never change the exit status. OpenItems has the first few, if the caller may list them.
+	Reminders []kms.Finding       `json:"reminders,omitempty"`
+	OpenItems []ceremony.OpenItem `json:"open_items,omitempty"`
+}
+
+const maxOpenItemsNamed = 5
+
+func (d *Diagnosis) setFindings(all []kms.Finding) {
+	d.Findings = slices.DeleteFunc(append([]kms.Finding{}, all...), status.IsReminder)
+	d.Reminders = slices.DeleteFunc(slices.Clone(all), func(f kms.Finding) bool { return !status.IsReminder(f) })
 }
 
 // Diagnose checks the cluster for problems. Like the status command, it queries every address from the command line. It
@@ -47,7 +59,8 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if r.ListsSites() {
 		if !r.Writes { // Each further check would wait for a leader in vain.
 			d.Hidden = append(d.Hidden, "votes, audit files, key shares and key policies: no node takes changes")
-			d.Findings, d.Checklist = append([]kms.Finding{}, r.Findings...), openItems(r, nil)
+			d.setFindings(r.Findings)
+			d.Checklist = missedChecks(r, nil)
 			return d, nil
 		}
 		addrs = bestAddrs(r)
@@ -80,10 +93,15 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if err != nil {
 		d.Hidden = append(d.Hidden, "whether the root's access key is in use: "+cli.OneLine(err))
 	}
-	d.Checklist = append(openItems(r, members), root...)
+	d.Checklist = append(missedChecks(r, members), root...)
 	if l := r.Level; l != nil && l.Held && l.Next != 0 {
 		r.Warn("level", "level %d is held: what it adds is refused", l.Next)
 	}
-	d.Findings = append([]kms.Finding{}, r.Findings...)
+	if d.setFindings(r.Findings); len(d.Reminders) > 0 {
+		// A failure is not added to Hidden, where it would fail --production.
+		if page, err := to.ListOpenItems(ctx, &ceremony.ListOpenItemsRequest{}); err == nil {
+			d.OpenItems = page.Items[:min(len(page.Items), maxOpenItemsNamed)]
+		}
+	}
 	return d, nil
 }

@@ -54,9 +54,9 @@ var nodeChecks = []struct {
 		}},
 }
 
-// openItems returns the items of the checklist for production that the cluster is seen to miss. None of them keeps a
+// missedChecks returns the items of the production checklist that the cluster is seen to miss. None of them keeps a
 // cluster from working today, so they are kept apart from the findings.
-func openItems(r *status.Report, members []kms.Member) []kms.Finding {
+func missedChecks(r *status.Report, members []kms.Member) []kms.Finding {
 	open := []kms.Finding{}
 	add := func(check, text, advice string) {
 		open = append(open, kms.Finding{Check: check, Text: text, Advice: advice})

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-func TestOpenItems(t *testing.T) {
+func TestMissedChecks(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/deploy/checklist.md")
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ lockstep_audit_sink_healthy{sink="stdout:"} 1
 		members := []kms.Member{{Voter: true, APIAddr: "https://a:8200"}, {Voter: true, APIAddr: "https://b:8200"},
 			{APIAddr: "https://b:8201"}, {Voter: true, APIAddr: tt.addr}}
 		got := ""
-		for _, f := range openItems(&status.Report{Nodes: []*status.Reported{n, {}}}, members) {
+		for _, f := range missedChecks(&status.Report{Nodes: []*status.Reported{n, {}}}, members) {
 			got += f.Check
 		}
 		if got != tt.want || got != "" && !strings.Contains(string(page), "`"+got+"`") {

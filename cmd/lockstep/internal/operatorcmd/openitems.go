@@ -1,0 +1,173 @@
+package operatorcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/backupcmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// openItemBatch keeps a request within its timeout, because each item needs its own commit.
+const openItemBatch = 200
+
+type closeMethod = cli.Method[ceremony.OpenItemsRequest, ceremony.OpenItemsAnswer]
+
+func (a commands) operatorOpenItem() *cobra.Command {
+	return cli.Group("open-item", "Review the changes that a rejoin did not apply",
+		`An open item is a change that was made on nodes that a failover or recovery left
+behind, and that the rejoin did not apply. It stays open until you accept it,
+repeat the change manually, or dismiss it. Open items need level 5.`,
+		a.openItemList(),
+		cli.Calls(a.openItemClose("accept", "Apply open items", (*client.Client).AcceptOpenItems,
+			`Applies changes that allow more, such as new credentials and permissions. Review
+them first, because their author may have lost access since. --all skips items
+that cannot be accepted. The LockstepOperator policy does not allow this command.`),
+			"AcceptOpenItems", "ListOpenItems"),
+		cli.Calls(a.openItemClose("dismiss", "Close open items without applying them",
+			(*client.Client).DismissOpenItems,
+			`Closes open items without applying them. If you dismiss a revocation, the
+access that it removed stays allowed.`), "DismissOpenItems", "ListOpenItems"))
+}
+
+func (a commands) openItemList() *cobra.Command {
+	return cli.Calls(cli.Harmless(&cobra.Command{
+		Use: "list", Short: "List the open items of all accounts", Args: cobra.NoArgs,
+		Example: "  lockstep operator open-item list",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			q := new(ceremony.ListOpenItemsRequest)
+			page := cli.Page{Limit: new(int), Marker: &q.Marker}
+			return cli.List(cmd.Context(), a.App, (*client.Client).ListOpenItems, q, page,
+				func(p *ceremony.ListOpenItemsAnswer) (*[]ceremony.OpenItem, *string) {
+					return &p.Items, &p.NextMarker
+				},
+				func(w io.Writer, items []ceremony.OpenItem) {
+					fmt.Fprintf(w, "The cluster has %s.\n", text.Count(len(items), "open item"))
+					if len(items) > 0 {
+						backupcmd.ListOpenItems(w, "CHANGED ON THE NODES LEFT BEHIND (THERE), BUT NOT HERE", items)
+						fmt.Fprint(w, backupcmd.OpenItemCommands)
+					}
+				})
+		},
+	}), "ListOpenItems")
+}
+
+func (a commands) openItemClose(verb, short string, method closeMethod, help string) *cobra.Command {
+	var all, yes bool
+	cmd := &cobra.Command{
+		Use: verb + " [ID...]", Short: short, Long: help, Args: cobra.ArbitraryArgs,
+		Example: fmt.Sprintf("  %[1]s 5d41402abc4b2a76\n  %[1]s --all", "lockstep operator open-item "+verb),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			if all == (len(ids) > 0) {
+				return cli.UsageErrorf("give either --all or IDs from 'lockstep operator open-item list'")
+			}
+			c, err := a.Connect()
+			skipped := 0
+			if err == nil && all {
+				ids, skipped, err = a.confirmAllItems(cmd.Context(), c, verb, yes)
+			}
+			if err != nil {
+				return err
+			}
+			done, meta, err := a.closeItems(cmd.Context(), c, method, slices.Compact(slices.Sorted(slices.Values(ids))))
+			if err != nil && len(done.Closed) == 0 {
+				return err
+			}
+			if err == nil && len(done.Failed) > 0 {
+				err = fmt.Errorf("could not %s %s", verb, text.Count(len(done.Failed), "item"))
+			}
+			return errors.Join(err, a.PrintChanged(done, meta, func(w io.Writer) {
+				for _, item := range done.Closed {
+					fmt.Fprintf(w, "- %s\n", cli.Cell(item.ID+" "+item.What+" "+item.Name))
+				}
+				fmt.Fprintf(w, "%s %sed.\n", text.Count(len(done.Closed), "open item"), verb)
+				if skipped > 0 {
+					fmt.Fprintf(w, "%d cannot be accepted: see 'lockstep operator open-item list'.\n", skipped)
+				}
+				for _, item := range done.Failed {
+					name := strings.TrimSpace(item.ID + " " + item.What + " " + item.Name)
+					fmt.Fprintf(w, "! %s\n  %s\n", cli.Cell(name), cli.Cell(item.How))
+				}
+			}))
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, verb+" all items, after listing them and asking")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	return a.WriteFlags(cmd)
+}
+
+// confirmAllItems returns the IDs that --all stands for. Consent does not extend to items that are recorded later.
+func (a commands) confirmAllItems(ctx context.Context, c *client.Client, verb string, yes bool) (
+	ids []string, skipped int, _ error) {
+	var items []ceremony.OpenItem
+	q := new(ceremony.ListOpenItemsRequest)
+	next := func(page *ceremony.ListOpenItemsAnswer) string { return page.NextMarker }
+	for page, err := range cli.Pages(ctx, c, (*client.Client).ListOpenItems, q, &q.Marker, next) {
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, item := range page.Items {
+			if item.Acceptable || verb == "dismiss" {
+				items = append(items, item)
+				ids = append(ids, item.ID)
+			} else {
+				skipped++
+			}
+		}
+	}
+	if yes || len(ids) == 0 {
+		return ids, skipped, nil
+	}
+	action := verb + " " + text.Count(len(ids), "item")
+	preview := func(w io.Writer) { backupcmd.ListOpenItems(w, "WOULD "+strings.ToUpper(verb), items) }
+	agreed, err := a.ConfirmChanges(preview, "", action)
+	if !a.CanAsk() {
+		err = a.Print(&ceremony.ListOpenItemsAnswer{Items: items}, preview)
+	}
+	if err == nil && !agreed {
+		err = errors.New("nothing was changed: add --yes to " + action)
+	}
+	return ids, skipped, err
+}
+
+// closeItems sends the IDs in batches. An item may depend on one in a later batch, so failures are retried while there
+// is progress. It returns what was done even with an error, and the Meta of the last change.
+func (a commands) closeItems(ctx context.Context, c *client.Client, method closeMethod, ids []string) (
+	done *ceremony.OpenItemsAnswer, last *client.Meta, err error) {
+	done = &ceremony.OpenItemsAnswer{Closed: []ceremony.OpenItem{}}
+	last = &client.Meta{}
+	for {
+		done.Failed = []ceremony.OpenItem{}
+		for batch := range slices.Chunk(ids, openItemBatch) {
+			opts, meta, err := a.WriteOptions()
+			if err != nil {
+				return done, last, err
+			}
+			answer, err := method(c, ctx, &ceremony.OpenItemsRequest{IDs: batch}, opts...)
+			if err != nil {
+				return done, last, err
+			}
+			if len(answer.Closed) > 0 {
+				last = meta
+			}
+			done.Closed = append(done.Closed, answer.Closed...)
+			done.Failed = append(done.Failed, answer.Failed...)
+		}
+		if len(ids) <= openItemBatch || len(done.Failed) >= len(ids) {
+			return done, last, nil
+		}
+		ids = nil
+		for _, item := range done.Failed {
+			ids = append(ids, item.ID)
+		}
+	}
+}
