@@ -152,7 +152,7 @@ func walkKey(f *walkFixture) {
 		undoneBy(kms.OpPutKeyPolicy, policy("a", "b"))
 	f.add(applied, kms.OpPutKeyPolicy, policy("a")).as("narrower").on("policy")
 	f.add(reported, kms.OpPutKeyPolicy, policy("b", "c")).as("overlapping").on("policy")
-	f.add(blocked, kms.OpResetKeyPolicy, &kms.ResetKeyPolicyRequest{KeyID: f.key, KeyShares: f.shares})
+	f.add(blocked, kms.OpResetKeyPolicy, &kms.ResetKeyPolicyRequest{KeyID: f.key, KeyShares: f.shares}).on("policy")
 	f.add(applied, kms.OpTagResource, tag("team", "b")).on("tag")
 	f.add(offered, kms.OpTagResource, tag("shared", "yes")).as("allowing")
 	f.add(applied, kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: f.key, TagKeys: []string{"team"}}).on("tag")
@@ -175,6 +175,12 @@ func walkDisabledKey(f *walkFixture) {
 	f.addDescription()
 	f.add(offered, kms.OpEnableKey, key).on("state").undoneBy(kms.OpDisableKey, key)
 	f.add(blocked, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: f.key}).on("state")
+	f.add(blocked, kms.OpScheduleKeyDeletion, func(s *walkSide) {
+		if s.State().DeletionsHeld() {
+			s.release()
+		}
+		s.destroy(s.key)
+	}).as("carried out").on("state")
 	f.add(applied, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: f.key})
 }
 

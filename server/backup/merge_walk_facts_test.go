@@ -125,10 +125,16 @@ func succeeds(_ any, err error) bool { return err == nil }
 // A probe adds facts that no listing shows, usually by using a credential or a ciphertext.
 type probe func(*world, facts)
 
-func (w *world) observe(probes []probe) facts {
-	all := facts{}
-	for _, p := range slices.Concat(probes, []probe{observeKeys, observeSecrets, observeIdentities, observeCluster}) {
-		p(w, all)
+func (s *walkSide) observe(probes []probe) facts {
+	if index := s.State().Index(); index != s.listedAt {
+		s.listed, s.listedAt = facts{}, index
+		for _, list := range []probe{observeKeys, observeSecrets, observeIdentities, observeCluster} {
+			list(s.world, s.listed)
+		}
+	}
+	all := maps.Clone(s.listed)
+	for _, p := range probes {
+		p(s.world, all)
 	}
 	return all
 }

@@ -86,9 +86,9 @@ func (f *walkFixture) addIdentity(noun, name string, ops kms.PolicyOperations, r
 	f.add(applied, ops.Put, inline("other", denyLabel("other"))).as("deny")
 	f.add(offered, ops.Put, inline("p", allowLabels("a", "b", "c"))).as("wider").on("inline")
 	f.add(applied, ops.Put, inline("p", allowLabels("a"))).as("narrower").on("inline")
-	f.add(reported, ops.Put, inline("p", allowLabels("b", "c"))).as("overlapping")
+	f.add(reported, ops.Put, inline("p", allowLabels("b", "c"))).as("overlapping").on("inline")
 	f.add(offered, ops.Put, inline("q", allowLabels("c"))).as("new").undoneBy(ops.Delete, without("q"))
-	f.add(offered, ops.Put, inline("p", maySign)).as("replaced")
+	f.add(offered, ops.Put, inline("p", maySign)).as("replaced").on("inline")
 	f.add(applied, ops.Delete, without("p")).on("inline")
 	f.add(offered, ops.Delete, without("deny")).as("deny")
 	f.add(offered, ops.Attach, spare).on("existence").undoneBy(ops.Detach, spare)
@@ -116,6 +116,10 @@ func walkUser(f *walkFixture) {
 	f.watchUser(ann, identityLabels...)
 	f.watchLogin(bea)
 	f.addIdentity("user/", "ann", kms.UserPolicyOperations, func(s *walkSide) { s.do(kms.OpDeleteAccessKey, deletion) })
+	f.add(offered, kms.OpCreateAccessKey, func(s *walkSide) {
+		s.watchLogin(s.tenants().NewAccessKey(s.t, "ann"))
+		s.do(kms.OpUpdateAccessKey, status("ann", ann, kms.AccessKeyInactive))
+	}).as("as a replacement").on("access key")
 	f.add(offered, kms.OpCreateUser, &kms.CreateUserRequest{Name: "carl", Tags: tagged("k", "v")})
 	f.add(offered, kms.OpCreateUser, func(s *walkSide) {
 		name := "made-" + s.name
@@ -231,9 +235,9 @@ func walkPolicy(f *walkFixture) {
 	f.add(applied, kms.OpCreatePolicyVersion, create(true, "a")).as("narrower").on("document")
 	f.add(reported, kms.OpCreatePolicyVersion, create(true, "b", "c")).as("overlapping").on("document")
 	f.add(reported, kms.OpCreatePolicyVersion, create(false, "e")).as("draft")
-	f.add(offered, kms.OpSetDefaultPolicyVersion, version("v2")).on("v2").
+	f.add(offered, kms.OpSetDefaultPolicyVersion, version("v2")).on("document").
 		undoneBy(kms.OpSetDefaultPolicyVersion, version("v1"))
-	f.add(reported, kms.OpDeletePolicyVersion, version("v2")).on("v2")
+	f.add(reported, kms.OpDeletePolicyVersion, version("v2")).on("document")
 	f.add(blocked, kms.OpDeletePolicy, func(s *walkSide) {
 		for _, v := range ask[kms.ListPolicyVersionsAnswer](s.world, kms.OpListPolicyVersions, unused).Versions {
 			if !v.IsDefaultVersion {
@@ -276,10 +280,14 @@ func walkProvider(f *walkFixture) {
 
 func walkKMIPClient(f *walkFixture) {
 	const name = "mariadb"
-	f.newKMIPClient(name)
+	first := f.newKMIPClient(name)
 	renewed := st.KMIPCertificate(st.Operator, name, st.KMIPExpiry.Add(time.Hour))
 	revocation := &kms.RevokeKMIPClientRequest{Name: name}
 	f.watch(access, "renewed certificate", st.Credentials{KMIP: renewed}, kms.OpQueryKMIP, &kms.Empty{})
+	f.probes = append(f.probes, func(w *world, all facts) {
+		all.set(access, "", "any certificate", succeeds(w.node.Do(first, kms.OpQueryKMIP, &kms.Empty{})) ||
+			all[fact{access, "", "renewed certificate"}] != "")
+	})
 	f.add(applied, kms.OpTagUser, &kms.TagIdentityRequest{Name: name, Tags: tagged("note", "b")})
 	f.add(offered, kms.OpCreateKMIPClient, func(s *walkSide) { s.newKMIPClient("mongodb") }).
 		undoneBy(kms.OpRevokeKMIPClient, &kms.RevokeKMIPClientRequest{Name: "mongodb"})

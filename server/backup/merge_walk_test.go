@@ -124,6 +124,9 @@ type walkSide struct {
 	name   string
 	shares []kms.SensitiveString
 	probes []probe
+
+	listed   facts // what the listings showed at the log index listedAt
+	listedAt uint64
 }
 
 type discardedAudit struct{}
@@ -142,7 +145,7 @@ func newWalkSide(t *testing.T, c *st.Cluster, name, key string) *walkSide {
 // lostSide returns the history with the given changes. Scenarios only read it, so consecutive ones share it.
 func (f *walkFixture) lostSide(t *testing.T, changes []*walkChange) *walkSide {
 	if len(changes) == 0 {
-		return &walkSide{world: f.world}
+		return f.walkSide
 	}
 	if !slices.Equal(changes, f.lostChanges) {
 		if f.lost != nil {
@@ -189,7 +192,12 @@ func (s walkScenario) run(t *testing.T) {
 	here.apply(s.missed...)
 	here.Advance(time.Minute)
 	here.beginFailoverEpoch()
-	probes := func() []probe { return slices.Concat(s.fixture.probes, there.probes, here.probes) }
+	probes := func() []probe {
+		if len(s.there) == 0 {
+			return slices.Concat(s.fixture.probes, here.probes)
+		}
+		return slices.Concat(s.fixture.probes, there.probes, here.probes)
+	}
 	everHere := facts{}
 	for i, c := range s.here {
 		if i > 0 {
@@ -213,7 +221,7 @@ func (s walkScenario) run(t *testing.T) {
 	items := r.mergeAfterDryRun()
 	merged := here.observe(all)
 	r.checkComplete("merged", merged, items)
-	r.checkSafe("merged", merged)
+	r.checkSafe("merged", merged, items)
 	r.checkWithoutConsent(merged, items)
 	r.checkSecondMerge("merged", items)
 	if len(items) == 0 || t.Failed() {
@@ -226,12 +234,12 @@ func (s walkScenario) run(t *testing.T) {
 	} else if !r.acceptAll(items) {
 		return
 	}
-	resolved, items := here.observe(all), r.listItems()
-	r.checkComplete(stage, resolved, items)
+	resolved, remaining := here.observe(all), r.listItems()
+	r.checkComplete(stage, resolved, remaining)
 	if !s.manual {
-		r.checkSafe(stage, resolved)
+		r.checkSafe(stage, resolved, items)
 	}
-	r.checkSecondMerge(stage, items)
+	r.checkSecondMerge(stage, remaining)
 }
 
 func (r *walkRun) listItems() []ceremony.OpenItem {
@@ -381,7 +389,7 @@ func (all facts) number(f fact) int {
 }
 
 // checkSafe checks what holds even after every item was accepted.
-func (r *walkRun) checkSafe(stage string, now facts) {
+func (r *walkRun) checkSafe(stage string, now facts, items []ceremony.OpenItem) {
 	for _, f := range r.survivor.differences(now) {
 		switch {
 		case f.class == retained && now[f] == "", f.class == retention && now.number(f) < r.survivor.number(f):
@@ -391,7 +399,8 @@ func (r *walkRun) checkSafe(stage string, now facts) {
 		case r.lost[f] != r.ancestor[f] && r.lost[f] != r.survivor[f]: // The lost side's change won.
 		case r.deletedIn(r.lost, f) && !r.deletedIn(r.survivor, f): // It was disabled instead of deleted.
 		case f.isRequest() && r.ancestor[f] == "" && now[f] == "" && len(r.closedThere) > 0: // Less access won.
-		case f.isRequest() && r.lost[f] == "" && now[f] == "" && r.conflicting():
+		case (r.conflicting() || r.undecidable()) && slices.ContainsFunc(items, f.namedBy): // It lost, and is reported.
+		case f.field == ".ExpirationModel" && r.conflicting(): // It describes the current version, which was merged.
 		case r.survivor[f] != r.ancestor[f]:
 			r.fail(stage, "the survivor's change was undone", f, now)
 		case r.survivor[f] != "":
@@ -412,7 +421,8 @@ func (r *walkRun) checkWithoutConsent(now facts, items []ceremony.OpenItem) {
 	}
 	want := r.there[0].outcome
 	for _, f := range r.ancestor.differences(r.lost) {
-		if f.isRequest() && r.lost[f] == "" && now[f] != "" && want != reported {
+		// A certificate that the survivor issued is its own change, so an item suffices.
+		if f.isRequest() && r.lost[f] == "" && now[f] != "" && want != reported && f.field != "any certificate" {
 			r.fail("merged", "revocation not repeated", f, now)
 		}
 		if f.class == retention && now[f] != "" && now.number(f) < r.lost.number(f) {
