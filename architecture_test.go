@@ -132,7 +132,7 @@ var privileges = []privilege{
 	},
 	{
 		"open a record of any kind",
-		[]string{"service/catalog.View.Open"},
+		[]string{"service/catalog.View.Open", "service/catalog.OpenVersion"},
 		[]string{"service/catalog", "service/gate/change.go:Record", "service/iam/auth_mounts.go:listAuthMounts",
 			"service/keys/grants.go:liveGrant", "service/keys/moved.go:keepHMACKey", "service/merge/records.go",
 			"server/backup/differences.go:eachChanged"},
@@ -150,6 +150,7 @@ var privileges = []privilege{
 		[]string{"service/gate/arrival.go", "service/gate/background.go", "service/iam/recovery.go",
 			"service/iam/revocations.go", "service/iam/usage.go", "service/keys/arrival.go",
 			"service/keys/schedule", "service/keys/usage.go", "service/merge/merge.go", "service/objects/fetches.go",
+			"service/merge/review.go",
 			"service/operator/anchors.go", "service/operator/reseal.go", "server/ceremonies/submission.go"},
 	},
 	{

@@ -170,7 +170,7 @@ func (w *world) mergeNamed(f *archive.File, keys, secrets []string) *ceremony.Me
 }
 
 // lists checks that the list has exactly one difference for each text, and that the difference contains that text.
-func lists[D ceremony.Difference | ceremony.Revived](t *testing.T, all []D, texts ...string) {
+func lists[D any](t *testing.T, all []D, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
 		if !slices.ContainsFunc(all, func(d D) bool { return strings.Contains(fmt.Sprint(d), text) }) {

@@ -67,7 +67,7 @@ func TestDestructionOfADisabledKeyIsNamed(t *testing.T) {
 	w.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
 	lost := w.leaveBehind()
 	lost.destroy(w.key)
-	lists(t, w.mergeRepeating(lost.save()).Left, "was destroyed there")
+	lists(t, w.mergeRepeating(lost.save()).Open, "was deleted there")
 }
 
 func TestVersionUndeletedHereIsNotHiddenAgain(t *testing.T) {

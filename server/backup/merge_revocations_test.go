@@ -213,10 +213,11 @@ func TestWhatCannotBeReconciledIsNamed(t *testing.T) {
 	lost.Root = lost.tenants().NewAccessKey(t, kms.RootName)
 	lost.do(kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName, AccessKeyID: w.Root.AccessKeyID})
 	answer := w.repeatRevocations(lost.save())
-	lists(t, answer.Repeated, "is disconnected here", "policy/p there, and loses it")
-	lists(t, answer.Missing, "policy/q there; both", "key policy", "tag frozen", "tag team=b",
-		"names the key", "other roles", "bound lowered to 1s", "the root would have none left")
-	if !w.encryptsAs(u) {
+	lists(t, answer.Repeated, "is disconnected here", "policy/p there, and loses it", "key policy")
+	lists(t, answer.Missing, "tag frozen", "target key", "role prefix", "bound lowered to 1s",
+		"the root would have none left")
+	lists(t, answer.Added, `tag team changes from "a" to "b"`)
+	if w.key = other; !w.encryptsAs(u) {
 		t.Error("a right that was given here is gone")
 	}
 }

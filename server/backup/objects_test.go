@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/keys/schedule"
 	st "github.com/lockstep-kms/lockstep/service/servicetest"
@@ -89,15 +90,33 @@ func TestRestoreReportsObjectsAndMergeBringsThemBack(t *testing.T) {
 	w.client().WantObject(t, lost, kms.CodeNotFound)
 	lists(t, w.mergeNamed(previous, nil, []string{"db/" + lost}).Added, lost)
 	answer := w.merge(previous)
-	lists(t, answer.Added, clashing+` comes back without its name "a"`)
-	lists(t, answer.Left, "kmip restore "+hidden)
-	lists(t, answer.Missing, revived+" was destroyed there")
-	w.restoreObject(hidden)
-	for _, id := range []string{revived, hidden, lost, clashing} {
-		w.client().WantObject(t, id, "")
+	lists(t, answer.Added, clashing+" comes back")
+	lists(t, answer.Repeated, revived+" was destroyed there", hidden+` is named "hidden" there`)
+	w.client().WantObject(t, revived, kms.CodeNotFound)
+	for name, id := range map[string]string{"a": clashing, "hidden": hidden, "lost": lost} {
+		w.client().WantLocated(t, name, id)
 	}
-	w.client().WantLocated(t, "a", revived)
-	w.client().WantLocated(t, "lost", lost)
+}
+
+func TestNamesFollowEachNewerBackupUnlessChangedHere(t *testing.T) {
+	w, id := objectWorld(t)
+	b := w.client().Register(t, "b")
+	w.saved = w.save()
+	w.Advance(time.Minute)
+	second := w.client().RekeyObject(t, id)
+	w.client().RekeyObject(t, b)
+	newer := w.save()
+	w.Advance(time.Minute)
+	third := w.client().RekeyObject(t, second)
+	w.Advance(time.Minute)
+	newest := w.rollBack()
+	w.Advance(time.Minute)
+	own := w.client().RekeyObject(t, b)
+	for i, f := range []*archive.File{newer, newest, newer} {
+		w.merge(f)
+		w.client().WantLocated(t, "a", []string{second, third, third}[i])
+		w.client().WantLocated(t, "b", own)
+	}
 }
 
 func TestErasureIsHeldAfterARestore(t *testing.T) {
@@ -196,9 +215,10 @@ func TestRejoinKeepsTheNamesThatItCannotPass(t *testing.T) {
 	lost.renameObject(c, "b")
 	done := w.repeatRevocations(lost.save())
 	lists(t, done.Added, theirs+" comes back without its name")
-	lists(t, done.Missing, id, "its name belongs to "+c, "another object has that name")
+	lists(t, done.Open, id+" replacement is", theirs+` it is named "a" there`)
 	w.client().WantLocated(t, "a", ours)
-	w.client().WantLocated(t, "b", b)
+	w.client().WantLocated(t, "b", c)
+	w.client().WantLocated(t, "old", b)
 }
 
 func TestRejoinRepeatsADestructionUntilItIsUndone(t *testing.T) {

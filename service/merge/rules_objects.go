@@ -61,6 +61,9 @@ func nameOf(o *kms.Object) any {
 	if o == nil || o.Destroyed != 0 {
 		return phrase("destroyed")
 	}
+	if o.Attributes.Name == "" {
+		return phrase("unnamed")
+	}
 	return phrase(fmt.Sprintf("named %q", o.Attributes.Name))
 }
 
@@ -155,6 +158,9 @@ func (c *comparison) followName() bool {
 		}
 		ours.Destroyed = c.r.LogNow()
 		ours.Kept = true
+	case c.isNameless(ours):
+		ours.Attributes.Name = theirs.Attributes.Name
+		c.p.noteAdded(c.what, c.name, "gets the name %q", ours.Attributes.Name)
 	default:
 		undo := fmt.Sprintf("'lockstep kmip rename' gives back the name %q", ours.Attributes.Name)
 		if ours.Destroyed != 0 {

@@ -1,0 +1,120 @@
+package backup_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	st "github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+func (w *world) listItems() []ceremony.OpenItem {
+	return w.do(kms.OpListOpenItems, &ceremony.ListOpenItemsRequest{}).(*ceremony.ListOpenItemsAnswer).Items
+}
+
+// closeItems accepts or dismisses the items, and returns those that fail.
+func (w *world) closeItems(op *kms.Operation, items []ceremony.OpenItem) []ceremony.OpenItem {
+	q := &ceremony.OpenItemsRequest{}
+	for _, item := range items {
+		q.IDs = append(q.IDs, item.ID)
+	}
+	return w.do(op, q).(*ceremony.OpenItemsAnswer).Failed
+}
+
+func TestRaisedLimitKeepsTheMergedVersions(t *testing.T) {
+	for _, level := range []uint32{4, fsm.NewestLevel} {
+		w := worldAt(t, level)
+		w.write("kv/a", "1")
+		w.do(kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(3)})
+		lost := w.leaveBehind()
+		lost.do(kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(100)})
+		lost.write("kv/a", "2", "3", "4", "5", "6")
+		w.write("kv/a", "here")
+		w.mergeRepeating(lost.save())
+		w.write("kv/a", "7", "8", "9", "10")
+		for version := 1; version <= 6; version++ {
+			w.do(kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a", Version: version})
+		}
+	}
+}
+
+func TestUnrelatedStatementsOfOnePolicyAreMerged(t *testing.T) {
+	w := newWorld(t)
+	var users []st.Credentials
+	var may []string
+	for _, name := range []string{"revoked-here", "revoked-there", "new-here", "new-there"} {
+		users = append(users, w.tenants().NewUser(t, name, ""))
+		may = append(may, st.AllowTo(ownARN("user/"+name), "kms:Encrypt"))
+	}
+	allowed := func(want ...bool) {
+		t.Helper()
+		if !slices.EqualFunc(users, want, func(u st.Credentials, ok bool) bool { return w.encryptsAs(u) == ok }) {
+			t.Errorf("not %v; open: %v", want, w.listItems())
+		}
+	}
+	w.putKeyPolicy(may[0], may[1])
+	lost := w.leaveBehind()
+	lost.putKeyPolicy(may[0], may[3])
+	w.putKeyPolicy(may[1], may[2])
+	w.mergeRepeating(lost.save())
+	allowed(false, false, true, false)
+	lists(t, w.closeItems(kms.OpAcceptOpenItems, w.listItems()))
+	allowed(false, false, true, true)
+}
+
+func TestItemIsRefusedAfterALaterChangeHere(t *testing.T) {
+	w := newWorld(t)
+	u := w.tenants().NewUser(t, "u", maySign)
+	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "gone"})
+	lost := w.leaveBehind()
+	lost.tenants().PutPolicy(t, "user/", "u", st.AllowAll)
+	lost.tenants().NewAccessKey(t, "gone")
+	lost.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "twice"})
+	items := w.mergeRepeating(lost.save()).Open
+	w.Advance(time.Second)
+	w.tenants().PutPolicy(t, "user/", "u", noEncrypt)
+	w.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "gone"})
+	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "gone"})
+	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "twice"})
+	w.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "twice"})
+	lists(t, w.closeItems(kms.OpAcceptOpenItems, items), "user/u It was changed here", "depends on the user",
+		"user/twice It was changed here")
+	if w.encryptsAs(u) {
+		t.Error("an item has undone a later revocation")
+	}
+}
+
+func TestLaterDirectoryWithdrawsARevokedCredential(t *testing.T) {
+	w := newWorld(t)
+	w.tenants().NewUser(t, "u", mayEncrypt)
+	lost := w.leaveBehind()
+	leaked := lost.tenants().NewAccessKey(t, "u")
+	lists(t, w.mergeRepeating(lost.save()).Open, leaked.AccessKeyID)
+	lost.do(kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "u", AccessKeyID: leaked.AccessKeyID})
+	w.mergeRepeating(lost.save())
+	lists(t, w.listItems())
+}
+
+func TestManyItemsAreStoredAndStayDismissed(t *testing.T) {
+	w := newWorld(t)
+	var versions []int
+	for i := range 41 {
+		versions = append(versions, w.write("kv/a", fmt.Sprint(i)))
+	}
+	lost := w.leaveBehind()
+	lost.do(kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: "kv/a", Versions: versions[:40]})
+	if done := w.mergeRepeating(lost.save()); len(done.Open) != 40 || len(done.Repeated) != 40 {
+		t.Fatalf("%d items, %d revocations", len(done.Open), len(done.Repeated))
+	}
+	w.do(kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: "kv/a", Versions: versions[:10]})
+	w.must(w.node.SweepOpenItems(t.Context()))
+	if closed := len(w.State().Deleted(fsm.KindOpenItem)); closed != 10 || len(w.listItems()) != 30 {
+		t.Fatalf("%d items are closed, and %d open", closed, len(w.listItems()))
+	}
+	lists(t, w.closeItems(kms.OpDismissOpenItems, w.listItems()))
+	lists(t, w.mergeRepeating(lost.save()).Open)
+}
