@@ -101,7 +101,8 @@ var privileges = []privilege{
 		[]string{"service/gate.Node.Propose", "server/cluster.Node.ProposeRecorded"},
 		[]string{"service/gate/propose.go", "server/adapt.go",
 			// These call cluster.Node.Propose, which writes the intent.
-			"server/ceremonies/init.go:proposeFirstRecords", "server/node.go:activateSealConfig"},
+			"server/ceremonies/init.go:proposeFirstRecords", "server/node.go:activateSealConfig",
+			"server/rejoin/ancestor.go:DropExpiredAncestor"},
 	},
 	{
 		"hold the root key and the keyring",
@@ -166,7 +167,8 @@ var privileges = []privilege{
 		[]string{"fsm.Write.Delete", "service/catalog.View.Delete"},
 		[]string{"fsm/command.go", "service/catalog/view.go:Delete", "service/gate/change.go:Delete",
 			"service/gate/change.go:Destroy", "server/ceremonies/init.go:firstTransaction",
-			"server/backup/backup.go:dropStagedParts", "server/backup/previous.go:liftFence"},
+			"server/backup/backup.go:dropStagedParts", "server/backup/previous.go:liftFence",
+			"fsm/ancestors.go:DropAncestors"},
 	},
 	{
 		"delete the record of key material or of a secret's value",

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"strings"
 )
@@ -9,7 +10,7 @@ import (
 // state keeps it by copy-on-write: the first write of a record in a new epoch moves the previous version to a
 // KindAncestor record. That has the version's revision, stamp and encrypted body, under the id
 //
-//	kind 1 | id | revision 8 | keyring term 4
+//	kind 1 | SHA-256 of the id 32 | revision 8 | keyring term 4
 
 // AncestorLevel is the format level from which a failover or recovery begins to keep ancestors.
 const AncestorLevel = 5
@@ -27,7 +28,10 @@ func (k Kind) hasAncestors() bool {
 	return !k.Clear()
 }
 
-func ancestorPrefix(kind Kind, id ID) ID { return ID([]byte{byte(kind)}) + id }
+func ancestorPrefix(kind Kind, id ID) ID {
+	sum := sha256.Sum256([]byte(id))
+	return ID(append([]byte{byte(kind)}, sum[:]...))
+}
 
 // Ancestors returns the first epoch whose records are kept as ancestors, and the log time in ms at which that began.
 // Both are 0 if none are kept.
@@ -98,9 +102,8 @@ func (s *state) updateAncestors(w *Write, old *entry) {
 		}
 	case old.revision <= s.epoch && !old.deleted():
 		suffix := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, old.revision), old.term())
-		if id := ancestorPrefix(w.Kind, w.ID) + ID(suffix); len(id) <= MaxID {
-			s.setEntry(KindAncestor, id, newEntry(old.revision, 0, false, old.stamp, []byte(old.body()), nil))
-		}
+		id := ancestorPrefix(w.Kind, w.ID) + ID(suffix)
+		s.setEntry(KindAncestor, id, newEntry(old.revision, 0, false, old.stamp, []byte(old.body()), nil))
 	}
 }
 

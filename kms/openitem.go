@@ -23,6 +23,8 @@ type OpenItem struct {
 	Body   Sensitive      `cbor:"10,keyasint,omitempty"`
 	Scopes [][16]byte     `cbor:"11,keyasint,omitempty"` // of the other history's record
 	Needs  []RecordOrigin `cbor:"12,keyasint,omitempty"` // the records that must exist first
+
+	Index uint64 `cbor:"13,keyasint,omitempty"` // the log index of the merged state
 }
 
 // RecordOrigin identifies a record. Origin distinguishes it from another one of the same name.

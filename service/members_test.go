@@ -21,7 +21,6 @@ var excused = map[string]string{
 	"ImportSecretIDRequest.Metadata": "the caller's text, which might be secret",
 	"DeleteSecretIDRequest.Accessor": "shown once it is found, since it might be a secret id in the wrong place",
 
-	"ListOpenItemsRequest.Marker": "only a position in the list",
 	"ImportSecretRequest.Planned": "only a dry run has it, and it is the sum of other requests",
 
 	"EncryptRequest.Plaintext":                                     "plaintext",

@@ -16,7 +16,7 @@ type (
 	// ListOpenItemsRequest lists the changes that a rejoin did not apply.
 	ListOpenItemsRequest struct {
 		// The value of `next_marker` in the previous response.
-		Marker string `json:"-" query:"marker" is:"OpenItemID"`
+		Marker string `json:"-" query:"marker" is:"noted,OpenItemID"`
 	}
 
 	// ListOpenItemsAnswer has up to 1,000 open items, in the order of their IDs.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
@@ -120,13 +121,13 @@ func TestSecretInTwoHistories(t *testing.T) {
 		{"a destroy-all", "", "o", "o", "o", 0, 3},
 		{"", "t", "o", "o t o", "o t o", 0, 4},
 	} {
-		for level := c.fromLevel; level <= 4; level++ {
+		for level := c.fromLevel; level <= fsm.NewestLevel; level++ {
 			t.Run(fmt.Sprintf("%s|%s|%s|level %d", c.common, c.there, c.here, level), func(t *testing.T) {
 				for _, mergesFirst := range []bool{true, false} {
 					w := worldAt(t, level)
 					previous := w.diverge(c.common, c.there, c.here)
 					if mergesFirst {
-						if a := w.merge(previous); len(a.Missing) != c.revocations || level == 4 && a.Incomplete {
+						if a := w.merge(previous); len(a.Missing) != c.revocations || level >= 4 && a.Incomplete {
 							t.Errorf("merge: %+v", a)
 						}
 						w.reads(c.merged)
@@ -196,7 +197,7 @@ func TestSecretStaysReadableBesideADisabledKey(t *testing.T) {
 }
 
 func TestSecretMadeAnewStaysAwayFromTheNextDirectory(t *testing.T) {
-	for level := uint32(3); level <= 4; level++ {
+	for level := uint32(3); level <= fsm.NewestLevel; level++ {
 		w := worldAt(t, level)
 		previous := w.diverge("", "leaked", "")
 		w.merge(previous)

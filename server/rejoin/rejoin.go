@@ -225,7 +225,8 @@ func (r *run) join(ctx context.Context, a *ceremony.RejoinSiteAnswer, states []*
 		}
 	}
 	for _, s := range states {
-		leave(a, s.node, "has not joined and caught up yet: 'lockstep status' shows how far it is. Run this again")
+		leave(a, s.node, "has not joined and caught up yet: 'lockstep status' shows how far it is. "+
+			"Upgrade it if it runs an earlier release, and run this again")
 	}
 	return joined
 }

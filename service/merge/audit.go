@@ -56,6 +56,10 @@ func resourceEvent(r *gate.Request, name string, owner kms.Scope, d ceremony.Dif
 	return r.ResourceEvent(name, owner, resourceTypes[d.What], arn, details...)
 }
 
+func auditClosed(_ *gate.Request, a *ceremony.OpenItemsAnswer) []audit.Pair {
+	return []audit.Pair{audit.Int("closed", int64(len(a.Closed))), audit.Int("failed", int64(len(a.Failed)))}
+}
+
 func itemEvent(r *gate.Request, name string, ref fsm.Ref, item *kms.OpenItem) *audit.Record {
 	owner := kms.Scope{Account: item.Scope.Account, Region: cmp.Or(item.Scope.Region, r.Regions()[0])}
 	if owner.Account == "" && r.Principal != nil {

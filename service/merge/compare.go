@@ -120,7 +120,7 @@ func (m *merger) planRecord(r *gate.Request, ref fsm.Ref, final bool) (*plan, er
 	if c.err == nil || kms.CodeOf(c.err) == kms.CodeSealed {
 		return c.p, c.err
 	}
-	c.p = &plan{}
+	c.p = &plan{Change: gate.Change{Event: eventCompared}}
 	c.report(c.subject, "was changed there, but a record does not open, here or there")
 	return c.p, nil
 }
@@ -220,6 +220,10 @@ func (c *comparison) compareAddition() {
 		d.text = "was changed there, but deleted here"
 		d.conflict = true
 	}
+	if c.mergedUpTo > 0 && c.r.LogNow()-c.r.View.Numbering().Since > fsm.TombstoneAge && !d.conflict {
+		d.text += ", and may have been deleted here after an earlier merge"
+		d.conflict = true
+	}
 	d.settle(c.added)
 }
 
@@ -248,6 +252,9 @@ func (c *comparison) compareDeletion() {
 
 // madeHere reports whether a resource of the cluster is one that the ancestor lacks.
 func (c *comparison) madeHere(body any) bool {
+	if s, ok := body.(*kms.Secret); ok && len(s.Versions) > 0 && s.Versions[0].Imported { // It has its source's date.
+		return c.contested && c.base == nil
+	}
 	if created := gate.FieldOf[int64](body, "Created"); created != 0 {
 		return created > c.parting.at
 	}
@@ -260,7 +267,7 @@ func (c *comparison) mayBeTheirs() bool {
 	byName := slices.Contains([]fsm.Kind{fsm.KindIdentity, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindAlias,
 		fsm.KindSecret}, c.ref.Kind)
 	return isDeleted(c.backup, c.ref) &&
-		(!byName || gate.FieldOf[int64](c.ours, "Created") < c.r.View.Numbering().Since)
+		(!byName || c.continuesMerged() || gate.FieldOf[int64](c.ours, "Created") < c.r.View.Numbering().Since)
 }
 
 func (c *comparison) compareFields() {
@@ -275,6 +282,13 @@ func (c *comparison) compareFields() {
 	}
 }
 
+// wasRewrittenThere reports whether the other history had a reason to write the record without changing it.
+func (c *comparison) wasRewrittenThere() bool {
+	k, isKey := c.theirs.(*kms.Key)
+	ids := c.backup.IDs()
+	return c.parting.changedThere(ids.Rekey()) || isKey && c.parting.changedThere(ids.Policy(k.Scope, k.ID))
+}
+
 // compareField finds out which side has changed a field that differs, and settles it unless only the cluster has.
 func (c *comparison) compareField(d *difference) {
 	switch {
@@ -282,7 +296,9 @@ func (c *comparison) compareField(d *difference) {
 		d.unsure = true
 	case !d.same(c.base, c.theirs):
 		d.conflict = !d.same(c.base, c.ours)
-	case d.field.toggle && reflect.DeepEqual(c.base, c.theirs) && !c.parting.changedThere(c.backup.IDs().Rekey()):
+	case c.contested && c.continuesMerged():
+		d.unsure = true // The cluster's value may be from the earlier directory, and was then changed back there.
+	case d.field.toggle && reflect.DeepEqual(c.base, c.theirs) && !c.wasRewrittenThere():
 		d.conflict = true // The record was written for no other visible reason, so it was switched twice.
 	default:
 		return
@@ -293,6 +309,7 @@ func (c *comparison) compareField(d *difference) {
 		changed := c.contested && (c.madeHere(ours) || max(ours.Changed[part], ours.Changed[""]) >= c.parting.at)
 		d.conflict = d.conflict || changed
 		d.unsure = d.unsure && changed
+		d.untouched = !changed && !c.continuesMerged()
 	}
 	d.settle(d.field.decide)
 }

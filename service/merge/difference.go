@@ -16,8 +16,9 @@ type difference struct {
 	field *field // nil for the record as a whole
 	key   string
 
-	conflict bool // the cluster has changed the same
-	unsure   bool // no ancestor shows which side has changed it
+	conflict  bool // the cluster has changed the same
+	unsure    bool // no ancestor shows which side has changed it
+	untouched bool // the cluster has changed only other parts of the record
 
 	text, advice string // for the open item
 	acceptable   bool
@@ -61,8 +62,11 @@ func (d *difference) settle(decide func(*difference)) {
 // ignore drops a difference that has no effect, or that is reported elsewhere.
 func ignore(d *difference) { d.irrelevant = true }
 
-// ask lets an operator accept a change that may give access, unless the cluster has changed the same.
-func ask(d *difference) { d.acceptable = d.onlyThere() }
+// ask lets an operator accept a change that may give access. Any write of the record here may have given the same access
+// and revoked it again, so it counts as a conflict.
+func ask(d *difference) {
+	d.acceptable = !d.contested && (d.field != nil || !d.conflict) || d.untouched
+}
 
 // warn names a change that may take access away as a missing revocation.
 func warn(d *difference) { d.missing(d.compared()) }
@@ -72,9 +76,6 @@ func askAndWarn(d *difference) {
 	ask(d)
 	d.missing(d.compared() + couldWiden)
 }
-
-// reopen is ask for something that is closed here. Any write here may have closed it again.
-func reopen(d *difference) { d.acceptable = !d.contested }
 
 // apply takes over a harmless change that only the other history has made.
 func apply(d *difference) {
@@ -89,7 +90,7 @@ func protect(d *difference) {
 	case !d.edits || d.isSuperseded():
 	case d.field == nil:
 		d.ours = d.theirs
-		d.p.noteAdded(d.what, d.name, "is created as it is there")
+		d.p.noteAdded(d.what, d.name, "is added%s", d.summary())
 	default:
 		before := d.value(d.ours)
 		d.field.assign(d.ours, d.theirs, d.key)
@@ -190,8 +191,8 @@ func (d *difference) explain() string {
 		return text
 	case d.unsure:
 		text += ". It is unknown which side changed it"
-	case d.conflict && d.contested && d.ours != nil:
-		text += ". Both sides changed it"
+	case d.contested && d.ours != nil:
+		text += ". The " + d.what + " was also changed here"
 	}
 	return text + ". " + cmp.Or(d.advice, "Repeat the change here if it is needed")
 }

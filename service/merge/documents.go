@@ -41,15 +41,20 @@ func policyField[T any](f field, kind policy.Kind, get func(*T) map[string]strin
 				return
 			}
 		}
-		if base, ok := d.base.(*T); ok && d.conflict && !d.same(base, ours) {
-			if both, ok := combine(kind, get(base)[d.key], get(ours)[d.key], get(theirs)[d.key]); ok {
-				// The item then offers the other history's statements without undoing the cluster's.
+		if base, ok := d.base.(*T); ok && d.contested && !d.unsure && !d.same(base, ours) {
+			both, clean := combine(kind, get(base)[d.key], get(ours)[d.key], get(theirs)[d.key])
+			if clean { // The item then offers the other history's statements without undoing the cluster's.
 				c := *d.comparison
 				theirs = new(T)
 				set(theirs, d.key, both)
 				c.theirs = theirs
 				d.comparison = &c
 				d.conflict = false
+				d.untouched = true
+			} else if common, _ := narrow(kind, get(ours)[d.key], get(theirs)[d.key]); common == "" && both != "" {
+				if text, ok := d.narrow(kind, get(ours)[d.key], both, d.key); ok {
+					set(ours, d.key, text)
+				}
 			}
 		}
 		ask(d)
@@ -90,24 +95,31 @@ func (d *difference) narrow(kind policy.Kind, ours, theirs, inlineName string) (
 	return "", false
 }
 
-// combine returns a document with the statements that both sides kept or either side added. It fails if a statement
-// that one side added may allow what the other side has removed.
-func combine(kind policy.Kind, base, ours, theirs string) (string, bool) {
+// combine returns a document with the statements that both sides kept or either side added, or "" if that is unusable.
+// It is not clean if a statement that one side added may allow what the other side has removed.
+func combine(kind policy.Kind, base, ours, theirs string) (text string, clean bool) {
 	was, our, their := parseDocument(base), parseDocument(ours), parseDocument(theirs)
-	added := func(side, other document) []statement { return except(except(side.Statement, was), other) }
-	for _, pair := range [][2]document{{our, their}, {their, our}} {
-		removed := except(was.Statement, pair[1])
-		for _, s := range added(pair[0], pair[1]) {
-			if s["Effect"] == "Allow" && slices.ContainsFunc(removed, s.mayOverlap) {
-				return "", false
-			}
-		}
+	if ours == trustNobody {
+		our.Statement = nil
 	}
+	added := func(side, other document) []statement { return except(except(side.Statement, was), other) }
+	reopens := func(side, other document) bool {
+		return slices.ContainsFunc(added(side, other), func(s statement) bool {
+			return s["Effect"] == "Allow" && slices.ContainsFunc(except(was.Statement, other), s.mayOverlap)
+		})
+	}
+	clean = !reopens(our, their) && !reopens(their, our)
 	kept := except(their.Statement, document{Statement: except(was.Statement, our)})
-	both := document{their.Version, append(kept, added(our, their)...)}.String()
-	_, err := policy.Parse(kind, both)
-	return both, err == nil && (ours == "" || our.Version == their.Version)
+	text = document{their.Version, append(kept, added(our, their)...)}.String()
+	allows, _ := byEffect(text)
+	if _, err := policy.Parse(kind, text); err != nil || ours != "" && our.Version != their.Version ||
+		kind == policy.KeyPolicy && !slices.ContainsFunc(allows, manages.mayOverlap) {
+		return "", false
+	}
+	return text, clean
 }
+
+var manages = statement{"Action": "kms:PutKeyPolicy"}
 
 // except returns the statements that a document lacks. A different Sid does not count.
 func except(all []statement, d document) []statement {
@@ -147,7 +159,6 @@ func narrow(kind policy.Kind, ours, theirs string) (narrowed string, revokes boo
 	if len(gained)+len(lifted) == 0 && theirs != "" {
 		return theirs, true
 	}
-	manages := statement{"Action": "kms:PutKeyPolicy"}
 	for _, s := range lost {
 		// Without either statement, a caller that both sides allow would be refused, or nobody might manage the key.
 		if slices.ContainsFunc(gained, s.mayOverlap) ||
@@ -287,6 +298,12 @@ func (s statement) mayOverlap(other statement) bool {
 			})
 		}
 		if !overlaps {
+			return false
+		}
+	}
+	for key, values := range asObject(asObject(s["Condition"])["StringEquals"]) {
+		own, others := flatten(values), flatten(asObject(asObject(other["Condition"])["StringEquals"])[key])
+		if len(others) > 0 && len(without(own, others)) == len(own) && !strings.Contains(fmt.Sprint(own, others), "${") {
 			return false
 		}
 	}

@@ -26,7 +26,11 @@ const (
 )
 
 // remind opens an item that can only be dismissed.
-func (p *plan) remind(s subject, how string) *kms.OpenItem {
+func (p *plan) remind(s subject, how string) {
+	p.addItem(s, how+". Dismiss this item once you have dealt with it")
+}
+
+func (p *plan) addItem(s subject, how string) *kms.OpenItem {
 	if len(how) > maxItemText {
 		how = strings.ToValidUTF8(how[:maxItemText], "") + "..."
 	}
@@ -55,10 +59,10 @@ func (d *difference) open() {
 		// An operator must be able to read all that an item allows.
 		d.acceptable = d.acceptable && d.check(err) && len(encoded) <= maxItemBody && len(d.explain()) <= maxItemText
 	}
-	item := d.p.remind(d.subject, d.explain())
+	item := d.p.addItem(d.subject, d.explain())
 	item.Record = &kms.RecordOrigin{Kind: uint8(d.ref.Kind), ID: []byte(d.ref.ID), Origin: origin(d.ours)}
 	item.Field = d.path()
-	item.Here = fingerprint(d.r, d.value(d.ours))
+	item.Here = fingerprint(d.r, d.guardAt(d.ours, item.Field))
 	item.There = fingerprint(d.r, d.value(d.theirs))
 	if !d.acceptable {
 		secret.Wipe(encoded)
@@ -178,10 +182,12 @@ func (m *merger) storeItems(r *gate.Request, p *plan) error {
 			p.open = append(p.open, entryOf(ref.ID, stored))
 		case !m.recording:
 			p.open = append(p.open, entryOf("", item))
-		case !m.previewing() && (len(p.recorded) == maxItemsPerTxn || size > maxItemBytesPerTxn):
+		// An item without a record is about this plan's change, so a later plan would not find it.
+		case !m.previewing() && item.Record != nil && (len(p.recorded) >= maxItemsPerTxn || size > maxItemBytesPerTxn):
 			p.partial = true
 		default:
 			item.Created = r.LogNow()
+			item.Index = m.backup.Index()
 			if err := p.Put(r, ref, item); err != nil {
 				return err
 			}
@@ -197,5 +203,5 @@ func (m *merger) storeItems(r *gate.Request, p *plan) error {
 // that history may since have deleted the access key that the item offers.
 func (m *merger) isOutdated(_ *gate.Request, ref fsm.Ref, item *kms.OpenItem) bool {
 	_, found := m.found.Load(ref)
-	return !found && item.Record != nil && m.itemRef(item) == ref
+	return !found && item.Record != nil && item.Index < m.backup.Index() && m.itemRef(item) == ref
 }

@@ -183,9 +183,8 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		markForeign(r, k)
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
-	// An enabled replica would decrypt what a related key that is out of use here must not.
-	usable := m.rejoining && k.State == kms.StateEnabled &&
-		!slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.State != kms.StateEnabled })
+	// A replica's own policy gives access to the ciphertexts of the related keys here.
+	usable := m.rejoining && k.State == kms.StateEnabled && len(ours) == 0
 	if policy := r.View.IDs().Policy(k.Scope, k.ID); !k.DefaultPolicy {
 		if err := m.copyRecord(r, p, policy); kms.CodeOf(err) == kms.CodeSealed {
 			return err

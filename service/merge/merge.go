@@ -9,6 +9,7 @@
 package merge
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -38,8 +39,8 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.Recovers, gate.AuditResponse(auditResponse))
 	t.Handlers[kms.OpRejoinSite] = gate.Admin(nil, rejoinSite, gate.AuditResponse(auditRejoin))
 	t.Handlers[kms.OpListOpenItems] = gate.Read(nil, listItems)
-	t.Handlers[kms.OpAcceptOpenItems] = gate.Admin(nil, acceptItems)
-	t.Handlers[kms.OpDismissOpenItems] = gate.Admin(nil, dismissItems)
+	t.Handlers[kms.OpAcceptOpenItems] = gate.Admin(nil, acceptItems, gate.AuditResponse(auditClosed))
+	t.Handlers[kms.OpDismissOpenItems] = gate.Admin(nil, dismissItems, gate.AuditResponse(auditClosed))
 }
 
 func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pair {
@@ -93,6 +94,9 @@ type merger struct {
 
 // isSuperseded reports whether a later state of the backup's history was merged, so that its changes may be outdated.
 func (m *merger) isSuperseded() bool { return m.mergedUpTo > m.backup.Index() }
+
+// continuesMerged reports whether an earlier state of the backup's history was merged.
+func (m *merger) continuesMerged() bool { return 0 < m.mergedUpTo && m.mergedUpTo < m.backup.Index() }
 
 // previewing reports whether plans are only being listed, not committed. A previewed plan may exceed the size of a
 // transaction.
@@ -356,6 +360,9 @@ func (r *report) addPlan(p *plan) {
 }
 
 func (r *report) response() *ceremony.MergeSnapshotAnswer {
+	slices.SortFunc(r.Open, func(a, b ceremony.OpenItem) int {
+		return cmp.Or(cmp.Compare(a.What, b.What), cmp.Compare(a.Name, b.Name), cmp.Compare(a.How, b.How))
+	})
 	if len(r.Added)+len(r.Repeated) > 0 && !r.Merged {
 		r.List = hex.EncodeToString(r.addedHash.Sum(nil)[:16])
 	}

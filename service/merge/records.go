@@ -40,6 +40,11 @@ func (m *merger) ancestor(r *gate.Request, ref fsm.Ref) (body any, known bool) {
 			return body, true
 		}
 	}
+	if record, live := m.parting.start.Get(ref.Kind, ref.ID); live && !m.parting.changedHere(ref) {
+		if body, err := catalog.OpenVersion(r.View, ref, record.Revision, record.Body); err == nil {
+			return body, true // The rekey has only encrypted it again.
+		}
+	}
 	return nil, false
 }
 
@@ -162,7 +167,7 @@ func (m *merger) accountSteps(accounts []string) (all []step) {
 }
 
 // planAccount plans to restore an account that the backup has and the cluster lacks. The root user and its access keys
-// are restored too, because nobody else could enable the account's keys.
+// are restored too, because nobody else could enable the account's keys. A rejoin offers them as open items.
 func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "account.merged"}}, r.View.IDs()
 	if r.View.Has(ids.Account(account)) {
@@ -172,7 +177,7 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	p.noteAdded("account", account, "comes back with its root, but without users, roles and policies")
 	forEachRecord(m.backup, fsm.KindCredential, nil, func(c *kms.Credential) {
 		secret.Wipe(c.Secret)
-		if c.Account == account && c.Identity == account && !c.Disabled {
+		if c.Account == account && c.Identity == account && !c.Disabled && !m.recording {
 			refs = append(refs, ids.Credential(c.AccessKeyID))
 			p.noteAdded("access key", c.AccessKeyID, "of the root of %s works again", account)
 		}

@@ -98,7 +98,8 @@ func (v *review) checkUnchanged() error {
 	switch {
 	case v.theirs == nil:
 		return errManual()
-	case v.fingerprint() != v.item.Here || origin(v.ours) != v.item.Record.Origin || deleted > v.item.Created:
+	case fingerprint(v.r, v.guardAt(v.ours, v.item.Field)) != v.item.Here ||
+		origin(v.ours) != v.item.Record.Origin || deleted > v.item.Created:
 		return kms.Errorf(kms.CodeConflict, "It was changed here after the rejoin. Repeat the change manually, or "+
 			"dismiss the item.")
 	}

@@ -42,11 +42,12 @@ type field struct {
 	noun   string
 	decide func(d *difference)
 
-	values func(body any) map[string]any  // by element, or under ""; the default reads the struct fields
-	copy   func(to, from any, key string) // the default assigns the struct fields, or the element
-	secret bool                           // its value is never shown
-	toggle bool                           // see comparison.compareField
-	part   string                         // its name in kms.Identity.Changed
+	values   func(body any) map[string]any  // by element, or under ""; the default reads the struct fields
+	copy     func(to, from any, key string) // the default assigns the struct fields, or the element
+	secret   bool                           // its value is never shown
+	toggle   bool                           // see comparison.compareField
+	together bool                           // removing one element may be meant to revoke all
+	part     string                         // its name in kms.Identity.Changed
 }
 
 var rules map[fsm.Kind]*rule
@@ -110,6 +111,14 @@ func (u *rule) valueAt(body any, path string) any {
 		}
 	}
 	return all
+}
+
+// guardAt returns what must not change between opening and accepting an item.
+func (u *rule) guardAt(body any, path string) any {
+	if f, _ := u.fieldAt(path); f != nil && f.together && body != nil {
+		return f.valuesOf(body)
+	}
+	return u.valueAt(body, path)
 }
 
 func (f *field) valuesOf(body any) map[string]any {

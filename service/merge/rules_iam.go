@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -16,6 +17,8 @@ import (
 const (
 	// deletedPolicy names the inline policy that stands for the deletion of a user or role.
 	deletedPolicy = "deleted-at-other-site"
+	// copiedDenies begins the name of an inline policy with the Deny statements of a policy or group gained there.
+	copiedDenies = "denies-of-"
 	// maxPolicyVersions is IAM's limit on the versions of a managed policy.
 	maxPolicyVersions = 5
 )
@@ -66,13 +69,15 @@ var identityRule = rule{
 			values: reading(func(i *kms.Identity) any { return i.LoginSettings() })},
 		{of: "Generation ValidFrom", noun: "session revocation", secret: true, decide: on(decideSessions)},
 		{of: "KMIP", noun: "KMIP certificate", values: listing(listCertificates), copy: copying(copyCertificate),
-			decide: on(decideCertificate)},
+			decide: on(decideCertificate), together: true},
 	},
 }
 
 var attachedField = field{of: "Attached", noun: "policy", part: "policy", decide: decideSource(policyDocuments)}
 
-var inlineField = policyField(field{of: "Inline", noun: "inline policy", part: "inline"}, policy.IdentityPolicy,
+var inlineField = policyField(field{of: "Inline", noun: "inline policy", part: "inline",
+	decide: func(d *difference) { d.irrelevant = strings.HasPrefix(d.key, copiedDenies) && d.value(d.theirs) == nil },
+}, policy.IdentityPolicy,
 	func(i *kms.Identity) map[string]string { return i.Inline }, putInline)
 
 func putInline(i *kms.Identity, name, text string) {
@@ -156,7 +161,7 @@ func decideSource(read documentsOf) func(*difference) {
 		there := "lacks the " + d.label() + " there"
 		switch allows, denies := byEffect(documents...); {
 		case gained && len(denies) > 0:
-			name := fmt.Sprintf("denies-of-%s-%.100s", d.field.noun, path.Base(d.key))
+			name := fmt.Sprintf(copiedDenies+"%s-%.100s", d.field.noun, path.Base(d.key))
 			theirs := document{currentVersion, denies}.String()
 			if text, ok := d.narrow(policy.IdentityPolicy, ours.Inline[name], theirs, name); ok {
 				putInline(ours, name, text)
@@ -235,8 +240,7 @@ func decideCertificate(d *difference, ours, theirs *kms.Identity) {
 	d.unsure = false
 	switch {
 	case d.irrelevant:
-	case gained: // A client without a certificate was revoked here as a whole.
-		d.conflict = d.conflict || d.contested && len(ours.KMIP.Certificates) == 0
+	case gained:
 		ask(d)
 	default:
 		here := "loses it here"
@@ -245,6 +249,11 @@ func decideCertificate(d *difference, ours, theirs *kms.Identity) {
 		}
 		d.revoke(fmt.Sprintf("had its certificate %.12s revoked there", d.key), here,
 			"'lockstep kmip client renew "+ours.Name+" --out DIR' makes another")
+		renewed := func(c kms.PinnedCertificate) bool { return c.Added > d.parting.at }
+		if d.edits && len(theirs.KMIP.Certificates) == 0 && slices.IndexFunc(ours.KMIP.Certificates, renewed) == 0 {
+			d.p.remind(d.subject, "had all its KMIP certificates revoked there, but has a new one here. To revoke "+
+				"that too, run 'lockstep kmip client revoke "+ours.Name+"'")
+		}
 	}
 }
 

@@ -19,17 +19,19 @@ const maxTags = 50
 
 var descriptionField = field{of: "Description", noun: "description", decide: apply}
 
-// A tag is a permission if a policy or the Vault API relies on it.
+// A tag is a permission if a policy, the Vault API or the console relies on it.
 var tagsField = field{of: "Tags", noun: "tag", decide: func(d *difference) {
 	condition := "tag/" + d.key
+	names := sortedKeys(d.field.valuesOf(d.ours))
+	sameName := func(name string) bool { return strings.EqualFold(name, d.key) }
 	switch here := d.value(d.ours); {
-	case here == nil && len(d.field.valuesOf(d.ours)) >= maxTags:
+	case here == nil && (len(names) >= maxTags || slices.ContainsFunc(names, sameName)):
 		d.advice = "Remove another tag to add it"
 	case d.refusesBy(condition):
 		askAndWarn(d)
 	case d.value(d.theirs) == nil && d.key != kms.TagDerived:
 		d.revoke("lacks the tag "+d.key+" there", "loses it here", fmt.Sprintf("add the tag %s=%s", d.key, here))
-	case !d.reliesOn(condition) && !strings.HasPrefix(d.key, "vault:"):
+	case !d.reliesOn(condition) && !strings.HasPrefix(d.key, "vault:") && d.key != kms.ConsoleTag:
 		apply(d)
 	case here != nil:
 		askAndWarn(d)
@@ -51,7 +53,7 @@ func keySubject(partition string, s kms.Scope, id string) subject {
 
 var keyRule = rule{
 	about:   named(func(partition string, k *kms.Key) subject { return keySubject(partition, k.Scope, k.ID) }),
-	ignored: "Scope ID Created DefaultPolicy OnDemand Destroying Merged Transit Pinned",
+	ignored: "Scope ID Created DefaultPolicy OnDemand Destroying Merged Pinned",
 	ended:   func(_ *gate.Request, body any) bool { return isPending(body.(*kms.Key)) },
 	added:   leftInSource("--key"),
 	deleted: on(decideKeyState),
@@ -82,6 +84,8 @@ var keyRule = rule{
 		})},
 		{of: "MinDecryption", noun: "min_decryption_version", decide: decideMinimum},
 		{of: "MinEncryption", noun: "min_encryption_version", decide: decideMinimum},
+		{of: "Transit", noun: "keeping its own minimum versions in a migration", decide: apply,
+			values: reading(func(k *kms.Key) any { return k.Transit != nil && k.Transit.OwnMinimums })},
 		{of: "Materials Announced", noun: "imported material", values: listing(listImports),
 			copy: copying(copyImport), decide: on(decideImport)},
 	},
@@ -108,6 +112,11 @@ func hasNewMaterial(base, theirs any) bool {
 func decideKeyState(d *difference, ours, theirs *kms.Key) {
 	renewed := func(our kms.Material) bool {
 		lost := func(their kms.Material) bool { return their.ID == our.ID && their.Missing }
+		if base, ok := d.base.(*kms.Key); ok {
+			if was := importOf(base, our.ID); was != nil && (was.Expires == 0 || was.Expires > d.backup.LogTime()) {
+				return false // It cannot have expired there.
+			}
+		}
 		return !our.Missing && our.Created > d.parting.at && slices.ContainsFunc(theirs.Materials, lost)
 	}
 	unimported := theirs != nil && theirs.State == kms.StatePendingImport
@@ -119,7 +128,7 @@ func decideKeyState(d *difference, ours, theirs *kms.Key) {
 	case why == "" && ours.State == kms.StateDisabled && !unimported:
 		d.advice = "To use it, run 'lockstep key enable " + ours.ID + "'"
 		if !d.justAdded { // Otherwise the merge had a reason to disable it.
-			reopen(d)
+			ask(d)
 		}
 	case why == "" || ours.Managed != "" || ours.State != kms.StateEnabled:
 	case unimported && slices.ContainsFunc(ours.Materials, renewed):

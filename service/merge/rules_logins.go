@@ -40,11 +40,12 @@ func decideAccessKey(d *difference, ours, theirs *kms.Credential) {
 	switch {
 	case theirs == nil:
 		d.text = "of " + holder + " " + deletedThere
+		d.advice = "To delete it, run 'lockstep access-key delete " + name + " " + ours.AccessKeyID + "'"
 	case theirs.Disabled:
 		d.text = "of " + holder + " was deactivated there"
 	default:
 		d.text = "of " + holder + " is active there"
-		reopen(d)
+		ask(d)
 	}
 	switch {
 	case ours.Disabled:

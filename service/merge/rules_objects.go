@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/objects"
 )
 
 // maxLinkedObjects limits the objects that exchange their names in one transaction.
@@ -27,14 +28,21 @@ var objectRule = rule{
 		{of: "State Revocation", noun: "state", decide: on(decideObjectState),
 			values: reading(func(o *kms.Object) any { return phrase(o.State.String()) }),
 			copy: copying(func(to, from *kms.Object, _ string) {
+				if max(to.State, from.State) >= kms.ObjectDeactivated {
+					to.Attributes.Deactivation = from.Attributes.Deactivation
+				}
 				to.State = from.State
 				to.Revocation = from.Revocation
 				to.Attributes.Activation = from.Attributes.Activation
-				to.Attributes.Deactivation = from.Attributes.Deactivation
 			})},
 		{of: "ReplacedBy", noun: "replacement", decide: apply},
 		{of: "Attributes", noun: "attribute", secret: true, values: listing(listAttributes),
-			copy: copying(copyAttribute), decide: apply},
+			copy: copying(copyAttribute), decide: on(func(d *difference, ours, theirs *kms.Object) {
+				after := *ours
+				if copyAttribute(&after, theirs, d.key); objects.CheckAttributes(&after.Attributes) == nil {
+					apply(d)
+				}
+			})},
 		{of: "Kept", noun: "pending erasure", values: reading(func(o *kms.Object) any { return o.Erasure() != 0 }),
 			copy: copying(func(to, _ *kms.Object, _ string) { to.Kept = true }),
 			decide: on(func(d *difference, ours, theirs *kms.Object) {
@@ -82,7 +90,7 @@ func decideObjectName(d *difference, ours, theirs *kms.Object) {
 	case hides && ours.Restored > d.parting.at && (theirs == nil || ours.Restored > theirs.Destroyed):
 		ignore(d)
 		return
-	case !hides && (d.isNameless(ours) || ours.Destroyed > d.parting.at && !ours.Kept):
+	case !hides && (d.isNameless(ours) || ours.Destroyed != 0 && d.rejoining):
 		return
 	case !hides && !d.onlyThere():
 		d.missing(d.compared() + bothChanged)
@@ -140,6 +148,9 @@ func (c *comparison) canFollowName() bool {
 	if ours == nil {
 		return !c.mayBeErased(c.r.View, &plan{}, c.theirs.(*kms.Object))
 	}
+	if ours.Destroyed != 0 && c.rejoining { // Only an operator makes it usable again.
+		return false
+	}
 	base, _ := c.base.(*kms.Object)
 	return c.isNameless(ours) || base != nil && nameOf(base) == nameOf(ours) && base.Destroyed == ours.Destroyed
 }
@@ -185,7 +196,7 @@ func decideObjectState(d *difference, ours, theirs *kms.Object) {
 	case theirs.State > ours.State || !d.rejoining:
 		apply(d)
 	default:
-		reopen(d)
+		ask(d)
 	}
 }
 

@@ -12,7 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/secrets"
 )
 
-const lowersLimit = "The same here could destroy versions, so set it yourself if you want that"
+// decideLimit takes over a retention setting unless that could destroy versions.
+func (d *difference) decideLimit(lowers bool) {
+	d.advice = "The same here could destroy versions, so set it yourself if you want that"
+	if !lowers {
+		d.advice = "Set it here too, or later writes may destroy versions"
+		protect(d)
+	}
+}
 
 var secretRule = rule{
 	about: named(func(partition string, s *kms.Secret) subject {
@@ -27,10 +34,10 @@ var secretRule = rule{
 	fields: []field{
 		{of: "MaxVersions", noun: "max_versions", decide: on(func(d *difference, ours, theirs *kms.Secret) {
 			mount, err := d.mountOf(d.r, ours)
-			d.advice = lowersLimit
-			if d.check(err) && !retention.Of(theirs.MaxVersions, mount).DestroysMore(retention.Of(ours.MaxVersions, mount)) {
-				protect(d)
+			lowers := func(m *kms.Mount) bool {
+				return retention.Of(theirs.MaxVersions, m).DestroysMore(retention.Of(ours.MaxVersions, m))
 			}
+			d.decideLimit(!d.check(err) || lowers(mount) || lowers(&kms.Mount{})) // The mount's limit may be removed.
 		})},
 		{of: "CASRequired", noun: "cas_required", decide: apply},
 		{of: "Metadata", noun: "metadata", decide: apply},
@@ -114,7 +121,5 @@ var mountRule = rule{
 func decideRetention(d *difference, ours, theirs *kms.Mount) {
 	after := *ours
 	d.field.assign(&after, theirs, "")
-	if d.advice = lowersLimit; !retention.TuningDestroysMore(ours, &after) {
-		protect(d)
-	}
+	d.decideLimit(retention.TuningDestroysMore(ours, &after) || after.DropOldest && !ours.DropOldest)
 }

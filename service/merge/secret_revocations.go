@@ -85,8 +85,9 @@ func (s *secretMerge) findRevocations() {
 		s.p.noteRepeated("secret", s.arn, "has no current value any more, because its newest version %d was "+
 			"removed there", newest.Version)
 	default:
-		s.p.noteMissing("secret", s.arn, "still has a current value, although its newest version %d was removed there",
-			newest.Version)
+		how := fmt.Sprintf("still has a current value, although its newest version %d was removed there", newest.Version)
+		s.p.noteMissing("secret", s.arn, "%s", how)
+		s.p.remind(subject{"secret", s.arn, s.ours.Scope}, how)
 	}
 }
 

@@ -80,7 +80,7 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 		}
 	}
 	if len(p.Writes) > 0 {
-		if isNew {
+		if isNew || s.rejoining && s.ours.MaxVersions == theirs.MaxVersions {
 			s.keepLimit()
 		}
 		s.noteDoomed()
@@ -143,7 +143,7 @@ func (s *secretMerge) finish() error {
 	return s.p.Put(s.r, ids.Secret(s.ours.Scope, s.ours.Name), s.ours, ids.SecretsOf(s.ours.Scope.Account))
 }
 
-// keepLimit raises the max_versions of a secret that comes back, if a higher one of its mount held in the backup and
+// keepLimit raises the max_versions of a secret that gets versions, if a higher one of its mount held in the backup and
 // does not hold in the cluster. Otherwise the first write would destroy versions that the merge has recovered.
 func (s *secretMerge) keepLimit() {
 	own, folder := s.ours.MaxVersions, s.ours.Name[:strings.LastIndexByte(s.ours.Name, '/')]

@@ -18,7 +18,8 @@ const (
 	maxAttributeBytes = 8 << 10
 )
 
-func checkAttributes(a *kms.ObjectAttributes) error {
+// CheckAttributes returns an error if an object cannot have these attributes.
+func CheckAttributes(a *kms.ObjectAttributes) error {
 	size := 0
 	for _, one := range a.Others {
 		size += len(one.Name) + len(one.Value)

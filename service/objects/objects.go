@@ -118,7 +118,7 @@ func store(r *gate.Request, c *gate.Change, o *kms.Object) error {
 }
 
 func write(r *gate.Request, c *gate.Change, o *kms.Object) error {
-	if err := checkAttributes(&o.Attributes); err != nil {
+	if err := CheckAttributes(&o.Attributes); err != nil {
 		return err
 	}
 	o.Changed = r.LogNow()

@@ -49,7 +49,7 @@ func locate(r *gate.Request, q *kms.LocateObjectsRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkAttributes(&q.Attributes); err != nil {
+	if err := CheckAttributes(&q.Attributes); err != nil {
 		return nil, err
 	}
 	now := r.LogNow()
