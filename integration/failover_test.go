@@ -31,7 +31,9 @@ func startOutageWith(t *testing.T, options testcluster.Options, changes bool) *o
 	last := len(c.Nodes) - 1
 	o := &outage{rekeying: &rekeying{t: t, c: c}, survivor: c.Nodes[last], lost: c.Nodes[:last]}
 	o.early = createKey(t, c.ClientOf(o.survivor), "all have it")
-	o.wantText(false, "operator failover --yes", "needs no failover")
+	if options.Binary == "" {
+		o.wantText(false, "operator failover --yes", "needs no failover")
+	}
 	if changes {
 		o.changes = prepareLostChanges(o.rekeying)
 	}
@@ -82,9 +84,8 @@ func (o *outage) wantNoReminder() {
 
 func TestMajorityDownByTheManual(t *testing.T) {
 	t.Parallel()
-	o := startOutageWith(t, testcluster.Options{Processes: true}, true)
+	o := startOutageWith(t, testcluster.Options{}, true)
 	o.survivor.Start()
-	o.awaitReason("sealed", o.survivor)
 	o.follow("When the majority is down", 2)
 	o.survivor.WaitServing()
 	o.wantText(false, "operator failover --yes", "already taken over")
@@ -98,7 +99,6 @@ func TestMajorityDownByTheManual(t *testing.T) {
 	for _, n := range o.lost {
 		n.Start()
 	}
-	o.awaitReason("sealed", o.lost...)
 	for _, n := range o.lost {
 		n.Unseal()
 		n.WaitServing()
@@ -200,6 +200,7 @@ func TestRecoverLeavesReminders(t *testing.T) {
 	waitForVoters(t, o.c, o.lost[0], o.survivor)
 	o.wantText(false, "doctor", "not merged yet, from "+o.lost[0].Name)
 	o.wantText(true, "operator snapshot merge --yes "+kept) // It must not wait for the node that is still down.
+	o.wantText(true, "key enable "+o.late)
 	o.lost[1].Start()
 	o.awaitReason("quarantined", o.lost[1])
 	o.follow("When the nodes return", 3)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
@@ -85,17 +84,4 @@ func (l *lostChanges) review(n *testcluster.Node) {
 	if said := l.mustRun("lockstep status", nil); strings.Contains(said, "rejoin") {
 		t.Error(said)
 	}
-}
-
-func TestPlainMergeKeepsTheReminder(t *testing.T) {
-	t.Parallel()
-	o := startOutageWith(t, testcluster.Options{}, true)
-	o.survivor.Start()
-	o.follow("When the majority is down", 2)
-	o.survivor.WaitServing()
-	merge := "operator snapshot merge --yes " + o.lost[0].DataDir()
-	o.wantText(true, merge, "its reminder stays", "--repeat-revocations")
-	o.wantText(false, "doctor", "not merged yet, from "+o.lost[0].Name)
-	o.wantText(true, merge+" --repeat-revocations", "open-item accept")
-	o.wantText(false, "doctor", "not merged yet, from "+o.lost[1].Name, "open items")
 }

@@ -34,7 +34,7 @@ func TestOpenItemsNeedConsent(t *testing.T) {
 		"list":                {0, "[]", "ID b2, repeat manually or dismiss"},
 		"accept --yes":        {2, "[]", "either --all or IDs"},
 		"dismiss a1 --all":    {2, "[]", "either --all or IDs"},
-		"accept --all":        {1, "[]", "WOULD ACCEPT\n  user"},
+		"accept --all":        {1, "[]", "WOULD ACCEPT\n  ID a1"},
 		"dismiss --all":       {1, "[]", "add --yes to dismiss 2 items"},
 		"accept --all --yes":  {0, "[[a1]]", "1 cannot be accepted"},
 		"dismiss --all --yes": {0, "[[a1 b2]]", "dismissed"},

@@ -25,7 +25,10 @@ func ListOpenItems(w io.Writer, heading string, items []ceremony.OpenItem) {
 	if len(items) > 0 {
 		fmt.Fprintf(w, "\n%s\n", heading)
 	}
-	for _, item := range items {
+	for i, item := range items {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
 		var facts []string
 		if item.ID != "" {
 			facts = append(facts, "ID "+item.ID)
@@ -38,10 +41,10 @@ func ListOpenItems(w io.Writer, heading string, items []ceremony.OpenItem) {
 		} else if item.ID != "" {
 			facts = append(facts, "repeat manually or dismiss")
 		}
-		printChange(w, ceremony.Difference{What: item.What, Name: item.Name, How: item.How})
-		if len(facts) > 0 {
-			fmt.Fprintf(w, "    %s\n", cli.Cell(strings.Join(facts, ", ")))
+		if len(facts) > 0 { // A tenant's text is indented further, so it cannot imitate this line.
+			fmt.Fprintf(w, "  %s\n", cli.Cell(strings.Join(facts, ", ")))
 		}
+		printChange(w, ceremony.Difference{What: item.What, Name: item.Name, How: item.How})
 	}
 }
 
