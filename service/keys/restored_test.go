@@ -3,9 +3,11 @@ package keys_test
 import (
 	"bytes"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
@@ -50,4 +52,63 @@ func TestDeletionsOfARestoredState(t *testing.T) {
 	servicetest.Want(t, "the key that nobody kept", err, kms.CodeNotFound)
 	_, err = w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: kept})
 	servicetest.Want(t, "the key that was kept", err, "")
+}
+
+func TestHoldDeletionsResumesOnlyRotations(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	hold := &ceremony.ReleaseRequest{HoldDeletions: true, Destroy: true}
+	_, err := w.Do(w.Root, kms.OpRelease, hold)
+	servicetest.Want(t, "without a stored clock", err, kms.CodeLevelNotTaken)
+	for w.State().Level() < fsm.ClockLevel {
+		w.TakeLevel()
+	}
+	rotated, doomed := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
+	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: rotated})
+	w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: doomed})
+	imported := w.In("").BeginImport(t, w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID).
+		Complete(t, servicetest.RandomBytes(32), until(w.After(time.Hour)))
+	deleted := servicetest.KeyOn(t, w.Node, doomed).Current().ID
+	var saved bytes.Buffer
+	servicetest.Want(t, "saving", w.State().WriteSnapshot(&saved), "")
+	w.Advance(400 * 24 * time.Hour)
+	servicetest.Restore(t, w.Cluster, saved.Bytes())
+	servicetest.Want(t, "the restore", w.Catalog.WaitOpened(t.Context(), math.MaxInt64), kms.CodeSealed)
+	w.Node.Unseal()
+
+	after := func(q *ceremony.ReleaseRequest, versions int, held bool) {
+		t.Helper()
+		w.Must(t, w.Root, kms.OpRelease, q)
+		w.pass(t, time.Minute)
+		if n := len(servicetest.KeyOn(t, w.Node, rotated).Materials); n != versions {
+			t.Errorf("%+v: %d versions, want %d", q, n, versions)
+		}
+		if w.live(imported) != held || w.live(deleted) != held || w.State().DeletionsHeld() != held {
+			t.Errorf("%+v: want deletions held: %v", q, held)
+		}
+	}
+	after(&ceremony.ReleaseRequest{HoldDeletions: true, DryRun: true}, 1, true)
+	after(hold, 2, true)
+	after(&ceremony.ReleaseRequest{}, 2, true)
+	after(&ceremony.ReleaseRequest{Destroy: true}, 2, false)
+}
+
+func TestReleaseWarns(t *testing.T) {
+	w, _ := servicetest.NewestWorld(t, servicetest.Options{})
+	warns := func(site kms.Site, want string) {
+		t.Helper()
+		w.SetFaults(servicetest.Faults{Sites: &kms.SitesAnswer{Sites: []kms.Site{site}}})
+		for _, dry := range []bool{true, false} {
+			a := w.Must(t, w.Root, kms.OpRelease, &ceremony.ReleaseRequest{DryRun: dry}).(*ceremony.ReleaseAnswer)
+			got := strings.Join(a.Warnings, " ")
+			if a.Released == dry || !strings.Contains(got, want) || want == "" && got != "" {
+				t.Errorf("%+v, want the warning %q", a, want)
+			}
+		}
+	}
+	warns(kms.Site{LeftBehind: []string{"given-up"}}, "")
+	warns(kms.Site{Unmerged: []string{"a1"}}, "a1 are not merged")
+	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(),
+		Writes: []fsm.Write{{Kind: fsm.KindOpenItem, ID: "item", Revision: 1, Term: 1, Body: []byte{0}}}})
+	servicetest.Want(t, "the item", w.Catalog.WaitOpened(t.Context(), w.State().Index()), "")
+	warns(kms.Site{}, "open-item list")
 }
