@@ -23,6 +23,7 @@ func TestHoldDeletions(t *testing.T) {
 	o.wantText(true, "key schedule-deletion "+key+" --wait all")
 	c.Stop()
 	o.survivor.Start()
+	o.awaitReason("sealed", o.survivor)
 	o.wantText(true, "operator failover --yes", "only after the rejoin")
 	o.survivor.Unseal()
 	o.survivor.WaitServing()
@@ -71,14 +72,19 @@ func TestUpgradeAfterFailover(t *testing.T) {
 		check(t, n.Stop())
 		n.Binary = testcluster.Binary(t)
 		n.Start()
+		c.Eventually(30*time.Second, n.Name+" responds", func(ctx context.Context) error {
+			_, err := n.Client().Health(ctx)
+			return err
+		})
 	}
 	o.takeLevel()
 	createKey(t, b.Client(), "both have it")
-	o.wantText(false, "operator snapshot release --hold-deletions")
+	o.wantText(false, "operator snapshot release --hold-deletions", "upgraded node")
 	check(t, b.Stop())
 	late := createKey(t, a.Client(), "only site a has it")
 	check(t, a.Stop())
 	b.Start()
+	o.awaitReason("sealed", b)
 	o.wantText(true, "operator site failover b --yes")
 	upgrade(b)
 	b.Unseal()
@@ -88,7 +94,6 @@ func TestUpgradeAfterFailover(t *testing.T) {
 
 	a.Start()
 	o.awaitReason("quarantined", a)
-	t.Log(o.run("lockstep operator site rejoin a --yes", c.Shares)) // PROBE
 	upgrade(a)
 	o.wantText(true, "operator site rejoin a --yes")
 	c.Unseal()

@@ -105,6 +105,8 @@ type Node struct {
 	Version string `cbor:"6,keyasint"`
 	Level   uint32 `cbor:"7,keyasint"`
 	Removed bool   `cbor:"8,keyasint"`
+
+	LeftBehind bool `cbor:"17,keyasint"`
 }
 
 // String says which release the node runs.
@@ -119,11 +121,13 @@ func Release(version string, level uint32) string {
 	return fmt.Sprintf("release %d (%s)", max(level, fsm.FirstLevel), version)
 }
 
-// Behind returns the nodes whose last known release does not support the level, sorted by name. It skips removed nodes.
+// Behind returns the nodes whose last known release does not support the level, sorted by name. It skips nodes that
+// were removed or left behind, because only members delay a level.
 func Behind(s State, level uint32) (behind []Node) {
 	s.Ascend(fsm.KindNode, "", func(id fsm.ID, r fsm.Record) bool {
 		var n Node
-		if err := cbor.Unmarshal(r.Body, &n); err == nil && string(id) == n.Name && !n.Removed && n.Level != 0 && n.Level < level {
+		err := cbor.Unmarshal(r.Body, &n)
+		if err == nil && string(id) == n.Name && !n.Removed && !n.LeftBehind && n.Level != 0 && n.Level < level {
 			behind = append(behind, n)
 		}
 		return true

@@ -49,6 +49,7 @@ func TestAllow(t *testing.T) {
 		"old node": {state{1, []Node{old, {Name: "node-1", Level: 2}, {Name: "node-3", Level: 1, Removed: true}}},
 			[]string{"Tags need every node on release 2 or later", "node-2 runs release 1 (v0.9)", "remove"}},
 		"not taken yet": {state{1, []Node{{Name: "node-1", Level: 2}}}, []string{"not taken", "lockstep operator level take"}},
+		"left behind":   {state{1, []Node{{Name: "node-3", Level: 1, LeftBehind: true}}}, []string{"level take"}},
 		"only allowed":  {state{1, []Node{{Name: "node-4"}}}, []string{"not taken"}},
 	} {
 		err := Require(c.state, tags)

@@ -109,7 +109,7 @@ func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *s
 			problem = fmt.Sprintf("keeps keys or secrets that are not merged. Once it has joined, name those that "+
 				"you need to 'lockstep operator snapshot merge %s', and run this again; --give-up %s gives up the rest",
 				s.offer.Path, s.node)
-		} else if from.State().Held() && from.RestoreEpoch() != v.RestoreEpoch() {
+		} else if from.State().DeletionsHeld() && from.RestoreEpoch() != v.RestoreEpoch() {
 			problem = fmt.Sprintf("was restored from a backup. Once its site is unsealed, merge the state from before "+
 				"that, which 'lockstep operator destruction status' lists. Then add --give-up %s", s.node)
 		}

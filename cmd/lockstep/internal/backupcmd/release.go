@@ -87,7 +87,9 @@ func releaseHeldDeletions(ctx context.Context, c *client.Client, q *ceremony.Rel
 	error) {
 	answer, err := c.Release(ctx, q)
 	switch {
-	case kms.CodeOf(err) != kms.CodeNotFound || q.HoldDeletions:
+	case q.HoldDeletions && (kms.CodeOf(err) == kms.CodeInvalidRequest || kms.CodeOf(err) == kms.CodeNotFound):
+		return nil, fmt.Errorf("--hold-deletions needs release 5; give an upgraded node with --addr: %w", err)
+	case kms.CodeOf(err) != kms.CodeNotFound:
 		return answer, err
 	case q.DryRun || !q.Destroy:
 		return nil, errors.New("this node runs an earlier release and cannot say what would be destroyed: " +
