@@ -133,7 +133,7 @@ func planHold(r *gate.Request, now int64, a *ceremony.ReleaseAnswer) (*gate.Chan
 	clock.Recovered = max(clock.Recovered, max(now, v.LogTime())+fsm.BasedAhead)
 	*a = *describeHeldDeletions(r, clock, now)
 	write, _ := v.PutClock(clock)
-	c := &gate.Change{Event: "deletions.held", Writes: []fsm.Write{write}}
+	c := &gate.Change{Event: "hold.placed", Writes: []fsm.Write{write}}
 	if v.Held() {
 		c.Writes = append(c.Writes, putMark(v, fsm.ReleasedID, fsm.ExceptDeletions))
 	}
