@@ -59,6 +59,7 @@ type walkChange struct {
 	run     func(*walkSide)
 	topic   string      // changes with the same topic conflict
 	undo    *walkChange // revokes what the change allows
+	alone   *int        // the number of open items if the survivor changes nothing, once that scenario has run
 }
 
 // newChange takes a request of the operation, or a function that sends one.
@@ -176,10 +177,10 @@ func walkDisabledKey(f *walkFixture) {
 	f.add(offered, kms.OpEnableKey, key).on("state").undoneBy(kms.OpDisableKey, key)
 	f.add(blocked, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: f.key}).on("state")
 	f.add(blocked, kms.OpScheduleKeyDeletion, func(s *walkSide) {
-		if s.State().DeletionsHeld() {
-			s.release()
-		}
-		s.destroy(s.key)
+		s.tenants().ScheduleDeletion(s.t, s.key, 7)
+		s.Advance(8 * day)
+		s.do(kms.OpRelease, &ceremony.ReleaseRequest{Destroy: true})
+		s.must(s.node.RunDue(s.t.Context()))
 	}).as("carried out").on("state")
 	f.add(applied, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: f.key})
 }

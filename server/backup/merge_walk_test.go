@@ -214,7 +214,7 @@ func (s walkScenario) run(t *testing.T) {
 		survivor: here.observe(all)}
 	maps.Copy(everHere, r.ancestor)
 	r.closedHere, r.closedThere = closures(everHere, r.survivor), closures(r.ancestor, r.lost)
-	if len(s.there) > 0 && maps.Equal(r.ancestor, r.lost) {
+	if len(s.there) > 0 && maps.Equal(r.ancestor, r.lost) || len(s.here) == 1 && maps.Equal(r.ancestor, r.survivor) {
 		t.Fatal("the change has no observable effect: change its request, or add a probe")
 	}
 
@@ -223,6 +223,7 @@ func (s walkScenario) run(t *testing.T) {
 	r.checkComplete("merged", merged, items)
 	r.checkSafe("merged", merged, items)
 	r.checkWithoutConsent(merged, items)
+	r.checkItemCount(items)
 	r.checkSecondMerge("merged", items)
 	if len(items) == 0 || t.Failed() {
 		return
@@ -369,6 +370,7 @@ func (r *walkRun) checkComplete(stage string, now facts, items []ceremony.OpenIt
 		case f.isRequest() && now[f] == "" && len(r.closedHere) > 0: // The survivor blocks it in another way.
 		case r.deletedIn(r.survivor, f) && f.class != retained: // An edit of a deleted resource is moot.
 		case now[f] == "PendingDeletion" && r.lost[f] == "Disabled", now[f] == "Destroyed": // These hide the state.
+		case r.deletedIn(r.lost, f) && now[fact{attribute, f.resource, ".DeletionDate"}] != "": // It is under way.
 		default:
 			r.fail(stage, "dropped silently", f, now)
 		}
@@ -435,5 +437,18 @@ func (r *walkRun) checkWithoutConsent(now facts, items []ceremony.OpenItem) {
 	}
 	if r.strict && (want == applied && len(items) > 0 || want == offered && (manual || len(items) == 0)) {
 		r.t.Errorf("the change must be %s", want)
+	}
+}
+
+// checkItemCount finds a false item beside a true one for the same resource, which checkComplete cannot tell apart.
+func (r *walkRun) checkItemCount(items []ceremony.OpenItem) {
+	if len(r.there) != 1 || r.there[0] == rekeyChange || r.undecidable() || r.conflicting() {
+		return
+	}
+	switch c := r.there[0]; {
+	case len(r.here) == 0:
+		c.alone = new(len(items))
+	case c.alone != nil && *c.alone > 0 && r.here[0] != c && len(items) > *c.alone:
+		r.t.Errorf("the survivor's change raised the number of items from %d to %d", *c.alone, len(items))
 	}
 }
