@@ -152,7 +152,7 @@ func walkKey(f *walkFixture) {
 	f.add(offered, kms.OpPutKeyPolicy, policy("a", "b", "c")).as("wider").on("policy").
 		undoneBy(kms.OpPutKeyPolicy, policy("a", "b"))
 	f.add(applied, kms.OpPutKeyPolicy, policy("a")).as("narrower").on("policy")
-	f.add(reported, kms.OpPutKeyPolicy, policy("b", "c")).as("overlapping").on("policy")
+	f.add(offered, kms.OpPutKeyPolicy, policy("b", "c")).as("mixed").on("policy")
 	f.add(blocked, kms.OpResetKeyPolicy, &kms.ResetKeyPolicyRequest{KeyID: f.key, KeyShares: f.shares}).on("policy")
 	f.add(applied, kms.OpTagResource, tag("team", "b")).on("tag")
 	f.add(offered, kms.OpTagResource, tag("shared", "yes")).as("allowing")
@@ -223,7 +223,12 @@ func walkRegionalKey(f *walkFixture) {
 	single := f.asRoot().NewKey(f.t, st.RegionalKey).KeyID
 	f.asRoot().Replicate(f.t, f.key, st.SecondRegion)
 	f.addDescription()
-	f.add(applied, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: single, ReplicaRegion: st.SecondRegion})
+	f.add(reported, kms.OpReplicateKey, func(s *walkSide) {
+		// The merge adds the replica disabled, so repeating the change means enabling it.
+		if !succeeds(s.tenants().In(st.SecondRegion)(kms.OpEnableKey, &kms.KeyRequest{KeyID: single})) {
+			s.asRoot().Replicate(s.t, single, st.SecondRegion)
+		}
+	})
 	f.add(reported, kms.OpUpdatePrimaryRegion,
 		&kms.UpdatePrimaryRegionRequest{KeyID: f.key, PrimaryRegion: st.SecondRegion})
 	f.add(applied, kms.OpRotateKeyOnDemand, rotateAndWatch)
@@ -323,7 +328,7 @@ func walkObject(f *walkFixture) {
 	add(applied, kms.OpSetObjectAttribute, &kms.SetObjectAttributeRequest{ObjectID: id,
 		Attribute: kms.ObjectAttributes{Others: []kms.ObjectAttribute{{Name: "x-note", Value: []byte("note")}}}})
 	add(applied, kms.OpSetObjectAttribute, &kms.SetObjectAttributeRequest{ObjectID: id, Modify: true,
-		Attribute: kms.ObjectAttributes{Name: "second"}}).as("name").on("name")
+		Attribute: kms.ObjectAttributes{Name: "second"}}).as("name").on("state")
 	add(applied, kms.OpCreateObject, &kms.CreateObjectRequest{Bytes: 32})
 	add(applied, kms.OpRegisterObject, st.RegisterRequest("registered"))
 	add(applied, kms.OpActivateObject, &kms.ObjectRequest{ObjectID: id}).on("state")
@@ -335,9 +340,9 @@ func walkObject(f *walkFixture) {
 		}
 		s.tenants().Must(s.t, who, kms.OpDestroyObject, q)
 	}).on("state")
-	add(applied, kms.OpRekeyObject, &kms.RekeyObjectRequest{ObjectID: id}).on("name")
-	f.add(applied, kms.OpRenameObject, &kms.RenameObjectRequest{ObjectID: id, Name: "third"}).on("name")
-	f.add(offered, kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: hidden}).
+	add(applied, kms.OpRekeyObject, &kms.RekeyObjectRequest{ObjectID: id}).on("state")
+	f.add(applied, kms.OpRenameObject, &kms.RenameObjectRequest{ObjectID: id, Name: "third"}).on("state")
+	f.add(reported, kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: hidden}).
 		undoneBy(kms.OpDestroyObject, destroyHidden)
 }
 
@@ -356,6 +361,11 @@ func walkCluster(f *walkFixture) {
 	f.addDescription()
 	f.changes = append(f.changes, rekeyChange)
 	f.add(offered, kms.OpCreateAccount, func(s *walkSide) { s.watchLogin(s.node.CreateAccount(st.AliceID)) })
+	f.add(offered, kms.OpCreateAccount, func(s *walkSide) {
+		root := s.node.CreateAccount(map[string]string{"here": "333333333333", "there": "444444444444"}[s.name])
+		s.watch(access, "key of "+root.AccessKeyID, root, kms.OpEncrypt,
+			&kms.EncryptRequest{KeyID: s.node.CreateKey(root), Plaintext: []byte("x")})
+	}).as("with a key")
 	f.add(reported, kms.OpDisableAccount, &kms.AccountRequest{AccountID: st.BobID})
 	f.add(reported, kms.OpCreateAccountAlias, &kms.AccountAliasRequest{AccountAlias: "latter"}).on("alias")
 	f.add(reported, kms.OpDeleteAccountAlias, &kms.DeleteAccountAliasRequest{AccountAlias: "former"}).on("alias")

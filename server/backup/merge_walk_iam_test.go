@@ -86,7 +86,7 @@ func (f *walkFixture) addIdentity(noun, name string, ops kms.PolicyOperations, r
 	f.add(applied, ops.Put, inline("other", denyLabel("other"))).as("deny")
 	f.add(offered, ops.Put, inline("p", allowLabels("a", "b", "c"))).as("wider").on("inline")
 	f.add(applied, ops.Put, inline("p", allowLabels("a"))).as("narrower").on("inline")
-	f.add(reported, ops.Put, inline("p", allowLabels("b", "c"))).as("overlapping").on("inline")
+	f.add(offered, ops.Put, inline("p", allowLabels("b", "c"))).as("mixed").on("inline")
 	f.add(offered, ops.Put, inline("q", allowLabels("c"))).as("new").undoneBy(ops.Delete, without("q"))
 	f.add(offered, ops.Put, inline("p", maySign)).as("replaced").on("inline")
 	f.add(applied, ops.Delete, without("p")).on("inline")
@@ -233,7 +233,7 @@ func walkPolicy(f *walkFixture) {
 	f.add(offered, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "added", PolicyDocument: mayEncrypt})
 	f.add(offered, kms.OpCreatePolicyVersion, create(true, "a", "b", "c")).as("wider").on("document")
 	f.add(applied, kms.OpCreatePolicyVersion, create(true, "a")).as("narrower").on("document")
-	f.add(reported, kms.OpCreatePolicyVersion, create(true, "b", "c")).as("overlapping").on("document")
+	f.add(offered, kms.OpCreatePolicyVersion, create(true, "b", "c")).as("mixed").on("document")
 	f.add(reported, kms.OpCreatePolicyVersion, create(false, "e")).as("draft")
 	f.add(offered, kms.OpSetDefaultPolicyVersion, version("v2")).on("document").
 		undoneBy(kms.OpSetDefaultPolicyVersion, version("v1"))

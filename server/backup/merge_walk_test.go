@@ -243,10 +243,6 @@ func (s walkScenario) run(t *testing.T) {
 	r.checkSecondMerge(stage, remaining)
 }
 
-func (r *walkRun) listItems() []ceremony.OpenItem {
-	return ask[ceremony.ListOpenItemsAnswer](r.world, kms.OpListOpenItems, &ceremony.ListOpenItemsRequest{}).Items
-}
-
 func sortedText[T any](all []T) string {
 	var lines []string
 	for _, one := range all {
@@ -379,6 +375,9 @@ func (r *walkRun) checkComplete(stage string, now facts, items []ceremony.OpenIt
 		lacking = append(lacking, r.survivor.differences(now)...)
 	}
 	for _, item := range items {
+		if stage != "merged" && strings.Contains(item.How, "Dismiss this item") {
+			continue // It was true, and says that it does not close by itself.
+		}
 		if !slices.ContainsFunc(lacking, func(f fact) bool { return f.namedBy(item) }) {
 			r.t.Errorf("%s: false item: %v", stage, item)
 		}
@@ -432,7 +431,7 @@ func (r *walkRun) checkWithoutConsent(now facts, items []ceremony.OpenItem) {
 		}
 	}
 	manual := slices.ContainsFunc(items, func(item ceremony.OpenItem) bool { return !item.Acceptable })
-	if want == offered && r.there[0].undo != nil && len(r.here) > 0 && r.here[0] != rekeyChange {
+	if want == offered && len(r.here) > 0 && r.here[0] != rekeyChange {
 		manual = false // The survivor's write of the record may have been a revocation that left it as it was.
 	}
 	if r.strict && (want == applied && len(items) > 0 || want == offered && (manual || len(items) == 0)) {

@@ -314,7 +314,11 @@ func addVersion(p *kms.ManagedPolicy, v kms.PolicyVersion) bool {
 func decideVersion(d *difference, ours, theirs *kms.ManagedPolicy) {
 	here, _ := d.value(ours).(int)
 	if there, _ := d.value(theirs).(int); here > there {
-		d.text = fmt.Sprintf("has a version v%d that does not exist there", versionWith(ours, d.key).Number)
+		number := versionWith(ours, d.key).Number
+		d.text = fmt.Sprintf("has a version v%d that does not exist there", number)
+		// Numbers are not reused, so a version was deleted there only if its number is a gap there.
+		d.irrelevant = d.unsure && !d.continuesMerged() && (number > theirs.Last ||
+			slices.ContainsFunc(theirs.Versions, func(v kms.PolicyVersion) bool { return v.Number == number }))
 		return
 	}
 	v := *versionWith(theirs, d.key)
