@@ -300,7 +300,7 @@ func TestEveryReadIsRecorded(t *testing.T) {
 			// Every change guards the keyring, the level and what it writes.
 			`RestoreEpoch Barrier Term Keyring SealConfig SealToken OpenToken SealSession Session HasRetiredTerm
 			RequireLevel RequireLevelOfSetting Taken
-			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering TokenEpoch`)
+			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering TokenEpoch TokenEpochEnded`)
 	w, _ := st.NewestWorld(t, st.Options{})
 	raw, _ := kms.KeyIDBytes(w.CreateKey(w.Alice))
 	view := w.Catalog.View()

@@ -78,7 +78,7 @@ var actions = map[string]action{
 	"remove": remove, "demote": demote, "replace": replace, "replica": addReplica,
 	"upgrade": upgrade, "downgrade": downgrade, "take-level": takeLevel,
 	"backup": saveBackup, "restore": rollBack, "lose-all": loseAll, "lose-majority": loseMajority,
-	"copy": copyDirectory, "release": release, "merge": merge(noMistake),
+	"copy": copyDirectory, "release": release, "merge": merge(noMistake), "restore-tokens": restoreTokens,
 
 	"new-key": newOwnedKey, "rotate-key": onOwnedKey((*run).rotateKey),
 	"delete-key": onOwnedKey((*run).deleteKey), "cancel-deletion": onOwnedKey((*run).cancelDeletion),

@@ -175,6 +175,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		return nil, 0, err
 	}
 	defer from.close()
+	from.keepTokens = !q.EndTokens && level.Taken(now, level.RestoredTokens)
 	answer, err := k.previewRestore(from)
 	switch {
 	case err != nil:
@@ -210,8 +211,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 			return nil, 0, err
 		}
 	}
-	to := fsm.Switch{Stage: from.id, Parts: from.parts, Hash: from.manifest.Hash}
-	index, err := k.replaceState(ctx, now, to, from.manifest.Epoch, fence)
+	index, err := k.replaceState(ctx, now, from, fence)
 	if kms.CodeOf(err) == kms.CodeOutcomeUnknown && answer.PreviousState != "" {
 		err = kms.Errorf(kms.CodeOutcomeUnknown, "The restore may have taken place: then all nodes are sealed. "+
 			"The state before it is saved on %s as %s.", k.Name, answer.PreviousState).WithCause(err)
@@ -260,7 +260,7 @@ func (k *Keeper) checkSameCluster(m *archive.Manifest) error {
 func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAnswer, error) {
 	m := from.manifest
 	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
-		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable, Notes: from.notes}
+		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable, Notes: append(from.tokenNotes(), from.notes...)}
 	if from.catalog == nil { // A new cluster has nothing to compare with.
 		return answer, nil
 	}
@@ -270,14 +270,16 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	}
 	defer pin.Unpin()
 	then, now, list := from.catalog.View(), pin.View(), sha256.New()
-	findRevived(then, now, func(d ceremony.Difference) {
+	revive := func(d ceremony.Difference) {
 		fmt.Fprintf(list, "back %q\n", d)
 		if len(answer.Revived) == maxListedDifferences {
 			answer.Others++
 		} else {
 			answer.Revived = append(answer.Revived, ceremony.Revived(d))
 		}
-	})
+	}
+	findRevived(then, now, revive)
+	endedTokens := compareTokens(then, now, from.keepTokens, k.Clock(), revive)
 	findLost(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "lost %q\n", d)
 		if len(answer.Lost) == maxListedDifferences {
@@ -296,22 +298,36 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	if len(answer.Revived)+len(answer.Lost) > 0 {
 		answer.List = hex.EncodeToString(list.Sum(nil)[:16])
 	}
+	// Ended tokens need no consent: clients can log in again, and every login would change the list.
+	listed := min(len(endedTokens), maxListedDifferences-len(answer.Lost))
+	answer.Lost = append(answer.Lost, endedTokens[:listed]...)
+	answer.OthersLost += len(endedTokens) - listed
 	// If the node was sealed during the comparison, wiped records would have looked unchanged.
 	return answer, pin.Err()
 }
 
 func (k *Keeper) isInitialized() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
-// replaceState replaces the cluster's state with the uploaded backup that s names. The parameter now is a view of the
+// replaceState replaces the cluster's state with an uploaded backup. The parameter now is a view of the
 // state to be replaced. replaceState fails if the cluster was initialized or restored since that view, or if a rekey
 // was begun or finished.
-func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
+func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, from *stagedBackup, guards []fsm.Guard) (
 	uint64, error) {
 	var random [4]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		return 0, err
 	}
-	s.Epoch = fsm.NextEpoch(k.Clock(), binary.LittleEndian.Uint32(random[:]), now.Epoch(), epoch)
+	s := fsm.Switch{Stage: from.id, Parts: from.parts, Hash: from.manifest.Hash}
+	s.Epoch = fsm.NextEpoch(k.Clock(), binary.LittleEndian.Uint32(random[:]), now.Epoch(), from.manifest.Epoch)
+	writes := []fsm.Write{{Kind: fsm.KindRestore, ID: fsm.SwitchID,
+		Revision: now.NextRevision(fsm.KindRestore, fsm.SwitchID), Body: s.Encode()}}
+	if from.keepTokens {
+		w, err := catalog.KeepTokens(now, s.Epoch, from.tokensSince)
+		if err != nil {
+			return 0, err
+		}
+		writes = append(writes, w)
+	}
 	unchanged := []fsm.Ref{{Kind: fsm.KindSealConfig, ID: seal.RecordID}, {Kind: fsm.KindRestore, ID: fsm.SwitchID}}
 	// A cluster without keys has no catalog, and no rekey to guard against.
 	if pin, err := k.Catalog.Pin(); err == nil {
@@ -327,8 +343,7 @@ func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, s fsm.Switch, 
 		}
 		guards = append(guards, fsm.Guard{Kind: ref.Kind, ID: ref.ID, Revision: revision})
 	}
-	out, err := k.write(ctx, "cluster.restored", guards,
-		fsm.Write{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: now.NextRevision(fsm.KindRestore, fsm.SwitchID), Body: s.Encode()})
+	out, err := k.write(ctx, "cluster.restored", guards, writes...)
 	if kms.CodeOf(err) != kms.CodeOutcomeUnknown {
 		return out.Index, err
 	}

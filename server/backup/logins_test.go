@@ -13,13 +13,17 @@ import (
 // newAppRoleWorld has the secret ids "kept", "deleted" and "once", and returns the request that deletes the second.
 func newAppRoleWorld(t *testing.T) (*world, *iam.OneSecretID) {
 	w := newWorld(t)
+	w.addAppRole()
+	return w, &iam.OneSecretID{Name: "ci", SecretID: "deleted"}
+}
+
+func (w *world) addAppRole() {
 	w.do(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "ci", AssumeRolePolicyDocument: st.Policy(
 		`{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"auth/approle"}}`)})
 	w.do(kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "ci", RoleID: new("ci"), TokenTTL: new(32 * 86400)})
 	for secret, uses := range map[kms.SensitiveString]int{"kept": 0, "deleted": 0, "once": 1} {
 		w.do(kms.OpImportSecretID, &kms.ImportSecretIDRequest{Name: "ci", SecretID: secret, Uses: &uses})
 	}
-	return w, &iam.OneSecretID{Name: "ci", SecretID: "deleted"}
 }
 
 func (w *world) logsIn(secret kms.SensitiveString, code kms.Code) (token kms.SensitiveString) {
@@ -79,7 +83,7 @@ func TestNoBackupRevivesASecretIDUnseen(t *testing.T) {
 	w.rollBack()
 	w.logsIn("kept", "")
 	w.logsIn("once", kms.CodeUnauthenticated)
-	w.callsWith(token, kms.OpGetCallerIdentity, kms.CodeUnauthenticated)
+	w.callsWith(token, kms.OpGetCallerIdentity, "")
 }
 
 func TestLoginsOutlastARekey(t *testing.T) {

@@ -25,6 +25,10 @@ type stagedBackup struct {
 	unreadable int              // number of records that cannot be decrypted
 	catalog    *catalog.Catalog // nil if the backup was only checked, and after close
 	notes      []string         // see ceremony.RestoreSnapshotAnswer.Notes
+
+	keepTokens      bool   // whether the restore keeps the backup's uncounted stored tokens
+	tokensSince     uint64 // see catalog.OldestTokenEpoch
+	uncheckedTokens bool   // whether there are stored tokens, and no state to compare them with
 }
 
 // close wipes the backup's catalog, and lets go of its memory.
@@ -95,6 +99,7 @@ func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, 
 		return nil, err
 	}
 	s.unreadable = s.catalog.View().Unreadable()
+	s.tokensSince = catalog.OldestTokenEpoch(state.View())
 	return s, nil
 }
 
@@ -129,9 +134,12 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 		return nil, notWholeError(err)
 	}
 	var damage error
+	var epochs catalog.TokenEpochs
 	records := func(yield func(fsm.Ref, fsm.Record) bool) {
 		damage = s.manifest.Scan(now.OpenStaged(s.id, s.parts), func(ref fsm.Ref, r fsm.Record) error {
 			s.noteMachines(now, ref, r)
+			epochs.Add(ref, r)
+			s.uncheckedTokens = s.uncheckedTokens || ref.Kind == fsm.KindStoredToken && !r.Deleted
 			if ctx.Err() != nil || !yield(ref, r) {
 				return context.Canceled
 			}
@@ -157,6 +165,7 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 	if locked != nil {
 		return nil, sharesError(locked, s.manifest)
 	}
+	s.tokensSince = epochs.Oldest(s.manifest.Epoch)
 	return s, nil
 }
 

@@ -191,7 +191,7 @@ var kinds = []*Kind{
 	}),
 	encrypted(Kind{
 		ID:         fsm.KindStoredToken,
-		Unreported: "a restore ends all sessions",
+		Unreported: "package backup compares their validity",
 		Merge:      Merge{Adds: never},
 		Limit:      Limit{Cap: "renewable tokens of a role"},
 	}, body[kms.StoredToken]{}),
@@ -209,7 +209,7 @@ var kinds = []*Kind{
 	}, body[kms.SecretValue]{}),
 	encrypted(Kind{
 		ID:         fsm.KindRevocations,
-		Unreported: "a restore ends all sessions",
+		Unreported: "a restore ends all sealed sessions",
 		Merge:      Merge{Adds: "by repeating them"},
 		Limit:      Limit{Cap: "revoked sessions of an account"},
 	}, body[kms.Revocations]{

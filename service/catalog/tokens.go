@@ -1,7 +1,11 @@
 package catalog
 
 import (
+	"bytes"
 	"fmt"
+	"iter"
+
+	"github.com/fxamacker/cbor/v2"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -9,8 +13,70 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TokenEpoch returns the epoch to which a stored session is bound. A restore ends all sessions. A failover ends only
-// those that are counted, because their last uses may have been lost.
+// keptTokensRef is the clear record by which a restore keeps the backup's uncounted stored tokens. Its CBOR body is
+//
+//	[epoch of the restore, oldest epoch whose tokens stay valid]
+var keptTokensRef = fsm.Ref{Kind: fsm.KindRestore, ID: "tokens"}
+
+// KeepTokens returns that record, for the transaction that completes a restore. It needs level.RestoredTokens.
+func KeepTokens(v *fsm.View, epoch, oldest uint64) (fsm.Write, error) {
+	ref := keptTokensRef
+	body, err := cbor.Marshal([]uint64{epoch, oldest})
+	return fsm.Write{Kind: ref.Kind, ID: ref.ID, Revision: v.NextRevision(ref.Kind, ref.ID), Body: body}, err
+}
+
+// TokenEpochs holds the records of a state's last failover and restore. Each links its epoch to an earlier one.
+type TokenEpochs struct{ failover, restore []byte }
+
+// Add takes any record of a state that is read as a stream.
+func (e *TokenEpochs) Add(ref fsm.Ref, r fsm.Record) {
+	switch ref {
+	case fsm.Ref{Kind: fsm.KindNode, ID: fsm.FailoverID}:
+		e.failover = bytes.Clone(r.Body)
+	case keptTokensRef:
+		e.restore = bytes.Clone(r.Body)
+	}
+}
+
+// Oldest is OldestTokenEpoch for the streamed state, whose epoch is given.
+func (e *TokenEpochs) Oldest(epoch uint64) uint64 {
+	return linkedEpoch(e.restore, linkedEpoch(e.failover, epoch))
+}
+
+// OldestTokenEpoch returns the oldest epoch whose uncounted stored tokens are valid.
+func OldestTokenEpoch(v *fsm.View) uint64 {
+	r, _ := v.Get(keptTokensRef.Kind, keptTokensRef.ID)
+	return linkedEpoch(r.Body, v.RestoreEpoch())
+}
+
+// linkedEpoch returns epoch itself if the link is missing or outdated, as it is after a recovery.
+func linkedEpoch(link []byte, epoch uint64) uint64 {
+	var pair []uint64
+	if cbor.Unmarshal(link, &pair) == nil && len(pair) == 2 && pair[0] == epoch {
+		return pair[1]
+	}
+	return epoch
+}
+
+// LiveTokens yields, by access key ID, the stored sessions that have not ended. It includes those of disabled accounts
+// and roles, which can be enabled again.
+func (v *View) LiveTokens(now int64) iter.Seq2[string, *auth.Session] {
+	state := v.State()
+	return func(yield func(string, *auth.Session) bool) {
+		state.Ascend(fsm.KindStoredToken, "", func(id fsm.ID, _ fsm.Record) bool {
+			t, s, err := v.StoredToken(fsm.Ref{Kind: fsm.KindStoredToken, ID: id})
+			if err != nil || s.Expires <= now || s.Counted && t.UsesLeft == 0 {
+				return true
+			}
+			role, err := v.Identity(s.Account, kms.IdentityKey(kms.TypeRole, s.Role))
+			return err != nil || role.ID != s.RoleID || role.Generation != s.Generation || s.Issued < role.ValidFrom ||
+				yield(s.AccessKeyID, s)
+		})
+	}
+}
+
+// TokenEpoch returns the epoch to which a new stored session is bound. Every new epoch ends the counted sessions,
+// because their last uses may have been lost. For the others, see OldestTokenEpoch.
 func (v *View) TokenEpoch(counted bool) uint64 {
 	if counted {
 		return v.Epoch()
@@ -18,8 +84,14 @@ func (v *View) TokenEpoch(counted bool) uint64 {
 	return v.RestoreEpoch()
 }
 
+// TokenEpochEnded reports whether the stored sessions that are bound to an epoch have ended.
+func (v *View) TokenEpochEnded(epoch uint64, counted bool) bool {
+	current := v.TokenEpoch(counted)
+	return epoch > current || epoch < current && (counted || epoch < OldestTokenEpoch(v.state))
+}
+
 // StoredToken returns a token's record and its session, which may have expired. The error is ErrNotFound if the token
-// was revoked or is of an earlier epoch.
+// was revoked or ended with its epoch.
 func (v *View) StoredToken(ref fsm.Ref) (*kms.StoredToken, *auth.Session, error) {
 	if !v.Has(ref) {
 		return nil, nil, ErrNotFound
@@ -33,7 +105,7 @@ func (v *View) StoredToken(ref fsm.Ref) (*kms.StoredToken, *auth.Session, error)
 	if err != nil {
 		return nil, nil, unavailable(err)
 	}
-	if t.Epoch != v.TokenEpoch(s.Counted) {
+	if v.TokenEpochEnded(t.Epoch, s.Counted) {
 		return nil, nil, ErrNotFound
 	}
 	s.Expires = t.Expires

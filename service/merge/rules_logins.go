@@ -186,5 +186,5 @@ var tokenRule = rule{
 
 func (c *comparison) isUsable(t *kms.StoredToken) bool {
 	s, err := auth.DecodeSession(t.Session)
-	return err == nil && t.Epoch == c.r.View.TokenEpoch(s.Counted)
+	return err == nil && !c.r.View.TokenEpochEnded(t.Epoch, s.Counted)
 }

@@ -159,7 +159,11 @@ var productBugs = []Bug{
 	// A new epoch trusts the counts of uses in the state that it starts from.
 	{Name: "uses-come-back", Test: Test{"server/backup", "TestNoBackupRevivesASecretIDUnseen"}, edits: []edit{
 		{"service/catalog/tokens.go", "s.Epoch != v.Epoch()", "OLD && !BUG"},
-		{"service/catalog/tokens.go", "t.Epoch != v.TokenEpoch(s.Counted)", "OLD && !BUG"},
+		{"service/catalog/tokens.go", "v.TokenEpochEnded(t.Epoch, s.Counted)", "OLD && !BUG"},
+	}},
+	// A restore into empty nodes overlooks the tokens that an earlier restore kept.
+	{Name: "kept-tokens-end", Rules: []check.Rule{check.Linearizable}, edits: []edit{
+		{"server/backup/staged.go", "epochs.Add(ref, r)", "if !BUG { OLD }"},
 	}},
 	// Signatures are always converted to the raw format, which Verify does not expect.
 	{Name: "wrong-signature-format", Rules: []check.Rule{check.Decrypts}, edits: []edit{

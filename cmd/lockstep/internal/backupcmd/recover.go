@@ -109,6 +109,7 @@ to have. The cluster may have gone further without the node hearing of it.`,
 					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
 					cli.Row(w, "THEN", a.Aim("'lockstep doctor', for directories to merge"))
 					cli.Row(w, "THEN", a.Aim("'lockstep operator snapshot release', for held deletions"))
+					cli.Row(w, "THEN", "restart the Vault clients that log in: their tokens have ended")
 				}
 			})
 		},

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,9 @@ Every change since the backup is undone. The command lists what would be lost
 and what would come back, and asks. It saves the present state first, and says
 where. To get a key back without undoing anything, use 'merge' instead.
 
+The backup's renewable Vault tokens stay valid, unless their uses are counted.
+A fresh cluster cannot list those revoked since; --end-tokens ends them all.
+
 Rotations and deletions wait until 'lockstep operator snapshot release'.
 
 To restore a fresh cluster from another machine, pass its init_token
@@ -57,6 +61,11 @@ To restore a fresh cluster from another machine, pass its init_token
 			}
 			defer closeFile()
 			a.announceBackup(s)
+			if r.EndTokens && g.Collect {
+				a.Say("--end-tokens applies only if the holder of the last share also passes it.")
+			} else if !r.EndTokens && a.CanAsk() {
+				a.Say("Vault tokens revoked since then can become valid again, unless you pass --end-tokens.")
+			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Drill: r.Drill, InitToken: r.InitToken}
 			if r.KeyShares, err = backupShares(cmd.Context(), g, c, args[1:], q, f, s.Threshold); err != nil {
 				return err
@@ -81,6 +90,7 @@ To restore a fresh cluster from another machine, pass its init_token
 	}
 	f := cmd.Flags()
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
+	f.BoolVar(&r.EndTokens, "end-tokens", false, "end the backup's Vault tokens, so that clients must log in again")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, whatever is lost or comes back")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
 	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
@@ -119,7 +129,8 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 		return
 	}
 	fmt.Fprint(w, "\nNext, unseal with the backup's shares, then resume rotations and deletions:\n"+
-		"  lockstep operator unseal --cluster\n  lockstep operator snapshot release\n")
+		"  lockstep operator unseal --cluster\n  lockstep operator snapshot release\n"+
+		"To merge a newer state first, release with --hold-deletions.\n")
 	if answer.PreviousState == "" {
 		return
 	}
@@ -130,8 +141,8 @@ func printRestoreResult(w io.Writer, answer *ceremony.RestoreSnapshotAnswer, met
 		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly),
 		text.ShellWord(answer.PreviousState))
 	if len(answer.Lost) == 0 {
-		fmt.Fprint(w, "\nThis restore lost nothing. What an earlier one lost is in the state that it\n"+
-			"saved; 'lockstep operator destruction status' lists them all.\n")
+		fmt.Fprint(w, "\nThis restore lost no keys or secrets. Any that an earlier restore lost are in\n"+
+			"the state that it saved: see 'lockstep operator destruction status'.\n")
 	}
 }
 
@@ -162,8 +173,16 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		done := a.PrintIfSlow("The cluster is verifying every record of the backup.")
 		answer, err = c.RestoreSnapshot(ctx, r, wait...)
 		done()
+		if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), "end_tokens") {
+			return nil, errors.New("nothing was changed: this node's release always ends all tokens; omit --end-tokens")
+		}
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
+		}
+		if !a.CanAsk() && !r.EndTokens && onlyTokensDiffer(answer) { // Release 4 needed no --yes for this restore.
+			a.Say("The backup has tokens that were revoked since. Without --yes, the restore ends all tokens.")
+			r.EndTokens = true
+			continue
 		}
 		warning := "This saves the present state, replaces it, and seals every node.\n"
 		if r.Agreed != "" {
@@ -180,6 +199,11 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		_, dropped := c.RestoreSnapshot(ctx, r, wait...)
 		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
 	}
+}
+
+func onlyTokensDiffer(answer *ceremony.RestoreSnapshotAnswer) bool {
+	return !slices.ContainsFunc(append(revivedDifferences(answer), answer.Lost...),
+		func(d ceremony.Difference) bool { return !strings.HasPrefix(d.What, "token") })
 }
 
 // errNotConfirmed returns the error for a restore that the user did not confirm.
