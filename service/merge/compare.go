@@ -286,7 +286,7 @@ func (c *comparison) compareFields() {
 func (c *comparison) wasRewrittenThere() bool {
 	k, isKey := c.theirs.(*kms.Key)
 	ids := c.backup.IDs()
-	return c.parting.changedThere(ids.Rekey()) || isKey && c.parting.changedThere(ids.Policy(k.Scope, k.ID))
+	return c.rekeyedThere() || isKey && c.parting.changedThere(ids.Policy(k.Scope, k.ID))
 }
 
 // compareField finds out which side has changed a field that differs, and settles it unless only the cluster has.

@@ -52,13 +52,28 @@ func (c *comparison) compareClear() {
 	}
 }
 
+// rekeyedThere reports whether the other history has run a rekey since the parting. Once the rekey's tombstone has
+// expired, the evidence is that every account was encrypted again.
+func (m *merger) rekeyedThere() (rekeyed bool) {
+	if m.parting.changedThere(m.backup.IDs().Rekey()) {
+		return true
+	}
+	if m.parting.mayHaveForgotten(fsm.KindRekey) {
+		m.backup.State().Ascend(fsm.KindAccount, "", func(id fsm.ID, r fsm.Record) bool {
+			rekeyed = r.Term > 1 && m.parting.changedThere(fsm.Ref{Kind: fsm.KindAccount, ID: id})
+			return rekeyed
+		})
+	}
+	return rekeyed
+}
+
 func (c *comparison) compareSealConfig() {
 	ours, errOurs := c.r.View.SealConfig()
 	theirs, errTheirs := c.backup.SealConfig()
 	if !c.check(cmp.Or(errOurs, errTheirs)) {
 		return
 	}
-	if ours.SetID != theirs.SetID && c.parting.changedThere(c.backup.IDs().Rekey()) {
+	if ours.SetID != theirs.SetID && c.rekeyedThere() {
 		c.report(subject{what: "key shares", name: "of the cluster"}, "were replaced there: rekey, unless you have since")
 	}
 	for _, w := range slices.Concat(ours.Wrappers, theirs.Wrappers) {
