@@ -289,7 +289,8 @@ func walkMount(f *walkFixture) {
 	f.add(reported, kms.OpDeleteMount, &kms.MountRequest{Path: path}).on("limit")
 	f.add(applied, kms.OpCreateMount, &kms.CreateMountRequest{Path: "added", Type: kms.MountKV})
 	f.add(reported, kms.OpCreateMount, func(s *walkSide) {
-		if !succeeds(s.node.Do(s.Root, kms.OpUpdateMount, &kms.UpdateMountRequest{Path: "small", MaxVersions: new(3)})) {
+		if !succeeds(s.node.Do(s.Root, kms.OpUpdateMount,
+			&kms.UpdateMountRequest{Path: "small", MaxVersions: new(3)})) {
 			s.do(kms.OpCreateMount, &kms.CreateMountRequest{Path: "small", Type: kms.MountKV, MaxVersions: new(3)})
 		}
 	}).as("limited")

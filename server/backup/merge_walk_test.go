@@ -91,7 +91,8 @@ func scenariosOf(f, old *walkFixture, i int) []walkScenario {
 	}
 	for _, other := range f.changes[1:] {
 		if i > 0 && other != c && (effort.Long || c.conflictsWith(other)) {
-			all = append(all, walkScenario{name: "against " + other.name, fixture: f, there: list(c), here: list(other)})
+			all = append(all,
+				walkScenario{name: "against " + other.name, fixture: f, there: list(c), here: list(other)})
 		}
 	}
 	variants := []walkScenario{

@@ -62,8 +62,8 @@ func (d *difference) settle(decide func(*difference)) {
 // ignore drops a difference that has no effect, or that is reported elsewhere.
 func ignore(d *difference) { d.irrelevant = true }
 
-// ask lets an operator accept a change that may give access. Any write of the record here may have given the same access
-// and revoked it again, so it counts as a conflict.
+// ask lets an operator accept a change that may give access. Any write of the record here may have given the same
+// access and revoked it again, so it counts as a conflict.
 func ask(d *difference) {
 	d.acceptable = !d.contested && (d.field != nil || !d.conflict) || d.untouched
 }

@@ -85,7 +85,8 @@ func (d *difference) narrow(kind policy.Kind, ours, theirs, inlineName string) (
 		d.missing(there + bothChanged + thereItIs(theirs))
 	case narrowed == "":
 		d.missing(there + couldWiden + thereItIs(theirs))
-	case managed != nil && len(managed.Versions) >= maxPolicyVersions && versionWith(managed, versionKey(narrowed)) == nil:
+	case managed != nil && len(managed.Versions) >= maxPolicyVersions &&
+		versionWith(managed, versionKey(narrowed)) == nil:
 		d.missing("allows less there, and has no room for another version here" + thereItIs(theirs))
 	case !d.edits:
 		d.missing(there + thereItIs(theirs))
@@ -303,7 +304,8 @@ func (s statement) mayOverlap(other statement) bool {
 	}
 	for key, values := range asObject(asObject(s["Condition"])["StringEquals"]) {
 		own, others := flatten(values), flatten(asObject(asObject(other["Condition"])["StringEquals"])[key])
-		if len(others) > 0 && len(without(own, others)) == len(own) && !strings.Contains(fmt.Sprint(own, others), "${") {
+		if len(others) > 0 && len(without(own, others)) == len(own) &&
+			!strings.Contains(fmt.Sprint(own, others), "${") {
 			return false
 		}
 	}

@@ -12,7 +12,8 @@ import (
 
 func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequest) (any, uint64, error) {
 	answer, index, err := r.Cluster.Rejoin(ctx, q,
-		func(from *catalog.View, how *ceremony.MergeSnapshotRequest, record bool) (*ceremony.MergeSnapshotAnswer, error) {
+		func(from *catalog.View, how *ceremony.MergeSnapshotRequest,
+			record bool) (*ceremony.MergeSnapshotAnswer, error) {
 			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record}
 			return m.run(ctx, how)
 		})

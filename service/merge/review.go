@@ -228,7 +228,8 @@ func closeItem(ctx context.Context, r *gate.Request, id fsm.ID, event string,
 		}
 		defer catalog.WipeBody(item)
 		entry = entryOf(id, item)
-		c := &gate.Change{Event: "item.closed", BeyondLimit: true, Audit: []*audit.Record{itemEvent(r, event, ref, item)}}
+		c := &gate.Change{Event: "item.closed", BeyondLimit: true,
+			Audit: []*audit.Record{itemEvent(r, event, ref, item)}}
 		if act != nil {
 			if refusal = act(r, c, item); refusal != nil {
 				return nil, nil

@@ -74,7 +74,8 @@ func (c *comparison) compareSealConfig() {
 		return
 	}
 	if ours.SetID != theirs.SetID && c.rekeyedThere() {
-		c.report(subject{what: "key shares", name: "of the cluster"}, "were replaced there: rekey, unless you have since")
+		c.report(subject{what: "key shares", name: "of the cluster"},
+			"were replaced there: rekey, unless you have since")
 	}
 	for _, w := range slices.Concat(ours.Wrappers, theirs.Wrappers) {
 		is := func(other seal.Wrapper) bool { return other.Name == w.Name }

@@ -65,7 +65,8 @@ var keyRule = rule{
 			}
 			return phrase(k.State)
 		})},
-		{of: "Deletion Window", noun: "deletion date", values: reading(func(k *kms.Key) any { return date(k.Deletion) }),
+		{of: "Deletion Window", noun: "deletion date",
+			values: reading(func(k *kms.Key) any { return date(k.Deletion) }),
 			decide: on(func(d *difference, ours, theirs *kms.Key) {
 				if ours.Deletion != 0 && ours.Deletion < theirs.Deletion && !ours.Destroying {
 					protect(d)
@@ -302,7 +303,8 @@ var keyPolicyRule = rule{
 	},
 	fields: []field{policyField(field{of: "Document", noun: "key policy",
 		decide: on(func(d *difference, ours, _ *kms.Policy) {
-			d.irrelevant = d.wentWithKey(ours.Scope, ours.KeyID) || !d.has(d.r, d.backup.IDs().Key(ours.Scope, ours.KeyID))
+			d.irrelevant = d.wentWithKey(ours.Scope, ours.KeyID) ||
+				!d.has(d.r, d.backup.IDs().Key(ours.Scope, ours.KeyID))
 		})}, policy.KeyPolicy,
 		func(p *kms.Policy) map[string]string { return map[string]string{"": p.Document} },
 		func(p *kms.Policy, _, text string) { p.Document = text })},

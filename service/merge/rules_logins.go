@@ -13,7 +13,9 @@ import (
 )
 
 var accessKeyRule = rule{
-	about:   named(func(_ string, c *kms.Credential) subject { return ofAccount("access key", c.AccessKeyID, c.Account) }),
+	about: named(func(_ string, c *kms.Credential) subject {
+		return ofAccount("access key", c.AccessKeyID, c.Account)
+	}),
 	ignored: "AccessKeyID Account Identity Secret Created Holder",
 	added: on(func(d *difference, _, theirs *kms.Credential) {
 		d.text = "of " + d.holder(d.backup, theirs) + " " + d.text

@@ -85,7 +85,8 @@ func (s *secretMerge) findRevocations() {
 		s.p.noteRepeated("secret", s.arn, "has no current value any more, because its newest version %d was "+
 			"removed there", newest.Version)
 	default:
-		how := fmt.Sprintf("still has a current value, although its newest version %d was removed there", newest.Version)
+		how := fmt.Sprintf("still has a current value, although its newest version %d was removed there",
+			newest.Version)
 		s.p.noteMissing("secret", s.arn, "%s", how)
 		s.p.remind(subject{"secret", s.arn, s.ours.Scope}, how)
 	}
@@ -113,7 +114,8 @@ func (s *secretMerge) compareVersions() {
 			wanted.Deleted = at
 			wanted.Destroyed = how != "deleted"
 			d.text = "version " + d.key + " was " + how + " there, and still exists here"
-		case v.Deleted != 0 && same != nil && !isGone(*same) && same.Undeleted >= v.Deleted && v.Deleted <= s.parting.at:
+		case v.Deleted != 0 && same != nil && !isGone(*same) && same.Undeleted >= v.Deleted &&
+			v.Deleted <= s.parting.at:
 			d.text = "version " + d.key + " was undeleted there, and is deleted here"
 			d.acceptable = true
 		default:
