@@ -94,10 +94,10 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 	}
 	waitForVoters(t, c, c.Nodes...)
 	oneCluster(t, c)
-	release, merge := commands[3], commands[4]
+	merge, release := commands[3], commands[4]
 	o := operator{t, c, t.TempDir(), nil}
-	o.must(nil, release...)
 	o.must(nil, append(merge[:len(merge)-1], other)...) // This waits until the leases of the lost nodes have ended.
+	o.must(nil, release...)
 	for _, key := range []string{early, late} {
 		if err := roundTrip(background(t), key, left.Client(), behind.Client()); err != nil {
 			t.Error(err)

@@ -89,6 +89,17 @@ func (w *world) mergeRepeating(f *archive.File) *ceremony.MergeSnapshotAnswer {
 	return answer
 }
 
+func TestRejoinKeepsASecretClosed(t *testing.T) {
+	for _, here := range []string{"delete:1 delete:2", "delete:1 destroy:2"} {
+		w := newWorld(t)
+		lists(t, w.mergeRepeating(w.diverge("a b", "t", here)).Open, "different current value")
+		w.reads("t -")
+		w = newWorld(t)
+		w.merge(w.diverge("a b", "t", here))
+		w.reads("t")
+	}
+}
+
 func TestSecretInTwoHistories(t *testing.T) {
 	for _, c := range []struct {
 		common, there, here string
@@ -113,7 +124,6 @@ func TestSecretInTwoHistories(t *testing.T) {
 		{"max:3 a", "destroy:1 fill:14 t", "", "a f f t", "f f t", 1, 4},
 		{"max:2 a", "t", "fill:15 o", "t f o", "t f o", 0, 4},
 		{"max:2 a b", "", "fill:15 o", "f o", "f o", 0, 3},
-		{"a b", "t", "delete:1 destroy:2", "t", "t", 0, 3},
 		{"a delete:1", "undelete:1", "", "-", "-", 0, 3},
 		{"a delete:1", "", "undelete:1", "a", "a", 0, 4},
 		{"a", "t destroy:2", "", "a", "a -", 1, 3},

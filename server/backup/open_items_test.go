@@ -118,3 +118,61 @@ func TestManyItemsAreStoredAndStayDismissed(t *testing.T) {
 	lists(t, w.closeItems(kms.OpDismissOpenItems, w.listItems()))
 	lists(t, w.mergeRepeating(lost.save()).Open)
 }
+
+func TestItemIsRefusedIfItsAccessWasClosedAgain(t *testing.T) {
+	w := newWorld(t)
+	w.tenants().NewUser(t, "u", maySign)
+	disable := &kms.KeyRequest{KeyID: w.key}
+	w.do(kms.OpDisableKey, disable)
+	w.putKeyPolicy()
+	open := func(w *world) {
+		w.enable(w.key)
+		w.putKeyPolicy(st.AllowTo(ownARN("user/u"), "kms:Encrypt"))
+		w.tenants().PutPolicy(t, "user/", "u", st.AllowAll)
+	}
+	lost := w.leaveBehind()
+	open(lost)
+	items := w.mergeRepeating(lost.save()).Open
+	w.Advance(time.Second)
+	open(w)
+	w.do(kms.OpDisableKey, disable)
+	w.putKeyPolicy()
+	w.tenants().PutPolicy(t, "user/", "u", maySign)
+	const changed = "changed here after the rejoin"
+	lists(t, w.closeItems(kms.OpAcceptOpenItems, items), changed, changed, changed)
+}
+
+func TestMountOfAnotherTypeIsAnItem(t *testing.T) {
+	w := newWorld(t)
+	lost := w.leaveBehind()
+	lost.do(kms.OpCreateMount, &kms.CreateMountRequest{Path: "m", Type: kms.MountKV})
+	w.do(kms.OpCreateMount, &kms.CreateMountRequest{Path: "m", Type: kms.MountTransit})
+	lists(t, w.mergeRepeating(lost.save()).Open, `type is "kv" there`)
+}
+
+// mergeDirectory merges the lost history's state, and records that as a cluster does.
+func (w *world) mergeDirectory(lost *world) *ceremony.MergeSnapshotAnswer {
+	defer w.node.SetFaults(st.Faults{ReadStaged: w.keeper.ReadStaged, MergedUpTo: lost.State().Index()})
+	return w.mergeRepeating(lost.save())
+}
+
+func TestUndoneRevocationIsNotRepeatedAgain(t *testing.T) {
+	w := newWorld(t)
+	lost := w.leaveBehind()
+	lost.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
+	lists(t, w.mergeDirectory(lost).Repeated, "is disabled here")
+	w.enable(w.key)
+	lists(t, w.mergeDirectory(lost).Open, "state is Disabled there")
+	w.encrypt(w.key)
+}
+
+func TestLaterDirectoryReportsARevocationOfAnAcceptedRight(t *testing.T) {
+	w := newWorld(t)
+	w.tenants().NewUser(t, "u", "")
+	w.putKeyPolicy()
+	lost := w.leaveBehind()
+	lost.putKeyPolicy(st.AllowTo(ownARN("user/u"), "kms:Encrypt"))
+	lists(t, w.closeItems(kms.OpAcceptOpenItems, w.mergeDirectory(lost).Open))
+	lost.putKeyPolicy()
+	lists(t, w.mergeDirectory(lost).Open, "key policy")
+}

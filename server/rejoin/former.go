@@ -160,7 +160,8 @@ func findFormer(v *fsm.View, id string) (name string, f membership.Former) {
 func (n *Node) NoteMerged(ctx context.Context, m *archive.Manifest) error {
 	name, f := findFormer(n.FSM.View(), m.Node)
 	compared := level.Taken(n.FSM.View(), level.OpenItems)
-	if name == "" || f.Settled != 0 && (f.Merged.Index > m.Index || f.Merged.Index == m.Index && f.Compared == compared) {
+	covered := f.Merged.Index > m.Index || f.Merged.Index == m.Index && f.Compared == compared
+	if name == "" || f.Settled != 0 && covered {
 		return nil
 	}
 	f = f.MergedInto(n.FSM.View(), membership.Reach{Epoch: m.Epoch, Index: m.Index})

@@ -154,6 +154,9 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 	return r.read(ctx, s, func(from *catalog.View) error {
 		m, err := r.merge(from, &ceremony.MergeSnapshotRequest{DryRun: true}, false)
 		if err == nil {
+			if s.record.Compared { // A difference without an item is a change that was undone here.
+				m.Open = slices.DeleteFunc(m.Open, func(item ceremony.OpenItem) bool { return item.ID == "" })
+			}
 			a.Merges = append(a.Merges, ceremony.MergeSnapshotAnswer{Merged: true, ClusterID: m.ClusterID, At: m.At,
 				Added: []ceremony.Difference{}, Left: m.Left, OthersLeft: m.OthersLeft, Missing: m.Missing,
 				Open: m.Open, OthersOpen: m.OthersOpen})

@@ -106,7 +106,8 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	for _, o := range offers {
 		if i := slices.IndexFunc(all, func(s *state) bool { return s.record.ID == o.ID }); i >= 0 {
 			all[i].offer = &o
-			all[i].uncompared = isMergedWhole(all[i].record) && !all[i].record.Compared && level.Taken(v, level.OpenItems)
+			all[i].uncompared = isMergedWhole(all[i].record) && !all[i].record.Compared &&
+				level.Taken(v, level.OpenItems)
 		} else {
 			all = append(all, &state{node: record.Name, host: record.Name,
 				record: membership.Former{ID: o.ID, Site: site}, offer: &o})

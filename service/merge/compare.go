@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"encoding/hex"
 	"maps"
-	"path"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -89,8 +87,11 @@ type comparison struct {
 }
 
 func (m *merger) compare(r *gate.Request, p *plan, ref fsm.Ref) *comparison {
-	return &comparison{merger: m, rule: rules[ref.Kind], r: r, p: p, ref: ref, edits: m.rejoining, final: true,
-		contested: m.parting.changedHere(ref),
+	contested := m.parting.changedHere(ref)
+	// After an earlier merge of the same changes, an operator may have undone them on purpose.
+	edits := m.rejoining && !(contested && m.mergedUpTo >= m.backup.Index())
+	return &comparison{merger: m, rule: rules[ref.Kind], r: r, p: p, ref: ref, edits: edits, final: true,
+		contested: contested,
 		subject:   subject{what: ref.Kind.String(), name: hex.EncodeToString([]byte(ref.ID))}}
 }
 
@@ -158,6 +159,9 @@ func (c *comparison) load() bool {
 		c.theirs = cmp.Or(c.theirs, c.empty(c.r, c.subject))
 		if known && c.base == nil {
 			c.base = c.empty(c.r, c.subject)
+			if mount, ok := c.base.(*kms.Mount); ok {
+				mount.Type = "" // Each side has chosen its own.
+			}
 		}
 	}
 	if o, ok := c.ours.(*kms.Object); ok && c.followsRestore(o, c.theirs) {
@@ -285,8 +289,7 @@ func (c *comparison) compareFields() {
 // wasRewrittenThere reports whether the other history had a reason to write the record without changing it.
 func (c *comparison) wasRewrittenThere() bool {
 	k, isKey := c.theirs.(*kms.Key)
-	ids := c.backup.IDs()
-	return c.rekeyedThere() || isKey && c.parting.changedThere(ids.Policy(k.Scope, k.ID))
+	return c.rekeyedThere() || isKey && c.parting.changedThere(c.backup.IDs().Policy(k.Scope, k.ID))
 }
 
 // compareField finds out which side has changed a field that differs, and settles it unless only the cluster has.
@@ -305,8 +308,7 @@ func (c *comparison) compareField(d *difference) {
 	}
 	// An identity dates its changes, which also shows a right that was given and taken away again.
 	if ours, ok := c.ours.(*kms.Identity); ok && d.field.part != "" && c.r.View.Numbering().Epoch != 0 {
-		part := strings.TrimSuffix(d.field.part+" "+path.Base(d.key), " .")
-		changed := c.contested && (c.madeHere(ours) || max(ours.Changed[part], ours.Changed[""]) >= c.parting.at)
+		changed := c.contested && (c.madeHere(ours) || d.field.changedAt(ours, d.key) >= c.parting.at)
 		d.conflict = d.conflict || changed
 		d.unsure = d.unsure && changed
 		d.untouched = !changed && !c.continuesMerged()

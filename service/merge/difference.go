@@ -3,9 +3,11 @@ package merge
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"reflect"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -51,6 +53,7 @@ func (d *difference) settle(decide func(*difference)) {
 	}
 	switch {
 	case d.irrelevant || d.err != nil || d.remove:
+	case d.unsure && d.continuesMerged() && d.same(d.ours, d.theirs): // It replaces the earlier directory's value.
 	case d.field != nil && !d.onlyThere() && d.same(d.ours, d.theirs) && !reflect.DeepEqual(before, d.value(d.ours)):
 		d.p.remind(d.subject, fmt.Sprintf("%s was %s here and is now %s, because the safer value wins a conflict. "+
 			"Change it back if that is wrong", d.label(), d.show(before), d.show(d.value(d.ours))))
@@ -183,6 +186,9 @@ func (d *difference) compared() string {
 // explain returns the text of the open item.
 func (d *difference) explain() string {
 	text := d.compared()
+	if d.what == "key" {
+		text = d.aliasesOf(&kms.Key{Scope: d.owner, ID: path.Base(d.name)}) + text
+	}
 	if d.field == nil && d.theirs != nil {
 		text += d.summary()
 	}

@@ -25,9 +25,11 @@ const (
 	maxItemBytesPerTxn = 16 << 10
 )
 
+const dismissAdvice = ". Dismiss this item once you have dealt with it"
+
 // remind opens an item that can only be dismissed.
 func (p *plan) remind(s subject, how string) {
-	p.addItem(s, how+". Dismiss this item once you have dealt with it")
+	p.addItem(s, how+dismissAdvice)
 }
 
 func (p *plan) addItem(s subject, how string) *kms.OpenItem {
@@ -181,6 +183,7 @@ func (m *merger) storeItems(r *gate.Request, p *plan) error {
 		case stored != nil && (stored.Here == item.Here || !m.recording || m.isSuperseded()):
 			p.open = append(p.open, entryOf(ref.ID, stored))
 		case !m.recording:
+			item.How = strings.TrimSuffix(item.How, dismissAdvice)
 			p.open = append(p.open, entryOf("", item))
 		// An item without a record is about this plan's change, so a later plan would not find it.
 		case !m.previewing() && item.Record != nil && (len(p.recorded) >= maxItemsPerTxn || size > maxItemBytesPerTxn):
@@ -201,7 +204,7 @@ func (m *merger) storeItems(r *gate.Request, p *plan) error {
 
 // isOutdated reports whether an item is from an earlier state of the merged history, and no longer holds. For example,
 // that history may since have deleted the access key that the item offers.
-func (m *merger) isOutdated(_ *gate.Request, ref fsm.Ref, item *kms.OpenItem) bool {
+func (m *merger) isOutdated(ref fsm.Ref, item *kms.OpenItem) bool {
 	_, found := m.found.Load(ref)
 	return !found && item.Record != nil && item.Index < m.backup.Index() && m.itemRef(item) == ref
 }

@@ -191,15 +191,14 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 }
 
 func (m *merger) closeOutdated(ctx context.Context) error {
-	if !m.rejoining || m.isSuperseded() {
-		return nil
-	}
 	r, err := m.request.BackgroundForCaller(ctx)
 	if err != nil {
 		return err
 	}
 	defer r.Release()
-	return closeWhere(ctx, r, m.isOutdated)
+	return closeWhere(ctx, r, func(r *gate.Request, ref fsm.Ref, item *kms.OpenItem) bool {
+		return m.rejoining && m.isOutdated(ref, item) || isResolved(r, ref, item)
+	})
 }
 
 // These are the stages of a merge. Each depends on those before it.

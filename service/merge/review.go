@@ -1,7 +1,6 @@
 package merge
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -93,24 +92,38 @@ func isResolved(r *gate.Request, _ fsm.Ref, item *kms.OpenItem) (resolved bool) 
 }
 
 // checkUnchanged refuses an item whose resource was changed or deleted after the item was opened.
-func (v *review) checkUnchanged() error {
+func (v *review) checkUnchanged(start *fsm.View, ref fsm.Ref) error {
 	deleted := v.r.View.DeletedAt(refOf(*v.item.Record))
 	switch {
 	case v.theirs == nil:
 		return errManual()
 	case fingerprint(v.r, v.guardAt(v.ours, v.item.Field)) != v.item.Here ||
-		origin(v.ours) != v.item.Record.Origin || deleted > v.item.Created:
+		origin(v.ours) != v.item.Record.Origin || deleted > v.item.Created || v.mayBeClosedAgain(start, ref):
 		return kms.Errorf(kms.CodeConflict, "It was changed here after the rejoin. Repeat the change manually, or "+
 			"dismiss the item.")
 	}
 	return nil
 }
 
+// mayBeClosedAgain reports whether the item's access may have been given and revoked since. start is the state before
+// the request, so that the items of one request do not count against each other.
+func (v *review) mayBeClosedAgain(start *fsm.View, ref fsm.Ref) bool {
+	f, key := v.fieldAt(v.item.Field)
+	if f == nil {
+		return false
+	}
+	if i, ok := v.ours.(*kms.Identity); ok && f.part != "" {
+		return f.changedAt(i, key) > v.item.Created
+	}
+	target := refOf(*v.item.Record)
+	record, _ := start.GetAny(target.Kind, target.ID)
+	opened, _ := start.Get(ref.Kind, ref.ID)
+	return (f.toggle || target.Kind == fsm.KindPolicy || target.Kind == fsm.KindManagedPolicy) &&
+		record.Stamp > opened.Stamp
+}
+
 // accept adds the write of the item's change to c.
 func (v *review) accept(c *gate.Change) error {
-	if err := v.checkUnchanged(); err != nil {
-		return err
-	}
 	for _, need := range v.item.Needs {
 		other, err := openAny(v.r.View, refOf(need))
 		if err != nil {
@@ -152,7 +165,8 @@ func listItems(r *gate.Request, q *ceremony.ListOpenItemsRequest) (any, error) {
 			return true
 		}
 		entry := entryOf(ref.ID, item)
-		if entry.Acceptable && inspect(r, item, (*review).checkUnchanged) != nil {
+		check := func(v *review) error { return v.checkUnchanged(r.View.State(), ref) }
+		if entry.Acceptable && inspect(r, item, check) != nil {
 			entry.Acceptable = false
 			entry.How += ". It was changed here after the rejoin"
 		}
@@ -166,24 +180,32 @@ func listItems(r *gate.Request, q *ceremony.ListOpenItemsRequest) (any, error) {
 }
 
 func acceptItems(ctx context.Context, r *gate.Request, q *ceremony.OpenItemsRequest) (any, uint64, error) {
-	return closeItems(ctx, r, q.IDs, eventAcceptItem, func(r *gate.Request, c *gate.Change, item *kms.OpenItem) error {
+	start := r.View.State()
+	accept := func(r *gate.Request, c *gate.Change, ref fsm.Ref, item *kms.OpenItem) error {
 		return inspect(r, item, func(v *review) error {
 			if v.fingerprint() == item.There {
 				return nil
 			}
+			if err := v.checkUnchanged(start, ref); err != nil {
+				return err
+			}
 			return v.accept(c)
 		})
-	})
+	}
+	return closeItems(ctx, r, q.IDs, eventAcceptItem, accept)
 }
 
 func dismissItems(ctx context.Context, r *gate.Request, q *ceremony.OpenItemsRequest) (any, uint64, error) {
 	return closeItems(ctx, r, q.IDs, eventDismissItem, nil)
 }
 
+// An action adds to the change that closes an item, or returns the reason why the item stays open.
+type action func(*gate.Request, *gate.Change, fsm.Ref, *kms.OpenItem) error
+
 // closeItems closes each item in its own transaction. It retries those that fail while others succeed, because items
 // can depend on each other.
-func closeItems(ctx context.Context, caller *gate.Request, ids []string, event string,
-	act func(*gate.Request, *gate.Change, *kms.OpenItem) error) (any, uint64, error) {
+func closeItems(ctx context.Context, caller *gate.Request, ids []string, event string, act action) (
+	any, uint64, error) {
 	r, err := caller.BackgroundForCaller(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -195,7 +217,10 @@ func closeItems(ctx context.Context, caller *gate.Request, ids []string, event s
 		a.Failed = []ceremony.OpenItem{}
 		for _, id := range ids {
 			entry, refusal, err := closeItem(ctx, r, fsm.ID(id), event, act)
-			if err = cmp.Or(err, r.CheckSealing()); err != nil && len(a.Closed) > 0 {
+			if err == nil {
+				err = r.CheckSealing()
+			}
+			if err != nil && len(a.Closed) > 0 {
 				err = kms.Errorf(kms.CodeOutcomeUnknown, "Only some of the items were closed; list the others and "+
 					"try again. The cause: %s", kms.AsError(err).Message).WithCause(err)
 			}
@@ -211,13 +236,14 @@ func closeItems(ctx context.Context, caller *gate.Request, ids []string, event s
 			}
 		}
 		if len(left) == 0 || len(left) == len(ids) {
+			_ = closeWhere(ctx, r, isResolved) // The reminder ends at once. After a failure, Sweep does this.
 			return a, r.View.Index(), nil
 		}
 	}
 }
 
-func closeItem(ctx context.Context, r *gate.Request, id fsm.ID, event string,
-	act func(*gate.Request, *gate.Change, *kms.OpenItem) error) (entry ceremony.OpenItem, refusal, err error) {
+func closeItem(ctx context.Context, r *gate.Request, id fsm.ID, event string, act action) (
+	entry ceremony.OpenItem, refusal, err error) {
 	ref := fsm.Ref{Kind: fsm.KindOpenItem, ID: id}
 	entry.ID = string(id)
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
@@ -231,7 +257,7 @@ func closeItem(ctx context.Context, r *gate.Request, id fsm.ID, event string,
 		c := &gate.Change{Event: "item.closed", BeyondLimit: true,
 			Audit: []*audit.Record{itemEvent(r, event, ref, item)}}
 		if act != nil {
-			if refusal = act(r, c, item); refusal != nil {
+			if refusal = act(r, c, ref, item); refusal != nil {
 				return nil, nil
 			}
 		}
@@ -259,7 +285,7 @@ func closeWhere(ctx context.Context, r *gate.Request, is func(*gate.Request, fsm
 		return true
 	})
 	for _, ref := range ended {
-		still := func(r *gate.Request, _ *gate.Change, item *kms.OpenItem) error {
+		still := func(r *gate.Request, _ *gate.Change, ref fsm.Ref, item *kms.OpenItem) error {
 			if !is(r, ref, item) {
 				return errManual()
 			}

@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -45,7 +46,7 @@ type field struct {
 	values   func(body any) map[string]any  // by element, or under ""; the default reads the struct fields
 	copy     func(to, from any, key string) // the default assigns the struct fields, or the element
 	secret   bool                           // its value is never shown
-	toggle   bool                           // see comparison.compareField
+	toggle   bool                           // it switches access off and on, so a write that changes nothing may matter
 	together bool                           // removing one element may be meant to revoke all
 	part     string                         // its name in kms.Identity.Changed
 }
@@ -85,6 +86,15 @@ func (u *rule) complete(body any) {
 }
 
 func (f *field) path(key string) string { return strings.Fields(f.of)[0] + ":" + key }
+
+// changedAt returns the time at which a request last changed this part of an identity, or 0.
+func (f *field) changedAt(i *kms.Identity, key string) int64 {
+	part := f.part
+	if key != "" {
+		part += " " + path.Base(key)
+	}
+	return max(i.Changed[part], i.Changed[""])
+}
 
 // fieldAt is the inverse of field.path. It returns nil for the record as a whole.
 func (u *rule) fieldAt(path string) (f *field, key string) {

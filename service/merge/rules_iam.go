@@ -97,6 +97,7 @@ func deleteIdentity(d *difference, ours, _ *kms.Identity) {
 		d.lockOut(ours)
 		if ours.Inline[deletedPolicy] == denyAll {
 			d.text += ", where it is denied everything"
+			d.advice = "To delete it, first remove its credentials, groups and policies, and " + deletedPolicy + " last"
 		}
 	default: // A Deny would also take from the members what they have from elsewhere.
 		d.clear(inlineField, attachedField)

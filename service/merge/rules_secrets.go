@@ -48,7 +48,7 @@ var secretRule = rule{
 }
 
 // versionsField serves the items of secretMerge.compareVersions, which can match versions whose numbers differ.
-var versionsField = field{of: "Versions", noun: "version", decide: ignore,
+var versionsField = field{of: "Versions", noun: "version", toggle: true, decide: ignore,
 	values: listing(func(s *kms.Secret, into map[string]any) {
 		for _, v := range s.Versions {
 			switch {

@@ -114,6 +114,9 @@ func (s *secretMerge) compareVersions() {
 			wanted.Deleted = at
 			wanted.Destroyed = how != "deleted"
 			d.text = "version " + d.key + " was " + how + " there, and still exists here"
+			if wanted.Destroyed {
+				d.advice = "To destroy it, run 'lockstep secret destroy " + s.ours.Name + " " + d.key + "'"
+			}
 		case v.Deleted != 0 && same != nil && !isGone(*same) && same.Undeleted >= v.Deleted &&
 			v.Deleted <= s.parting.at:
 			d.text = "version " + d.key + " was undeleted there, and is deleted here"
@@ -129,7 +132,7 @@ func (s *secretMerge) compareVersions() {
 	if added == nil || isGone(newest) || s.here(&s.before, newest) != nil || added.Version == s.ours.Current().Version {
 		return
 	}
-	if same, _ := s.compareValues(s.before.Current(), newest); !same {
+	if same, _ := s.compareValues(s.before.Current(), newest); !same || isGone(s.ours.Current()) {
 		s.p.remind(c.subject, fmt.Sprintf("has a different current value there, which is version %d here. "+
 			"Write that value again if it should be current", added.Version))
 	}

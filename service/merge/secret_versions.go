@@ -100,7 +100,7 @@ func (s *secretMerge) followsBackup() bool {
 	case !s.isBackupAhead():
 		return false
 	case isGone(ours):
-		return true
+		return !s.rejoining || !s.wasClosedHere(ours)
 	case isGone(theirs):
 		return s.rejoining
 	case s.isKeyEnabled(ours.KeyID) && !s.isKeyEnabled(theirs.KeyID):
@@ -109,6 +109,13 @@ func (s *secretMerge) followsBackup() bool {
 		return false
 	}
 	return true
+}
+
+// wasClosedHere reports whether only the cluster has removed a version since the parting.
+func (s *secretMerge) wasClosedHere(v kms.SecretVersion) bool {
+	same := s.there(v)
+	return s.parting.changedHere(s.r.View.IDs().Secret(s.ours.Scope, s.ours.Name)) &&
+		(same != nil && !isGone(*same) || v.Deleted > s.r.View.Numbering().Since && (same == nil || same.Deleted == 0))
 }
 
 // isKeyEnabled reports whether a key of the secret's scope is enabled once the keys have been merged.

@@ -196,7 +196,7 @@ func (fakeCluster) NoteMerged(context.Context, []byte) error { return nil }
 func (fakeCluster) Ancestor() *ceremony.AncestorState { return nil }
 
 // MergedUpTo implements gate.Cluster.
-func (fakeCluster) MergedUpTo(uint64) uint64 { return 0 }
+func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().MergedUpTo }
 
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.
 func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge) (

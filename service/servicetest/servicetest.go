@@ -210,6 +210,7 @@ func (c *Cluster) State() *fsm.View {
 type Faults struct {
 	// ReadStaged replaces the reading of the staged backup during a merge.
 	ReadStaged func(context.Context, *ceremony.MergeSnapshotRequest, func(*catalog.View) (bool, error)) (uint64, error)
+	MergedUpTo uint64 // the index up to which the other history counts as merged
 
 	BeforePropose func(*fsm.Txn)       // runs before the leader sees a transaction
 	Propose       func(*fsm.Txn) error // An error fails the proposal before it is applied.
