@@ -174,7 +174,7 @@ func (l *ledger) print(w io.Writer) {
 		groups["FAILED"] = append(groups["FAILED"], fmt.Sprintf("seed %d (%s)", f.Seed, f.Rule))
 	}
 	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "slip", "deletion", "history", "advice",
-		"site", "raft", "audit", "folder", "object", "revoked", "call", "FAILED"} {
+		"site", "metadata", "raft", "audit", "folder", "object", "revoked", "call", "FAILED"} {
 		printGroup(w, group, groups[group])
 	}
 	if begun > sum.Schedules {

@@ -189,7 +189,8 @@ func (r *run) checkAuditLogs() {
 	r.audit.Restored = r.abandoned.everRestored
 	r.audit.Count = func(what string) { r.count("audit " + what) }
 	if s, simulated := r.world.(Simulation); simulated {
-		r.audit.Resources = map[string][]string{"CreateAlias": {alias}, "DeleteAlias": {alias},
+		aliases := []string{alias, "-alias"} // The names from addResources end with their kind.
+		r.audit.Resources = map[string][]string{"CreateAlias": aliases, "DeleteAlias": aliases,
 			"UpdateKeyDescription": append([]string{r.users.key, r.users.probeKey}, r.users.rightKeys...)}
 		if err := r.audit.CheckChanges(s.Changes()); err != nil {
 			r.history.UnrecordedChange = err.Error()

@@ -94,7 +94,7 @@ var actions = map[string]action{
 	"failover": failover(noMistake), "drill": withSites(drill), "rebuild": withSites(rebuild),
 	"rejoin": rejoin(noMistake), "rejoin-by-hand": onWayBack(rejoinByHand), "auto-unseal": withSites(addAutoUnseal),
 	"spare-rights": withSites(addSpareRights), "revoke-spare": revokeSpare, "touch-spare": touchSpare,
-	"write-secret": writeSecretAt,
+	"write-secret": writeSecretAt, "resources": withSites(addResources), "change-metadata": changeMetadata,
 }
 
 func inSimulation(do action) action {

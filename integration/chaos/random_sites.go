@@ -113,6 +113,7 @@ func (a *siteBuilder) diverge(revocations int) {
 		a.addNow("revoke-spare", a.near(), 0)
 	}
 	a.addNow("touch-spare", a.near(), 0)
+	a.addNow("change-metadata", a.near(), 40)
 	a.sometimes(2, func() { a.addNow("write-secret", a.near(), 0) })
 }
 
@@ -200,6 +201,7 @@ func (a *siteBuilder) takeover() {
 	a.sometimes(6, func() { a.addNow("new-key", 0, 0); a.changeKeys() })
 	a.addNow("write-secret", a.near(), 0)
 	a.addNow("spare-rights", 0, 3)
+	a.addNow("resources", a.near(), 0)
 	a.sometimes(5, a.trouble)
 	a.addSoon("rotations", a.near(), 5)
 	if a.IntN(2) == 0 {
@@ -238,6 +240,7 @@ func (a *siteBuilder) wayBack() {
 	})
 	a.wait(1000)
 	a.diverge(1)
+	a.addNow("change-metadata", a.far(), 40)
 	if a.IntN(5) < 3 {
 		a.add(a.actionWithMistake("rejoin"), a.near())
 	} else {

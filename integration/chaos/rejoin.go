@@ -22,6 +22,8 @@ type wayBack struct {
 	asked *node
 	old   []*node
 	named []ceremony.Difference // the missing revocations that the operator was shown; guarded by mu
+
+	accepted bool // whether the operator has accepted open items
 }
 
 // onWayBack returns an action for the time after a failover. The operator asks the step's node, if that has survived.
@@ -56,7 +58,7 @@ func rejoin(how mistake) action {
 			if err := w.begin(how); err != nil {
 				return err
 			}
-			return w.finish()
+			return errors.Join(w.retryUntilOK("doctor", w.checkDoctor), w.finish())
 		})
 	})
 }
@@ -96,6 +98,9 @@ func (w *wayBack) take(pause bool, steps func() error) error {
 				if err := w.enable(ctx, w.users.rights[imported].key); err != nil {
 					return err
 				}
+			}
+			if err := w.closeItems(ctx, revoked); err != nil {
+				return err
 			}
 			return w.tryRevoked(ctx, revoked)
 		})
@@ -256,15 +261,25 @@ func (w *wayBack) note(a *ceremony.MergeSnapshotAnswer) {
 	w.withLock(func(*check.History) { w.named = append(w.named, a.Missing...) })
 }
 
-// recordMerge records that from now on a merge may add to the users' objects, and may revoke each right once.
+// recordMerge records that from now on a merge may add to the users' objects, revoke each right once, and apply the
+// old site's description and alias.
 func (w *wayBack) recordMerge() {
 	w.record(&check.Op{Verb: check.Merge, Outcome: check.Done, Node: w.asked.name, Begin: w.now()})
-	objects := []string{alias}
+	possible := []check.Op{{Object: alias, Verb: check.Write}, {Object: alias, Verb: check.Create, Value: w.users.key},
+		{Object: alias, Verb: check.Create, Value: w.users.probeKey}}
 	for _, r := range w.users.rights {
-		objects = append(objects, r.kind)
+		possible = append(possible, check.Op{Object: r.kind, Verb: check.Write, Value: check.Revoked})
 	}
-	for _, object := range objects {
-		w.record(&check.Op{Object: object, Verb: check.Write, Value: check.Revoked, Outcome: check.Unknown,
-			Node: w.asked.name, Begin: w.now()})
+	w.withLock(func(h *check.History) {
+		f := h.Failovers[len(h.Failovers)-1]
+		for _, o := range h.Ops {
+			if o.Object == description && o.Verb == check.Write && o.End >= f.CompleteAt && o.Begin < f.Retired {
+				possible = append(possible, check.Op{Object: description, Verb: check.Write, Value: o.Value})
+			}
+		}
+	})
+	for _, o := range possible {
+		o.Outcome, o.Node, o.Begin = check.Unknown, w.asked.name, w.now()
+		w.record(&o)
 	}
 }

@@ -61,6 +61,19 @@ func (r *right) touch(ctx context.Context, c *client.Client, o ...client.Option)
 
 func (r *right) secret() string { return "spare/" + r.name }
 
+// object returns the end of the name under which a merge lists the right.
+func (r *right) object() string {
+	switch r.kind {
+	case "secret", "user-policy":
+		return r.name
+	case "grant":
+		return r.grantID
+	case "access-key", "secret-id":
+		return r.user.id
+	}
+	return r.key
+}
+
 // touchSpare changes the record of a spare right at n, so that both sides may have changed it.
 func touchSpare(r *run, n *node, _ int) error {
 	all := slices.Concat(r.sites.spares, r.sites.revoked)
@@ -101,6 +114,7 @@ func revokeSpare(r *run, n *node, _ int) (err error) {
 	if err != nil {
 		return errSkip
 	}
+	spare.closedHere = len(r.leftBehind()) > 0 && !n.leftBehind
 	r.sites.revoked = append(r.sites.revoked, spare)
 	return nil
 }
@@ -110,15 +124,6 @@ func (w *wayBack) tryRevoked(ctx context.Context, all []*right) (failed error) {
 	for _, r := range all {
 		n := pick(w.rng, w.members()...)
 		var err error
-		object := r.key
-		switch r.kind {
-		case "secret", "user-policy":
-			object = r.name
-		case "grant":
-			object = r.grantID
-		case "access-key", "secret-id":
-			object = r.user.id
-		}
 		switch r.kind {
 		case "secret-id":
 			_, err = w.users.logIn(ctx, n, r.name, r.user.secret)
@@ -131,10 +136,10 @@ func (w *wayBack) tryRevoked(ctx context.Context, all []*right) (failed error) {
 			failed = errors.Join(failed, err)
 			continue
 		}
-		names := func(d ceremony.Difference) bool { return strings.HasSuffix(d.Name, object) }
+		names := func(d ceremony.Difference) bool { return strings.HasSuffix(d.Name, r.object()) }
 		w.withLock(func(h *check.History) {
 			h.AfterRejoins = append(h.AfterRejoins, check.RevokedRight{Name: r.name, Node: n.name, Honoured: err == nil,
-				Named: slices.ContainsFunc(w.named, names)})
+				Named: !r.closedHere && slices.ContainsFunc(w.named, names)})
 		})
 		if err == nil {
 			w.count("site revocation-only-named")

@@ -24,6 +24,8 @@ type right struct {
 	grantID  string
 	reimport change    // grants the kind "material"
 	ward     *identity // for the kind "user-tag", the access key that the user may change
+
+	closedHere bool // whether the survivors of a failover have revoked this spare right
 }
 
 // wardName is the user whose tag decides a right of the kind "user-tag".

@@ -255,7 +255,7 @@ func (r *run) recoverServers() error {
 		return err
 	}
 	r.sites.calm, r.sites.wholeAt = true, begin
-	return nil
+	return r.retryUntilOK("doctor", r.checkDoctor)
 }
 
 // progressExchangeTime is how long nodes need to exchange and store their progress.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -127,7 +128,7 @@ func (r *run) play() error {
 	if err := r.salvage(); err != nil {
 		return err
 	}
-	return r.signAuditLogs()
+	return errors.Join(r.retryUntilOK("doctor", r.checkDoctor), r.signAuditLogs())
 }
 
 func (r *run) runSteps() error {
@@ -148,6 +149,9 @@ func (r *run) runStep(s Step) error {
 	r.tracef("step: %v (%s)", s, n.name)
 	err := errSkip
 	if n.member.Load() {
+		if strings.HasPrefix(s.Action, "restore") { // It undoes changes on purpose.
+			r.sites.resources = nil
+		}
 		begin := r.now()
 		err = r.actions[s.Action](r, n, s.Amount)
 		r.reviewDuties(s.Action, n, begin)

@@ -25,7 +25,7 @@ type users struct {
 	key         string // the key that is constantly described, rotated and used
 	probeKey    string // a key that users.touch updates to test whether the cluster accepts changes
 	rights      []*right
-	rightKeys   []string      // the keys of all rights, including the spare ones of sites
+	rightKeys   []string      // the keys of all rights, spare rights and resources
 	bound       time.Duration // the initial revocation bound
 	serial      atomic.Int64
 	folders     []*folder // owned by keepEditing while the users run

@@ -19,6 +19,8 @@ const (
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
 	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
 	Rejoined     Rule = "rejoined"     // after a rejoin, every revocation of either side holds or was named
+	Merged       Rule = "merged"       // after a rejoin, every change is present or open, and no open item is false
+	Reminded     Rule = "reminded"     // doctor is not clean while an acknowledged change is missing
 	Numbered     Rule = "numbered"     // no version number of an existing key or secret names two values
 	Takeover     Rule = "takeover"     // no site takes over beside a leader, by a drill, or without the shares
 	Serves       Rule = "serves"       // a site serves for as long as was promised, and no longer
@@ -51,6 +53,8 @@ func (h *History) Check() []Violation {
 		{Linearizable, cmp.Or(disordered, h.Misreport, h.findRevivedValue(), h.findConfusedObjects())},
 		{Revocation, cmp.Or(h.findUseAfterRevocation(), h.findUseBeyondLimit())},
 		{Rejoined, h.findSilentRevival()},
+		{Merged, h.findDroppedChange()},
+		{Reminded, h.NoReminder},
 		{Numbered, h.findReusedNumber()},
 		{Takeover, h.WrongTakeover},
 		{Serves, h.findNeglectedDuty()},

@@ -36,6 +36,8 @@ type History struct {
 	Probes        []Attempt // decryptions of a ciphertext whose key every node has
 	Outages       []Attempt // calls of users that a cluster with sites could not serve
 	AfterRejoins  []RevokedRight
+	Resources     []Resource
+	NoReminder    string // a change that was missing while the status did not say so, or ""
 	WrongTakeover string // a failover that took place although it had to be refused, or ""
 
 	UpgradedAt   time.Duration // when the last member first ran the new release

@@ -230,6 +230,22 @@ var productBugs = []Bug{
 	{Name: "newer-record-wins", Rules: []check.Rule{check.Rejoined}, Sites: true, edits: []edit{
 		{"service/merge/parting.go", "!p.here.Includes(ref.ID, theirs)", "!BUG && OLD"},
 	}},
+	// A rejoin has no rule for a secret's max_versions, and ignores the field.
+	{Name: "limit-not-merged", Rules: []check.Rule{check.Merged}, Sites: true, edits: []edit{
+		{"service/merge/rules_secrets.go", "mount, err := d.mountOf(d.r, ours)", "if BUG { ignore(d); return }; OLD"},
+	}},
+	// A rejoin ignores that the old site has cancelled a key's deletion.
+	{Name: "cancellation-dropped", Rules: []check.Rule{check.Merged}, Sites: true, edits: []edit{
+		{"service/merge/rules_keys.go", "d.cancelDeletion(ours)", "if BUG { ignore(d); return }; OLD"},
+	}},
+	// A rejoin compares two ways, and takes the survivors' changes for the old site's.
+	{Name: "ancestor-ignored", Rules: []check.Rule{check.Merged}, Sites: true, edits: []edit{
+		{"service/merge/compare.go", "case c.base == nil:", "case BUG || c.base == nil:"},
+	}},
+	// A plain merge of a directory ends the reminder although changes are missing.
+	{Name: "merge-ends-reminder", Rules: []check.Rule{check.Reminded}, Sites: true, edits: []edit{
+		{"service/merge/rejoin.go", "!q.RepeatRevocations &&", "!BUG && OLD"},
+	}},
 	// A new epoch goes on with the next version number.
 	{Name: "no-gap", Rules: []check.Rule{check.Numbered}, Sites: true, edits: []edit{
 		{"service/catalog/numbering.go", "n.Epoch == 0 || epoch == n.Epoch", "BUG || OLD"},
