@@ -1,23 +1,29 @@
 package check
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Each operation with an unknown outcome doubles the orders that have to be tried, and a long cut leaves dozens. The
 // reductions in this file change no verdict.
 
-// withoutUnseenWrites drops the writes with an unknown outcome whose value nobody read. They explain nothing, and can
-// always come last. That does not hold for an object with changes that depend on its value.
+// withoutUnseenWrites drops the writes with an unknown outcome whose value nobody read later. They explain nothing, and
+// can always come last. That does not hold for an object with changes that depend on its value.
 func withoutUnseenWrites(ops []Op) []Op {
-	seen := map[string]bool{}
+	lastRead := map[string]time.Duration{}
 	for _, o := range ops {
 		switch o.Verb {
 		case Create, Change, Add:
 			return ops
 		case Read:
-			seen[o.Value] = true
+			lastRead[o.Value] = max(lastRead[o.Value], o.End)
 		}
 	}
-	unseen := func(o Op) bool { return o.Verb == Write && o.Outcome == Unknown && !seen[o.Value] }
+	unseen := func(o Op) bool {
+		at, seen := lastRead[o.Value]
+		return o.Verb == Write && o.Outcome == Unknown && (!seen || at < o.Begin)
+	}
 	return slices.DeleteFunc(slices.Clone(ops), unseen)
 }
 
