@@ -177,6 +177,12 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	defer from.close()
 	from.keepTokens = !q.EndTokens && level.Taken(now, level.RestoredTokens)
 	answer, err := k.previewRestore(from)
+	if err == nil && !q.Drill && !q.Revive && q.Agreed == "" && revivesOnlyTokens(answer) {
+		from.keepTokens = false // Release 4 needed no consent for this restore.
+		from.notes = append(from.notes, "The backup has tokens that were revoked since. They can only be revived "+
+			"with consent (--yes), so the restore ends all tokens.")
+		answer, err = k.previewRestore(from)
+	}
 	switch {
 	case err != nil:
 		return nil, 0, err

@@ -176,3 +176,12 @@ func TestLaterDirectoryReportsARevocationOfAnAcceptedRight(t *testing.T) {
 	lost.putKeyPolicy()
 	lists(t, w.mergeDirectory(lost).Open, "key policy")
 }
+
+func TestMergeAfterARestoreCancelsADeletion(t *testing.T) {
+	w := newWorld(t)
+	w.tenants().ScheduleDeletion(t, w.key, 7)
+	w.saved = w.save()
+	w.do(kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: w.key})
+	lists(t, w.merge(w.rollBack()).Added, "has its deletion cancelled, and is Disabled")
+	w.enable(w.key)
+}

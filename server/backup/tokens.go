@@ -37,6 +37,12 @@ func compareTokens(then, now *catalog.View, keep bool, at int64, revived func(ce
 	return ended
 }
 
+func revivesOnlyTokens(a *ceremony.RestoreSnapshotAnswer) bool {
+	return len(a.Revived) > 0 &&
+		!slices.ContainsFunc(a.Revived, func(d ceremony.Revived) bool { return d.What != "token" }) &&
+		!slices.ContainsFunc(a.Lost, func(d ceremony.Difference) bool { return d.What != "tokens of role" })
+}
+
 // tokenNotes covers the tokens that compareTokens cannot list.
 func (s *stagedBackup) tokenNotes() []string {
 	if !s.keepTokens {
@@ -47,7 +53,8 @@ func (s *stagedBackup) tokenNotes() []string {
 		"without token_ttl."}
 	if s.uncheckedTokens {
 		notes = append(notes, "Empty nodes cannot know which tokens were revoked after the backup, so those are "+
-			"valid again. To end all tokens, repeat this command with --end-tokens (unseal first if restored).")
+			"valid again. To end all tokens, restore with --end-tokens. Afterwards, "+
+			"'lockstep role revoke-sessions' ends those of a role.")
 	}
 	return notes
 }

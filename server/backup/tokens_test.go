@@ -88,13 +88,22 @@ func TestRevivedTokensNeedConsent(t *testing.T) {
 		case "end-tokens":
 			w.restoreWith(f, restoreOptions{EndTokens: true}, true)
 		}
-		a := w.restoreWith(f, restoreOptions{}, false)
+		a := w.restoreWith(f, restoreOptions{Agreed: "nothing"}, false)
 		lists(t, a.Revived, want...)
 		later := w.logsIn("kept", "") // A login does not invalidate the consent.
 		w.restoreWith(f, restoreOptions{Agreed: a.List}, true)
 		w.acceptsOnly(token, later)
 		w.callsWith(old, kms.OpGetCallerIdentity, kms.CodeUnauthenticated)
 	}
+}
+
+func TestRestoreWithoutConsentEndsAllTokens(t *testing.T) {
+	w, _ := newAppRoleWorld(t)
+	token := w.logsIn("kept", "")
+	f := w.save()
+	w.callsWith(token, kms.OpRevokeOwnSession, "")
+	lists(t, w.restoreWith(f, restoreOptions{}, true).Revived)
+	w.acceptsOnly(w.logsIn("kept", ""), token)
 }
 
 func TestTokensThatEndedBeforeTheBackupStayEnded(t *testing.T) {
@@ -125,7 +134,7 @@ func TestRestoreReportsLostRenewals(t *testing.T) {
 	w.callsWith(revoked, kms.OpRevokeOwnSession, "")
 	_, err := st.DoWithProof(w.node, st.Bearer(renewed), kms.OpRenewOwnSession, &iam.Renewal{})
 	w.must(err)
-	lists(t, w.restoreWith(f, restoreOptions{}, false).Lost, "(1): restart")
+	lists(t, w.restoreWith(f, restoreOptions{Agreed: "nothing"}, false).Lost, "(1): restart")
 	w.Advance(20 * day) // Both have now expired in the backup.
 	lists(t, w.restoreWith(f, restoreOptions{}, true).Lost, "(1): restart")
 }

@@ -65,6 +65,9 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 		}
 		if o.problem == "" {
 			o.record.Settled = r.Cluster.Clock()
+			if s.uncompared {
+				o.record.Settled = s.record.Settled // The date of its removal was announced.
+			}
 			o.record.Compared = recording && !o.record.GivenUp
 		}
 		all = append(all, o)

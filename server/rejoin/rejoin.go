@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/sitename"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -74,6 +75,10 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 		}
 	}
 	r := &run{Node: n, request: q, merge: merge, states: states, files: map[string]*archive.File{}}
+	for _, s := range states {
+		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s)) &&
+			level.Taken(n.FSM.View(), level.OpenItems)
+	}
 	if q.DryRun && len(q.KeyShares) == 0 {
 		return r.newAnswer(), nil
 	}

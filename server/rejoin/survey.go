@@ -29,7 +29,8 @@ type state struct {
 	offer   *offer // nil unless the node has listed it
 	silent  error  // why the node has listed nothing, or nil
 	awaited bool   // the node is meant to be a member
-	// uncompared is true if the state was merged before the cluster could store open items, and can be read again.
+	// uncompared is true if the state was merged before the cluster could store open items, and is to be
+	// read again or given up.
 	uncompared bool
 }
 
@@ -106,8 +107,6 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	for _, o := range offers {
 		if i := slices.IndexFunc(all, func(s *state) bool { return s.record.ID == o.ID }); i >= 0 {
 			all[i].offer = &o
-			all[i].uncompared = isMergedWhole(all[i].record) && !all[i].record.Compared &&
-				level.Taken(v, level.OpenItems)
 		} else {
 			all = append(all, &state{node: record.Name, host: record.Name,
 				record: membership.Former{ID: o.ID, Site: site}, offer: &o})

@@ -88,8 +88,10 @@ type comparison struct {
 
 func (m *merger) compare(r *gate.Request, p *plan, ref fsm.Ref) *comparison {
 	contested := m.parting.changedHere(ref)
-	// After an earlier merge of the same changes, an operator may have undone them on purpose.
-	edits := m.rejoining && !(contested && m.mergedUpTo >= m.backup.Index())
+	// After an earlier merge of the same changes, an operator may have undone them on purpose. Below level 5, that
+	// merge may only have listed them.
+	ancestors, _ := m.parting.start.Ancestors()
+	edits := m.rejoining && !(contested && ancestors != 0 && m.mergedUpTo >= m.backup.Index())
 	return &comparison{merger: m, rule: rules[ref.Kind], r: r, p: p, ref: ref, edits: edits, final: true,
 		contested: contested,
 		subject:   subject{what: ref.Kind.String(), name: hex.EncodeToString([]byte(ref.ID))}}

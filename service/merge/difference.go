@@ -82,15 +82,21 @@ func askAndWarn(d *difference) {
 
 // apply takes over a harmless change that only the other history has made.
 func apply(d *difference) {
-	if ask(d); d.onlyThere() {
+	if ask(d); d.onlyThere() && d.edits {
 		protect(d)
 	}
+}
+
+// mayProtect reports whether the merge may prevent a destruction. If the cluster has not changed the same, so may a
+// merge that repeats no revocations, unless a rejoin is still to come.
+func (d *difference) mayProtect(onlyThere bool) bool {
+	return !d.isSuperseded() && (d.edits || onlyThere && !d.justAdded && (d.recording || d.undoesRestore()))
 }
 
 // protect takes over a change that destroys less, even in a conflict.
 func protect(d *difference) {
 	switch {
-	case !d.edits || d.isSuperseded():
+	case !d.mayProtect(d.onlyThere()):
 	case d.field == nil:
 		d.ours = d.theirs
 		d.p.noteAdded(d.what, d.name, "is added%s", d.summary())

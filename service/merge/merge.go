@@ -98,6 +98,11 @@ func (m *merger) isSuperseded() bool { return m.mergedUpTo > m.backup.Index() }
 // continuesMerged reports whether an earlier state of the backup's history was merged.
 func (m *merger) continuesMerged() bool { return 0 < m.mergedUpTo && m.mergedUpTo < m.backup.Index() }
 
+// undoesRestore reports whether the whole of a history is merged that the cluster has left by a restore.
+func (m *merger) undoesRestore() bool {
+	return m.selected.selectsAll() && checkLeftBehind(m.parting.start, m.backup.State()) != nil
+}
+
 // previewing reports whether plans are only being listed, not committed. A previewed plan may exceed the size of a
 // transaction.
 func (m *merger) previewing() bool { return m.previewedKeys != nil }

@@ -79,6 +79,9 @@ func (v *review) fingerprint() string { return fingerprint(v.r, v.valueAt(v.ours
 // isResolved reports whether the cluster now has an item's change, or no longer has what the item is about.
 func isResolved(r *gate.Request, _ fsm.Ref, item *kms.OpenItem) (resolved bool) {
 	_ = inspect(r, item, func(v *review) error { // An item that cannot be checked stays open.
+		if v.ours == nil && item.Here == fingerprint(r, phrase(kms.StatePendingDeletion)) {
+			return nil // The key was destroyed, although the other history wanted to keep it.
+		}
 		body := v.theirs
 		if item.There == "" {
 			body = v.ours

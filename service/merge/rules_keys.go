@@ -142,14 +142,15 @@ func decideKeyState(d *difference, ours, theirs *kms.Key) {
 
 // cancelDeletion cancels a deletion that the other history has cancelled, even if it was scheduled again here.
 func (d *difference) cancelDeletion(ours *kms.Key) {
-	d.advice = "To keep it, run 'lockstep key cancel-deletion " + ours.ID + "'"
+	d.advice = "To keep it, run 'lockstep key cancel-deletion " + ours.ID + "', or if it is too late, " +
+		"merge the old data directory with --key"
 	scheduled := ours.Deletion - (time.Duration(ours.Window) * 24 * time.Hour).Milliseconds()
 	shared := ours.Deletion != 0 && scheduled <= d.parting.at
 	base, _ := d.base.(*kms.Key)
 	if base != nil {
 		shared = isPending(base)
 	}
-	if !shared || !d.edits || ours.Destroying || d.isSuperseded() {
+	if !shared || ours.Destroying || !d.mayProtect(base == nil || base.Deletion == ours.Deletion) {
 		return
 	}
 	if base != nil && base.Deletion != 0 && base.Deletion != ours.Deletion {
@@ -231,7 +232,7 @@ func decideImport(d *difference, ours, theirs *kms.Key) {
 		if whyUnusable(theirs) == "" {
 			d.missing(fmt.Sprintf("has an imported version %d that was deleted or expires sooner there", our.Version))
 		}
-	case d.onlyThere():
+	case d.onlyThere() && d.edits:
 		protect(d)
 	}
 }

@@ -61,7 +61,7 @@ const eraseAdvice = "To erase it, run 'lockstep kmip restore' and destroy it wit
 // followsRestore reports whether an object takes its name and state from a backup that is newer than the restored one.
 func (m *merger) followsRestore(ours *kms.Object, theirs any) bool {
 	_, since := m.parting.start.EpochCount()
-	return m.selected.selectsAll() && checkLeftBehind(m.parting.start, m.backup.State()) != nil &&
+	return m.undoesRestore() &&
 		ours.Changed < since && (theirs == nil || ours.Changed <= theirs.(*kms.Object).Changed)
 }
 

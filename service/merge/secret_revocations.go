@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/internal/retention"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -115,7 +116,8 @@ func (s *secretMerge) compareVersions() {
 			wanted.Destroyed = how != "deleted"
 			d.text = "version " + d.key + " was " + how + " there, and still exists here"
 			if wanted.Destroyed {
-				d.advice = "To destroy it, run 'lockstep secret destroy " + s.ours.Name + " " + d.key + "'"
+				d.advice = fmt.Sprintf("To destroy it, log in to account %s and run 'lockstep secret destroy %s %s "+
+					"--region %s'", s.ours.Scope.Account, text.ShellWord(s.ours.Name), d.key, s.ours.Scope.Region)
 			}
 		case v.Deleted != 0 && same != nil && !isGone(*same) && same.Undeleted >= v.Deleted &&
 			v.Deleted <= s.parting.at:

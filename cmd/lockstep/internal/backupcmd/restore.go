@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -169,6 +168,10 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
 	}
+	nothing := strings.Repeat("0", 32)
+	if a.CanAsk() {
+		r.Agreed = nothing // The cluster then lists revived tokens instead of ending all tokens.
+	}
 	for {
 		done := a.PrintIfSlow("The cluster is verifying every record of the backup.")
 		answer, err = c.RestoreSnapshot(ctx, r, wait...)
@@ -179,13 +182,8 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
-		if !a.CanAsk() && !r.EndTokens && onlyTokensDiffer(answer) { // Release 4 needed no --yes for this restore.
-			a.Say("The backup has tokens that were revoked since. Without --yes, the restore ends all tokens.")
-			r.EndTokens = true
-			continue
-		}
 		warning := "This saves the present state, replaces it, and seals every node.\n"
-		if r.Agreed != "" {
+		if r.Agreed != "" && r.Agreed != nothing {
 			warning = "The list has changed meanwhile; on a busy cluster use --yes.\n" + warning
 		}
 		agreed, err := a.ConfirmChanges(func(w io.Writer) { printRestoreDifferences(w, answer) }, warning, "restore")
@@ -199,11 +197,6 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		_, dropped := c.RestoreSnapshot(ctx, r, wait...)
 		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
 	}
-}
-
-func onlyTokensDiffer(answer *ceremony.RestoreSnapshotAnswer) bool {
-	return !slices.ContainsFunc(append(revivedDifferences(answer), answer.Lost...),
-		func(d ceremony.Difference) bool { return !strings.HasPrefix(d.What, "token") })
 }
 
 // errNotConfirmed returns the error for a restore that the user did not confirm.
