@@ -56,7 +56,12 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 		add(leaseHolder{id: string(s.ID), name: string(s.Address), site: records[string(s.Address)].Site}, endless)
 	}
 	after := func(left int64, site string) time.Duration {
-		return boot + membership.LeaseLeft(v, left, longest(site), min(now, v.LogTime()))
+		bound := longest(site)
+		// A sealed leader assumes the maximum bound, which would make a restore wait for leases that have expired.
+		if recorded, known := membership.BoundAtRestore(v, left); known {
+			bound = min(bound, max(recorded, membership.LongestSiteBound(v, site, now)))
+		}
+		return boot + membership.LeaseLeft(v, left, bound, min(now, v.LogTime()))
 	}
 	for name, r := range records {
 		h := leaseHolder{id: r.NodeID, name: name, site: r.Site, removed: true, leftBehind: r.LeftBehind}

@@ -40,7 +40,11 @@ func (n *Node) longestBound(v *fsm.View, now int64) time.Duration {
 func (n *Node) KeepLeaseBound(ctx context.Context, next time.Duration) error {
 	v := n.fsm.View()
 	longest := n.longestBound(v, n.Clock())
-	if longest <= next || !level.Taken(v, level.Sites) {
+	needed := longest > next
+	for _, r := range n.memberCache.All(v) {
+		needed = needed || r.Removed || len(r.Retired) > 0 // See membership.BoundAtRestore.
+	}
+	if !needed || !level.Taken(v, level.Sites) {
 		return nil
 	}
 	_, err := n.changeSites(ctx, membership.OutlastRestore(v, longest, n.LogNow()))

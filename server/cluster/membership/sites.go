@@ -54,6 +54,14 @@ func LongestSiteBound(v *fsm.View, site string, now int64) time.Duration {
 	return time.Duration(b.Value) * time.Millisecond
 }
 
+// BoundAtRestore returns the longest revocation_bound that the lease of a node that left at the given time may have,
+// if a later restore has recorded it. Unlike the setting, the record is readable while sealed.
+func BoundAtRestore(v *fsm.View, left int64) (bound time.Duration, known bool) {
+	b := findBound(v, "")
+	bound = time.Duration(b.Earlier) * time.Millisecond
+	return bound, bound > 0 && v.Held() && left < b.Changed && b.Changed <= v.LogTime()
+}
+
 // CommitSlack is the time allowed between timestamping a change and committing it.
 const CommitSlack = time.Minute
 
