@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -349,7 +350,8 @@ func (k *Keeper) replaceState(ctx context.Context, now *fsm.View, from *stagedBa
 		}
 		guards = append(guards, fsm.Guard{Kind: ref.Kind, ID: ref.ID, Revision: revision})
 	}
-	out, err := k.write(ctx, "cluster.restored", guards, writes...)
+	nodes, nodeGuards := membership.KeepMerged(k.FSM.View(), from.merged, s.Epoch)
+	out, err := k.write(ctx, "cluster.restored", append(guards, nodeGuards...), append(writes, nodes...)...)
 	if kms.CodeOf(err) != kms.CodeOutcomeUnknown {
 		return out.Index, err
 	}

@@ -26,6 +26,8 @@ type stagedBackup struct {
 	catalog    *catalog.Catalog // nil if the backup was only checked, and after close
 	notes      []string         // see ceremony.RestoreSnapshotAnswer.Notes
 
+	merged []membership.Former // the former states that are merged into the backup
+
 	keepTokens      bool   // whether the restore keeps the backup's uncounted stored tokens
 	tokensSince     uint64 // see catalog.OldestTokenEpoch
 	uncheckedTokens bool   // whether there are stored tokens, and no state to compare them with
@@ -99,6 +101,7 @@ func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, 
 		return nil, err
 	}
 	s.unreadable = s.catalog.View().Unreadable()
+	s.merged = membership.MergedStates(state.View())
 	s.tokensSince = catalog.OldestTokenEpoch(state.View())
 	return s, nil
 }

@@ -2,11 +2,13 @@ package membership
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
 // Former records the fate of the state of a node that was left behind. It outlasts that node's replacement and removal,
@@ -19,7 +21,7 @@ type Former struct {
 	Settled int64  `cbor:"3,keyasint,omitempty"` // when it was merged or given up, in Unix ms; 0 if neither
 	GivenUp bool   `cbor:"4,keyasint,omitempty"`
 	Merged  Reach  `cbor:"5,keyasint"`           // what was merged; the term is 0 after a merge by hand
-	Restore uint64 `cbor:"6,keyasint,omitempty"` // the epoch of the cluster's last restore before the merge
+	Restore uint64 `cbor:"6,keyasint,omitempty"` // the epoch of the last restore that did not undo the merge
 	// Name is set if the state is that of another node, which joined the old site and has no record here.
 	Name string `cbor:"7,keyasint,omitempty"`
 	// Compared is set once every change that the merge did not apply is recorded as an open item.
@@ -48,6 +50,34 @@ func (f Former) mayBeUndone(v *fsm.View) bool {
 	last, _ := v.Restored()
 	end := v.Clock().End(f.Settled, f.Settled+KeepFormer.Milliseconds())
 	return !f.GivenUp && last.Epoch != f.Restore && (f.Settled == 0 || v.RestoredAt() < end)
+}
+
+// MergedStates returns the entries of the former states that are merged into v.
+func MergedStates(v *fsm.View) (all []Former) {
+	for _, n := range All(v) {
+		all = append(all, n.FormerStates(v)...)
+	}
+	return slices.DeleteFunc(all, func(f Former) bool { return f.Settled == 0 || f.GivenUp })
+}
+
+// KeepMerged returns the writes with which the restore that begins epoch keeps those merges settled that its backup
+// includes. inBackup is the backup's MergedStates.
+func KeepMerged(v *fsm.View, inBackup []Former, epoch uint64) (writes []fsm.Write, guards []fsm.Guard) {
+	for _, name := range slices.Sorted(maps.Keys(All(v))) {
+		n, revision, _ := Find(v, name)
+		changed := false
+		for i, f := range n.Former {
+			if slices.ContainsFunc(inBackup, func(b Former) bool { b.Restore = f.Restore; return b == f }) {
+				n.Former[i].Restore = epoch
+				changed = true
+			}
+		}
+		if changed && (!n.Removed || n.Fenced) { // A write would restart the lease of a removed node.
+			writes = append(writes, nodeWrite(v, fsm.ID(name), rpc.Encode(n)))
+			guards = append(guards, fsm.Guard{Kind: fsm.KindNode, ID: fsm.ID(name), Revision: revision})
+		}
+	}
+	return writes, guards
 }
 
 // Reach says how far a state goes.
