@@ -52,7 +52,8 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 			o = outcome{stays: true, problem: "needs the key shares that it had, because one site was rekeyed: " +
 				"run this again with those"}
 		case furthest < i:
-			o.problem = "has no more than " + r.states[furthest].node + ", and is merged or given up in the same way"
+			o.problem = fmt.Sprintf("has no more than %s, but may also keep what is not merged from there. Merge "+
+				"that and run this again, or add --give-up %s", r.states[furthest].node, s.node)
 		default:
 			var err error
 			if o.problem, err = r.mergeState(ctx, a, s, commit); err != nil {
