@@ -207,6 +207,61 @@ func TestRecoverLeavesReminders(t *testing.T) {
 	o.wantNoReminder()
 }
 
+func TestRestoreAfterRecovery(t *testing.T) {
+	t.Parallel()
+	s := startScheduledOf(t, 2, func(int, *config.Node) {})
+	o := &outage{rekeying: &rekeying{t: t, c: s.Cluster}, survivor: s.Nodes[0]}
+	lost := s.Nodes[1]
+	o.c.Stop()
+	o.wantText(true, "operator recover --yes --data-dir "+o.survivor.DataDir())
+	kept := lost.DataDir() + ".kept"
+	check(t, os.Rename(lost.DataDir(), kept))
+	for _, n := range s.Nodes {
+		n.Start()
+	}
+	o.survivor.Unseal()
+	waitForVoters(t, o.c, s.Nodes...)
+	before, after := filepath.Join(t.TempDir(), "before"), filepath.Join(t.TempDir(), "after")
+	o.wantText(true, "operator snapshot save "+before)
+	o.wantText(true, "operator snapshot merge --yes --repeat-revocations --wait-timeout 1s "+kept,
+		"bound ends: "+lost.Name)
+	o.wantText(true, "operator snapshot save "+after)
+	restore := func(backup, want string, reminds bool) {
+		t.Helper()
+		o.wantText(true, "operator snapshot restore --yes --wait-timeout 3s "+backup, want)
+		o.c.Unseal()
+		o.survivor.WaitServing()
+		if said, _ := o.run("lockstep doctor", nil); strings.Contains(said, "not merged yet") != reminds {
+			t.Errorf("after restoring %s: %s", backup, said)
+		}
+	}
+	restore(after, "bound ends: "+lost.Name, false)
+	s.passed.Add(int64(3 * time.Minute)) // The replaced node's lease expires.
+	o.survivor.WaitServing()
+	restore(before, "every node is sealed", true)
+	restore(after, "every node is sealed", false)
+}
+
+func TestGiveUpAdviceNamesEveryNode(t *testing.T) {
+	t.Parallel()
+	r := rekeyingOf(t, testcluster.Options{})
+	survivor, lost := r.c.Nodes[2], r.c.Nodes[:2]
+	r.wantText(true, "secret put kv/s v=1 --wait all")
+	check(t, survivor.Stop())
+	r.wantText(true, "secret put kv/s v=2")
+	r.c.Stop()
+	survivor.Start()
+	(&outage{rekeying: r}).follow("When the majority is down", 2)
+	r.wantText(true, "secret destroy-all kv/s --yes")
+	for _, n := range lost {
+		n.Start()
+	}
+	r.awaitReason("quarantined", lost...)
+	advice := []string{"--give-up " + lost[0].Name, "--give-up " + lost[1].Name}
+	r.wantText(false, "operator rejoin --yes", advice...)
+	r.wantText(true, "operator rejoin --yes "+strings.Join(advice, " "))
+}
+
 func TestLeaseOutlastsRestoreOfShorterBound(t *testing.T) {
 	t.Parallel()
 	s := startScheduledOf(t, 3, func(int, *config.Node) {})
@@ -229,10 +284,14 @@ func TestLeaseOutlastsRestoreOfShorterBound(t *testing.T) {
 		strings.Fields("operator snapshot restore --yes "+backup+at)...)
 	restore.Env = environment(r.c)
 	restore.Stdin = strings.NewReader(strings.Join(r.c.Shares, "\n"))
+	var said strings.Builder
+	restore.Stderr = &said
 	check(t, restore.Start())
 	r.awaitReason("sealed", rest...)
-	check(t, restore.Process.Kill())
-	_ = restore.Wait() // It was killed.
+	check(t, restore.Process.Signal(os.Interrupt))
+	if err := restore.Wait(); err == nil || !strings.Contains(said.String(), "unseal --cluster") {
+		t.Errorf("after an interrupt: %v, %s", err, &said)
+	}
 	for _, n := range rest {
 		check(t, n.Stop())
 		n.Start()
@@ -245,4 +304,5 @@ func TestLeaseOutlastsRestoreOfShorterBound(t *testing.T) {
 	rest[0].WaitServing()
 	r.wantText(false, "key disable "+key+" --wait all --wait-timeout 2s"+at, "old state: "+far.Name)
 	check(t, roundTrip(background(t), key, far.Client(), far.Client()))
+	r.wantText(true, "operator snapshot restore --yes --wait-timeout 1s "+backup+at, "bound ends: "+far.Name)
 }

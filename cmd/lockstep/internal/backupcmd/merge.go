@@ -69,7 +69,7 @@ flag, the node counts as merged only if no change is missing.`,
 				return err
 			}
 			r.Proof = f.Proof
-			answer, advice, err := a.merge(cmd.Context(), c, f, &r)
+			answer, advice, err := a.merge(cmd, c, f, &r)
 			if err != nil {
 				return err
 			}
@@ -79,6 +79,7 @@ flag, the node counts as merged only if no change is missing.`,
 			return checkNamedMerged(&r, answer)
 		},
 	}
+	addWaitTimeout(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&r.Keys, "key", nil,
 		"merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
@@ -141,16 +142,20 @@ func (a commands) fetchPreviousState(ctx context.Context, at string) (store.Cont
 }
 
 // merge uploads a backup and, once the user has confirmed, asks the cluster to merge it.
-func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
+func (a commands) merge(cmd *cobra.Command, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
 	answer *ceremony.MergeSnapshotAnswer, advice string, err error) {
+	ctx := cmd.Context()
 	if r.Stage, r.Parts, err = a.uploadBackup(ctx, c, f, ""); err != nil {
 		return nil, "", err
 	}
-	wait, meta := waitForBackupCall(ctx, c)
+	wait, meta := waitForBackupCall(cmd, c)
 	for {
 		done := a.PrintIfSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
 		answer, err = c.MergeSnapshot(ctx, r, wait...)
 		done()
+		if err == nil && answer.Merged && cmd.Flags().Changed("wait-timeout") {
+			a.sayWhoIsBehind(&client.Meta{Awaiting: meta.Awaiting})
+		}
 		if err == nil && answer.Merged && r.RepeatRevocations {
 			a.SayAwaited(meta)
 			advice = OpenItemAdvice(ctx, a.App, meta.Addr, *answer)

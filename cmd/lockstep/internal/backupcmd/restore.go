@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
 	"strings"
 	"time"
 
@@ -70,7 +72,7 @@ To restore a fresh cluster from another machine, pass its init_token
 				return err
 			}
 			r.Proof, r.Revive = f.Proof, yes
-			wait, meta := waitForBackupCall(cmd.Context(), c)
+			wait, meta := waitForBackupCall(cmd, c)
 			answer, err := a.restore(cmd.Context(), c, f, &r, wait)
 			if err != nil {
 				return err
@@ -78,7 +80,7 @@ To restore a fresh cluster from another machine, pass its init_token
 			if !answer.Restored {
 				meta = &client.Meta{} // A drill leaves nothing to wait for.
 			}
-			a.sayWhoMissesRestore(meta)
+			a.sayWhoIsBehind(meta)
 			err = a.Print(cli.WithAwaited(answer, meta), func(w io.Writer) { printRestoreResult(w, answer, meta) })
 			if err == nil && !answer.Restored && answer.Unreadable > 0 {
 				return fmt.Errorf("%s of the backup cannot be opened: keep the earlier backups, and drill those",
@@ -87,6 +89,7 @@ To restore a fresh cluster from another machine, pass its init_token
 			return err
 		},
 	}
+	addWaitTimeout(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
 	f.BoolVar(&r.EndTokens, "end-tokens", false, "end the backup's Vault tokens, so that clients must log in again")
@@ -95,8 +98,8 @@ To restore a fresh cluster from another machine, pass its init_token
 	return g.AddFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
 
-// sayWhoMissesRestore only warns, because a script that took this for a failure would restore a second time.
-func (a commands) sayWhoMissesRestore(meta *client.Meta) {
+// sayWhoIsBehind only warns, because a script that took this for a failure would restore a second time.
+func (a commands) sayWhoIsBehind(meta *client.Meta) {
 	if meta.Awaiting != nil {
 		a.Say("These nodes may serve the former state until they are back, or their bound ends: " +
 			cmp.Or(strings.Join(meta.Awaiting, ", "), "any that is not sealed"))
@@ -174,8 +177,14 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 	}
 	for {
 		done := a.PrintIfSlow("The cluster is verifying every record of the backup.")
-		answer, err = c.RestoreSnapshot(ctx, r, wait...)
+		call, stop := signal.NotifyContext(ctx, os.Interrupt)
+		answer, err = c.RestoreSnapshot(call, r, wait...)
+		interrupted := err != nil && call.Err() != nil
+		stop()
 		done()
+		if interrupted && !r.Drill {
+			return nil, errRestoreInterrupted
+		}
 		if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), "end_tokens") {
 			return nil, errors.New("nothing was changed: this node's release always ends all tokens; omit --end-tokens")
 		}
@@ -198,6 +207,11 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
 	}
 }
+
+var errRestoreInterrupted = errors.New("interrupted. If 'lockstep status' shows sealed nodes, the backup is " +
+	"restored: do not repeat the restore. Run 'lockstep operator unseal --cluster' with the backup's shares, then " +
+	"'lockstep operator snapshot release'. 'lockstep operator destruction status' shows where the previous state " +
+	"is saved")
 
 // errNotConfirmed returns the error for a restore that the user did not confirm.
 func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
@@ -245,11 +259,15 @@ func (a commands) uploadBackup(ctx context.Context, c *client.Client, f *archive
 	return name, parts, sending.Wait()
 }
 
+func addWaitTimeout(cmd *cobra.Command) {
+	cmd.Flags().Duration("wait-timeout", 0, "stop waiting for the other nodes after this long")
+}
+
 // waitForBackupCall returns the options for a merge or a restore, which may take long and then waits for all nodes. In
 // a cluster with sites that wait has a limit, because a site may be away for days.
-func waitForBackupCall(ctx context.Context, c *client.Client) ([]client.Option, *client.Meta) {
-	var limit time.Duration
-	if h, err := c.ClusterHealth(ctx); err == nil && h.Site != "" {
+func waitForBackupCall(cmd *cobra.Command, c *client.Client) ([]client.Option, *client.Meta) {
+	limit, _ := cmd.Flags().GetDuration("wait-timeout") // See addWaitTimeout.
+	if h, err := c.ClusterHealth(cmd.Context()); err == nil && limit == 0 && h.Site != "" {
 		limit = 5 * time.Second
 	}
 	meta := &client.Meta{}
