@@ -50,7 +50,7 @@ func (n *node) onHoldWarning() string {
 	}
 	why := "the clocks jumped or the cluster was off or sealed during their waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {
-		why = "the cluster was restored or recovered and they may have been cancelled"
+		why = "the cluster was recovered or restored and they may have been cancelled"
 	}
 	if n.hasUnmerged() {
 		return fmt.Sprintf("deletions of keys are held (%d), since the nodes left behind may have cancelled them: "+

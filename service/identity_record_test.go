@@ -194,6 +194,8 @@ var responses = map[string]string{
 	"RestoreSnapshot":             "at index keys lost restored revived unreadable",
 	"ResetKeyPolicy":              "keyId",
 	"Release":                     "aheadSeconds held passed released",
+	"AcceptOpenItems":             "closed failed",
+	"DismissOpenItems":            "closed failed",
 	"RejoinSite":                  "added done joined missing repeated unfinished",
 
 	"MergeSnapshot":        "added at left merged missing repeated",
