@@ -162,19 +162,22 @@ func TestUndoneRevocationIsNotRepeatedAgain(t *testing.T) {
 	lost.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
 	lists(t, w.mergeDirectory(lost).Repeated, "is disabled here")
 	w.enable(w.key)
-	lists(t, w.mergeDirectory(lost).Open, "state is Disabled there")
+	lists(t, w.mergeDirectory(lost).Missing, "was disabled there")
 	w.encrypt(w.key)
 }
 
-func TestLaterDirectoryReportsARevocationOfAnAcceptedRight(t *testing.T) {
+func TestLaterDirectoryReportsWhatWasChangedBack(t *testing.T) {
 	w := newWorld(t)
 	w.tenants().NewUser(t, "u", "")
 	w.putKeyPolicy()
 	lost := w.leaveBehind()
 	lost.putKeyPolicy(st.AllowTo(ownARN("user/u"), "kms:Encrypt"))
+	lost.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
+	w.do(kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: w.key, Description: "only here"})
 	lists(t, w.closeItems(kms.OpAcceptOpenItems, w.mergeDirectory(lost).Open))
+	lost.enable(w.key)
 	lost.putKeyPolicy()
-	lists(t, w.mergeDirectory(lost).Open, "key policy")
+	lists(t, w.mergeDirectory(lost).Open, "key policy", "state is Enabled there")
 }
 
 func TestMergeAfterARestoreCancelsADeletion(t *testing.T) {

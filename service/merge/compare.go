@@ -226,7 +226,7 @@ func (c *comparison) compareAddition() {
 		d.text = "was changed there, but deleted here"
 		d.conflict = true
 	}
-	if c.mergedUpTo > 0 && c.r.LogNow()-c.r.View.Numbering().Since > fsm.TombstoneAge && !d.conflict {
+	if c.mergedUpTo > 0 && c.mayHaveLostTombstones() && !d.conflict {
 		d.text += ", and may have been deleted here after an earlier merge"
 		d.conflict = true
 	}
@@ -301,7 +301,7 @@ func (c *comparison) compareField(d *difference) {
 		d.unsure = true
 	case !d.same(c.base, c.theirs):
 		d.conflict = !d.same(c.base, c.ours)
-	case c.contested && c.continuesMerged():
+	case c.contested && c.continuesMerged() && d.mayBeFromThere():
 		d.unsure = true // The cluster's value may be from the earlier directory, and was then changed back there.
 	case d.field.toggle && reflect.DeepEqual(c.base, c.theirs) && !c.wasRewrittenThere():
 		d.conflict = true // The record was written for no other visible reason, so it was switched twice.

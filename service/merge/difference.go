@@ -51,10 +51,14 @@ func (d *difference) settle(decide func(*difference)) {
 	if decide != nil {
 		decide(d)
 	}
+	changed := d.field != nil && !reflect.DeepEqual(before, d.value(d.ours))
+	if changed {
+		d.noteApplied()
+	}
 	switch {
 	case d.irrelevant || d.err != nil || d.remove:
 	case d.unsure && d.continuesMerged() && d.same(d.ours, d.theirs): // It replaces the earlier directory's value.
-	case d.field != nil && !d.onlyThere() && d.same(d.ours, d.theirs) && !reflect.DeepEqual(before, d.value(d.ours)):
+	case changed && !d.onlyThere() && d.same(d.ours, d.theirs):
 		d.p.remind(d.subject, fmt.Sprintf("%s was %s here and is now %s, because the safer value wins a conflict. "+
 			"Change it back if that is wrong", d.label(), d.show(before), d.show(d.value(d.ours))))
 	case d.final && !d.same(d.ours, d.theirs):

@@ -154,6 +154,35 @@ func (m *merger) itemRef(item *kms.OpenItem) fsm.Ref {
 	return fsm.Ref{Kind: fsm.KindOpenItem, ID: fsm.ID(hex.EncodeToString(sum[:8]))}
 }
 
+// appliedRef returns the item that would have given a field the value that it has here.
+func (d *difference) appliedRef() fsm.Ref {
+	return d.itemRef(&kms.OpenItem{Record: &kms.RecordOrigin{ID: []byte(d.ref.ID)}, Field: d.path(),
+		There: fingerprint(d.r, d.value(d.ours))})
+}
+
+// noteApplied leaves the same tombstone for an applied change as accepting an item does.
+func (d *difference) noteApplied() {
+	if d.recording && len(d.p.Writes) < fsm.MaxWrites/2 {
+		d.check(d.p.Delete(d.r, d.appliedRef(), &kms.OpenItem{Schema: 1}))
+	}
+}
+
+// mayBeFromThere reports whether a merge of an earlier directory may have set the field's value here.
+func (d *difference) mayBeFromThere() bool {
+	if p, ok := d.ours.(*kms.Policy); ok {
+		if k, _ := openLive[kms.Key](d.backup, d.backup.IDs().Key(p.Scope, p.KeyID)); k != nil && d.madeHere(k) {
+			return true // The policy came with its key.
+		}
+	}
+	ref := d.appliedRef()
+	_, closed := d.parting.start.GetAny(ref.Kind, ref.ID)
+	return closed || d.mayHaveLostTombstones()
+}
+
+func (c *comparison) mayHaveLostTombstones() bool {
+	return c.r.LogNow()-c.r.View.Numbering().Since > fsm.TombstoneAge
+}
+
 func entryOf(id fsm.ID, item *kms.OpenItem) ceremony.OpenItem {
 	return ceremony.OpenItem{ID: string(id), Account: item.Scope.Account, What: item.What, Name: item.Name,
 		How: item.How, Acceptable: id != "" && len(item.Body) > 0}
