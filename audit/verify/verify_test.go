@@ -67,6 +67,9 @@ func TestEveryBit(t *testing.T) {
 						// After a gap, only the record itself gives its number.
 						return f.File == name && f.Line == number && (f.Seq == seq || seq == 8)
 					})
+					if changed[i] == '\n' { // The first half looks torn, so the fault may be at the second.
+						named = named || len(faults) > 0 && faults[0].File == name && faults[0].Line == number+1
+					}
 					if !named || len(faults) != 1 && !inNotice {
 						t.Fatalf("record %d, byte %d, bit %d: %v", seq, i-first, bit, faults)
 					}

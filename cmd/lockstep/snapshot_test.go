@@ -96,11 +96,10 @@ func TestSnapshotRestore(t *testing.T) {
 			t.Errorf("%d %s %+v", code, problem, r)
 		}
 	})
-	t.Run("a script without --yes ends tokens instead of reviving them", func(t *testing.T) {
-		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Revived: []ceremony.Revived{{What: "token"}}},
-			&ceremony.RestoreSnapshotAnswer{Restored: true})
+	t.Run("a script without --yes agrees to nothing, so the cluster revives no token", func(t *testing.T) {
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true})
 		code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup)
-		if r := asks(n); code != 0 || len(r) != 2 || r[0].EndTokens || !r[1].EndTokens || r[1].Revive {
+		if r := asks(n); code != 0 || len(r) != 1 || r[0].Agreed != "" || r[0].Revive {
 			t.Errorf("%d %s %+v", code, problem, r)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 
 type (
 	// MergeSnapshotRequest adds to the cluster the keys, key versions and secret versions that exist only in a backup.
-	// The backup must have been uploaded (staged) first. Nothing is removed or overwritten. The merge takes place only
+	// The backup must have been uploaded (staged) first. No key or value is ever replaced. The merge takes place only
 	// if the request confirms it with Yes or Agreed.
 	MergeSnapshotRequest struct {
 		Stage string `json:"stage" is:"required,noted,StageID"`

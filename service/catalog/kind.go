@@ -36,7 +36,7 @@ type Kind struct {
 
 // Merge says what a merge does with the records of a kind.
 type Merge struct {
-	Adds string // when the code of package merge adds a record that the cluster lacks
+	Adds string // when a plain merge adds a record that the cluster lacks
 	// Uncompared says why the kind is not compared. If it is "", each difference is applied or is an open item.
 	Uncompared string
 }
