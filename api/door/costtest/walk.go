@@ -149,7 +149,8 @@ func (m *Meter) Walk(t *testing.T, routes []Route) {
 			for _, who := range callers {
 				requests++
 				c := m.measure(rt, s, who)
-				if c.percent(0) > 100 { // The first request may have filled a cache or a pool.
+				// The first request may have filled a cache or a pool, or met the summary of earlier refusals.
+				if max(c.percent(0), c.percent(2)) > 100 {
 					c = m.measure(rt, s, who)
 				}
 				what := fmt.Sprintf("%s, %s, by %s", rt.Name, s.name, cmp.Or(who.AccessKeyID, "nobody"))
