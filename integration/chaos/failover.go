@@ -267,6 +267,7 @@ func (r *run) retire(old []*node) (err error) {
 	err = errors.Join(err, r.copySavedStates(old...))
 	for _, n := range old {
 		n.leftBehind, err = false, errors.Join(err, r.setAside(n), os.RemoveAll(n.dataDir()))
+		r.abandoned.retired = append(r.abandoned.retired, n.name)
 	}
 	if err := errors.Join(err, r.repair(), r.superviseNodes()); err != nil {
 		return err

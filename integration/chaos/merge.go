@@ -20,6 +20,7 @@ type abandonedStates struct {
 	everRestored bool // whether a restore or recovery has taken place
 	copies       []*directoryCopy
 	sources      []*mergeSource // in the order in which the operator obtained them
+	retired      []string       // the nodes that were left behind, and whose directories are among the sources
 }
 
 // mergeSource is an input for a merge: the bytes of a backup, or a data directory that was set aside.

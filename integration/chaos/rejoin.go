@@ -216,6 +216,9 @@ var mergeByName = regexp.MustCompile(`snapshot merge (\S+)', and run this again;
 // salvage, and gives it up in the next request.
 func (w *wayBack) keepUnmerged(ctx context.Context, a *ceremony.RejoinSiteAnswer, q *ceremony.RejoinSiteRequest) error {
 	for _, d := range a.Unfinished {
+		if strings.Contains(d.How, "has no readable state") && slices.Contains(w.abandoned.retired, d.Name) {
+			q.GiveUp = append(q.GiveUp, d.Name) // The salvage has its directory from an earlier failover.
+		}
 		match := mergeByName.FindStringSubmatch(d.How)
 		if match == nil {
 			continue
