@@ -1,0 +1,196 @@
+// Package envfile converts between the fields of a secret, environment variables and .env files.
+//
+// A file has lines of NAME=VALUE, optionally after "export". Nothing is expanded. A value has one of three forms:
+//
+//   - Unquoted: the rest of the line, without surrounding blanks and a trailing " # comment".
+//   - In single quotes: literal text, which may span lines.
+//   - In double quotes: the same, with the escapes \n, \r, \t, \\, \", \$ and \`.
+//
+// No library fits. joho/godotenv always expands variables and quotes values in its errors. hashicorp/go-envparse has no
+// multi-line values and cuts an unquoted password at "#". Both accept duplicates silently. mvdan.cc/sh parses shell
+// syntax, in which an unquoted blank or "&" ends a value.
+package envfile
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/jsoncheck"
+	"github.com/lockstep-kms/lockstep/internal/text"
+)
+
+const (
+	maxBytes  = 4 << 20
+	maxFields = 2048
+	blanks    = " \t\u00a0"
+)
+
+var (
+	exportPrefix = regexp.MustCompile(`^export[` + blanks + `]+`)
+	commentStart = regexp.MustCompile(`[` + blanks + `]#+`)
+
+	nextAssignment = regexp.MustCompile(`\s\w+=`)
+	// Field names are free text, but these come from JSON, YAML, a URL, another shell or another style of comment.
+	foreignName = regexp.MustCompile(`["\pC]|: |//|\+$|^[;$']|^((?i:set|setx|export|rem)|ENV|declare|readonly) `)
+
+	// The shell computes these or makes them read-only. Bash evaluates what is assigned to some of them.
+	shellOwned = regexp.MustCompile(`^(_|BASHPID|COMP_WORDBREAKS|DIRSTACK|EPOCHREALTIME|EPOCHSECONDS|E?UID|FUNCNAME|` +
+		`GROUPS|HISTCMD|LINENO|MAILCHECK|OPTIND|PIPESTATUS|PPID|S?RANDOM|SECONDS|SHLVL)$`)
+
+	// Empty quotes keep Parse from taking part of a value for a Windows line end or a byte order mark.
+	quoter = strings.NewReplacer(`'`, `'\''`, "\r", "\r'\"\"'", "\uFEFF", "'\"\"'\uFEFF")
+)
+
+// Format returns the fields of a secret as a file that a POSIX shell and Parse read back exactly. It refuses what
+// Variables refuses, and the variables that a shell sets itself.
+func Format(jsonObject []byte) ([]byte, error) {
+	vars, err := Variables(jsonObject)
+	if err != nil {
+		return nil, err
+	}
+	var file []byte
+	for _, v := range vars {
+		if shellOwned.MatchString(v.Name) {
+			clear(file)
+			return nil, fmt.Errorf("the field %q is a variable that the shell sets itself", v.Name)
+		}
+		file = fmt.Appendf(file, "export %s='%s'\n", v.Name, quoter.Replace(v.Value))
+	}
+	return file, nil
+}
+
+// Parse returns the fields of a .env file. Its errors name a line but quote nothing, since any text may be a secret.
+func Parse(file []byte) (map[string]string, error) {
+	if len(file) > maxBytes {
+		return nil, fmt.Errorf("the text is larger than %d bytes", maxBytes)
+	}
+	file, err := text.Decode(file)
+	if err == nil {
+		err = jsoncheck.UTF8(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the text %w", err)
+	}
+	rest := strings.ReplaceAll(string(file), "\r\n", "\n")
+	if !strings.Contains(rest, "\n") && strings.HasSuffix(rest, "\r") {
+		rest = strings.ReplaceAll(rest, "\r", "\n")
+	}
+	fields, lines := map[string]string{}, map[string]int{}
+	for line := 1; rest != ""; {
+		v, after, err := cutEntry(rest)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("line %d %w", line, err)
+		case v.Name == "":
+		case lines[v.Name] != 0:
+			return nil, fmt.Errorf("line %d repeats the name in line %d: remove one of them", line, lines[v.Name])
+		case len(fields) == maxFields:
+			return nil, fmt.Errorf("line %d exceeds the limit of %d fields", line, maxFields)
+		default:
+			fields[v.Name], lines[v.Name] = v.Value, line
+		}
+		line += strings.Count(rest[:len(rest)-len(after)], "\n")
+		rest = after
+	}
+	return fields, nil
+}
+
+func cutLine(s string) (line, rest string) {
+	if i := strings.IndexAny(s, "\r\n"); i >= 0 {
+		return s[:i], s[i+1:]
+	}
+	return s, ""
+}
+
+func isBlankOrComment(line string) bool {
+	line = strings.TrimSpace(line)
+	return line == "" || line[0] == '#'
+}
+
+// cutEntry reads the first assignment of s. For a blank line or a comment, the name is empty.
+func cutEntry(s string) (v Variable, rest string, err error) {
+	line, rest := cutLine(s)
+	if isBlankOrComment(line) {
+		return v, rest, nil
+	}
+	name, value, found := strings.Cut(line, "=")
+	v.Name = exportPrefix.ReplaceAllString(strings.TrimSpace(name), "")
+	switch start := strings.TrimLeft(value, blanks); {
+	case !found || v.Name == "" || foreignName.MatchString(v.Name):
+		err = errors.New("is not NAME=VALUE: quote a value that spans lines, and begin a comment with #")
+	case isBase64(strings.TrimSpace(line)):
+		err = errors.New(`looks like base64 without a name: write NAME=VALUE, or NAME="" for an empty value`)
+	case strings.IndexAny(start, "“”„‘’`") == 0:
+		err = errors.New("has typographic quotes or backticks: put the value in straight quotes")
+	case strings.IndexAny(start, `"'`) == 0:
+		v.Value, rest, err = cutQuoted(s[len(line)-len(start):])
+	default:
+		v.Value, err = unquoted(value)
+		if v.Name != strings.TrimSpace(name) && nextAssignment.MatchString(v.Value) {
+			err = errors.New("exports several variables: put each on its own line, or quote the value")
+		}
+	}
+	return v, rest, err
+}
+
+// isBase64 reports whether the "=" of a line is probably padding. The secret would otherwise become a field's name.
+func isBase64(line string) bool {
+	name, value, _ := strings.Cut(line, "=")
+	mixedCase := name != strings.ToUpper(name) && name != strings.ToLower(name)
+	isPadding := value != "" && strings.Trim(value, "=") == ""
+	return isPadding || value == "" && len(line)%4 == 0 && mixedCase && !strings.ContainsAny(name, blanks)
+}
+
+func unquoted(value string) (string, error) {
+	if at := commentStart.FindStringIndex(value); at != nil {
+		if comment := value[at[1]:]; comment != "" && strings.IndexAny(comment, blanks) != 0 {
+			return "", errors.New("has a # that may begin a comment: quote the value, or put a space after the #")
+		}
+		value = value[:at[0]]
+	}
+	if strings.HasSuffix(value, `\`) {
+		return "", errors.New("ends with a backslash, which may continue the line: put the value in single quotes")
+	}
+	return strings.Trim(value, blanks), nil
+}
+
+// cutQuoted reads a quoted value and the rest of its last line. As in a shell, adjacent parts are joined.
+func cutQuoted(s string) (value, rest string, err error) {
+	var b strings.Builder
+	var open byte
+	for i := 0; i < len(s); i++ {
+		switch c := s[i]; {
+		case open == '"' && c == '\\' && i+1 < len(s):
+			i++
+			n := strings.IndexByte("nrt\\\"$`", s[i])
+			if n < 0 {
+				return "", "", errors.New(`has an unknown escape: write \\ for a backslash, or use single quotes`)
+			}
+			b.WriteByte("\n\r\t\\\"$`"[n])
+		case open != 0 && c == open:
+			open = 0
+			if i+1 < len(s) && s[i+1] == c { // A shell drops both, while CSV and YAML keep one.
+				return "", "", errors.New(`has a doubled quote: use double quotes, and write \" inside them`)
+			}
+		case open != 0:
+			b.WriteByte(c)
+		case c == '"' || c == '\'':
+			open = c
+		case strings.HasPrefix(s[i:], `\'`):
+			i++
+			b.WriteByte('\'')
+		default:
+			tail, rest := cutLine(s[i:])
+			if c == '#' || !isBlankOrComment(tail) {
+				return "", "", errors.New("has text after the closing quote: quote the whole value")
+			}
+			return b.String(), rest, nil
+		}
+	}
+	if open != 0 {
+		return "", "", errors.New("opens a quote that is never closed")
+	}
+	return b.String(), "", nil
+}
