@@ -31,7 +31,7 @@ const (
 )
 
 var (
-	errNoRoom         = errors.New("there is no room; removing old files may free some")
+	errNoRoom         = errors.New("there is not enough disk space; removing old files may free some")
 	errContentDiffers = errors.New("it differs from the original file")
 )
 

@@ -138,7 +138,11 @@ func (e *encoder) appendShortened(b []byte, c container, members []Pair, usual, 
 		if c.named {
 			b = append(e.appendName(b, members[i].Key, name, i), ':')
 		}
-		b = e.appendValue(b, &members[i], value)
+		if sizes[i].value <= value { // With less room, it could keep other members and grow.
+			b = e.appendValue(b, &members[i], room)
+		} else {
+			b = e.appendValue(b, &members[i], value)
+		}
 	}
 	return append(b, c.close)
 }

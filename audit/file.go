@@ -311,7 +311,8 @@ func restrictToOwner(f *os.File) error {
 	if platform.OwnedByUser(info) {
 		return f.Chmod(0o600)
 	}
-	return fmt.Errorf("%s has mode %v and belongs to another user: let nobody but its owner read or write it (chmod 600)", f.Name(), info.Mode().Perm())
+	return fmt.Errorf("%s has mode %v and belongs to another user: restrict access to its owner (chmod 600)",
+		f.Name(), info.Mode().Perm())
 }
 
 // move renames a file, and fails if the destination exists. os.Rename would silently replace the destination, so move

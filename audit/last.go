@@ -67,7 +67,9 @@ func (s *FileSink) findChainEnd() (Found, error) {
 		}
 		// A damaged file can be ignored only if a readable file is known to start later in the chain.
 		if first := firstReadableSeq(f.path); first == 0 || first >= begins {
-			return Found{}, fmt.Errorf("the end of the audit trail may be in %s, which cannot be read: put a whole copy of it there, or move it away, and what only it had counts as missing: %w", f.path, err)
+			return Found{}, fmt.Errorf("the last audit records may be in %s, which cannot be read: replace the file "+
+				"with an intact copy, or move it away (records that exist only in that file then count as "+
+				"missing): %w", f.path, err)
 		}
 		s.options.Logger.Warn("a rotated audit file cannot be read; the trail continues from a later file",
 			"file", f.path, "error", err)

@@ -25,8 +25,8 @@ const (
 // These errors explain why a sink or the log did not accept a record. Any other error comes from the sink itself.
 var (
 	ErrHung   = errors.New("a write to the audit sink hangs")
-	ErrBusy   = errors.New("too many records wait for the audit sink")
-	ErrFull   = errors.New("too many records wait for the audit sinks")
+	ErrBusy   = errors.New("too many records are queued for the audit sink")
+	ErrFull   = errors.New("too many records are queued for the audit sinks")
 	ErrClosed = errors.New("the audit log is closed")
 
 	errBlocked = errors.New("records cannot be written")
@@ -166,7 +166,7 @@ func New(o Options) (*Log, error) {
 		o.Require = 1
 	}
 	if o.Require < 0 || o.Require > len(o.Sinks) {
-		return nil, fmt.Errorf("audit: %d of %d sinks cannot be required", o.Require, len(o.Sinks))
+		return nil, fmt.Errorf("audit: cannot require %d sinks when %d are configured", o.Require, len(o.Sinks))
 	}
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
@@ -295,7 +295,7 @@ func (l *Log) markBlocked(err error) error {
 }
 
 func blockedError(cause error) error {
-	e := kms.Errorf(kms.CodeAuditBlocked, "The node cannot write its audit records, and nothing is answered unaudited.")
+	e := kms.Errorf(kms.CodeAuditBlocked, "The node cannot write its audit records, so it refuses all requests.")
 	e.RetryAfter = time.Second
 	return e.WithCause(cause)
 }

@@ -82,7 +82,11 @@ type Identity struct {
 	UserName    string // a user's name, or a web identity's subject
 	Provider    string // identityProvider, for a web identity
 	Session     Session
+	Origin      Origin
 }
+
+// Origin is the identity from which a session is derived. CloudTrail has no such field. The zero value means none.
+type Origin struct{ AccountID, PrincipalID, Name, Issuer string }
 
 // Session is an identity's sessionContext. The zero value means no session.
 type Session struct {
@@ -167,7 +171,7 @@ func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendUnclosed(b)
 
 // appendUnclosed appends the record as JSON without the closing braces, so that chain.AppendLink can add the hash
 // chain's fields. If the line would exceed maxRecord, it shortens the largest of the parameters, response and details
-// by the excess. That is always enough, because all other fields take less than 40 KiB.
+// by the excess. That is always enough, because all other fields take less than 44 KiB.
 func (r *Record) appendUnclosed(b []byte) []byte { return r.appendAtMost(b, maxRecord) }
 
 func (r *Record) appendAtMost(b []byte, size int) []byte {
@@ -277,6 +281,13 @@ func (i *Identity) appendJSON(b []byte, e *encoder) []byte {
 	b = e.appendField(b, "identityProvider", i.Provider)
 	if !i.Session.Created.IsZero() {
 		b = i.Session.appendJSON(b, e)
+	}
+	if o := &i.Origin; o.AccountID != "" {
+		b = append(b, `,"origin":{"accountId":`...)
+		b = e.appendString(b, o.AccountID)
+		b = e.appendField(b, "principalId", o.PrincipalID)
+		b = e.appendField(b, "name", o.Name)
+		b = append(e.appendField(b, "issuer", o.Issuer), '}')
 	}
 	return append(b, '}')
 }

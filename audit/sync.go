@@ -169,7 +169,8 @@ func (s *FileSink) syncAndClose(left []file) {
 // clean, and a later fsync succeeds without writing them. The hashes of all later records depend on that data. Sync
 // therefore keeps returning the error until the node restarts.
 func (s *FileSink) markSyncFailed(err error) {
-	err = fmt.Errorf("what was written may not be on the disk, so no head is anchored by this sink until the node is started again: %w", err)
+	err = fmt.Errorf("written records may not have reached the disk, so this sink cannot anchor the audit chain "+
+		"until the node is restarted: %w", err)
 	if s.syncErr.CompareAndSwap(nil, &err) {
 		s.options.Logger.Error("the audit file cannot be synced", "file", s.path, "error", err)
 	}

@@ -103,7 +103,7 @@ func (l *Log) sign(b *batch) {
 type announce func(unsigned bool, name string, details ...Pair) error
 
 // errUnsigned is returned when a record must be signed but the log has no Signer.
-var errUnsigned = errors.New("the node is sealed: nobody signs the audit trail")
+var errUnsigned = errors.New("the node is sealed, so it cannot sign the audit log")
 
 // announce writes an audit record about an action of the sink m, followed by a signature over the chain. It returns nil
 // only once m itself has accepted both, because the record must be in the sink that it describes. If the log has no

@@ -49,6 +49,7 @@ type Principal struct {
 	Session   *Session // nil unless the caller uses a session, whether of a role, a user or a root
 	Role      string   // the role's ARN, for TypeAssumedRole
 	Federated string   // the provider's ARN, for TypeWebIdentity
+	Origin    *Origin  // of a session or a web identity; nil if it is unknown
 
 	KMIP *kms.KMIPClient // nil unless the caller came through the KMIP door
 
@@ -143,8 +144,8 @@ type Directory interface {
 	// SigningKeys returns the cache of SigV4 signing keys, which are derived from access key secrets. The cache lives
 	// only as long as those secrets stay decrypted. A nil result disables caching.
 	SigningKeys() *sigv4.Keys
-	// KMIPClient returns the principal of an enabled user that is a KMIP client.
-	KMIPClient(account, name string) (*Principal, bool)
+	// KMIPClient returns the user that has or had a certificate, or nil. The account and name are from KMIPSubject.
+	KMIPClient(account, name string, sha256 [32]byte) (p *Principal, enabled bool)
 	// Anchors returns the trust anchors of an account.
 	Anchors(account string) []*Anchor
 	// AssumedByCertificate returns the principal of a client certificate that a trust anchor maps to a role. It returns
@@ -182,6 +183,8 @@ type Failure struct {
 	// Reason is only for the node's log, and is "" if the request had no credentials. It contains no secrets, but may
 	// quote the request.
 	Reason string
+	// Client is the KMIP client whose own certificate was refused, or nil.
+	Client *Principal
 }
 
 // Error returns the message.

@@ -81,7 +81,7 @@ func (c *schemeDispatcher) Authenticate(dir Directory, r *Request) (*Principal, 
 	if known := c.schemes[name]; known != nil && (name == schemeSignature || !r.Signed) {
 		return known(dir, r)
 	}
-	return nil, errMissingCredentials("The Authorization header has a scheme that is not taken here.")
+	return nil, errMissingCredentials("The Authorization header has a scheme that this API does not accept.")
 }
 
 // isPresigned reports whether a query string carries a SigV4 signature (a presigned URL).
@@ -99,7 +99,8 @@ func isPresigned(raw string) bool {
 // unauthenticated returns the error for any failed authentication. The message is always the same, and the details are
 // in its cause, a *Failure.
 func unauthenticated(kind FailureKind, identity, message, reason string) error {
-	return kms.Errorf(kms.CodeUnauthenticated, "The request is not authenticated: the access key is missing, unknown or disabled, or the proof for it is wrong.").
+	return kms.Errorf(kms.CodeUnauthenticated, "The request is not authenticated: the access key is missing, unknown "+
+		"or disabled, or the secret or signature is wrong.").
 		WithCause(&Failure{Kind: kind, Message: message, Identity: identity, Reason: reason})
 }
 
@@ -112,7 +113,7 @@ const invalidTokenMessage = "The security token included in the request is inval
 // Failure reasons for the node's log.
 const (
 	reasonUnknownKey  = "There is no such access key."
-	reasonDisabledKey = "The access key, its user or its account is disabled."
+	reasonDisabledKey = "The access key or its account is disabled, or its user or account is suspended."
 )
 
 // authenticateBasic implements HTTP Basic authentication (RFC 7617) with an access key ID and its secret. The decoded
@@ -183,7 +184,7 @@ func openSession(dir Directory, token string, now Clock) (*Session, error) {
 	}
 	if !ok {
 		return nil, unauthenticated(FailureInvalidToken, "", invalidTokenMessage,
-			"The session token is not one of this cluster.")
+			"The session token was not issued by this cluster.")
 	}
 	if s.expired(now()) {
 		return nil, unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired", "The session has expired.")
@@ -195,7 +196,7 @@ func sessionPrincipal(dir Directory, s *Session) (*Principal, error) {
 	p, ok := dir.Assumed(s)
 	if !ok {
 		return nil, unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidTokenMessage,
-			"The session was revoked, or its role, access key or account is deleted or disabled.")
+			"The session was revoked or suspended, or its role, access key or account is deleted or disabled.")
 	}
 	return p, nil
 }
@@ -245,7 +246,7 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 	of, err := openSession(dir, s.SecurityToken, v.now)
 	if err == nil && of.AccessKeyID != s.AccessKeyID {
 		err = unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidTokenMessage,
-			"The session token is of another access key.")
+			"The session token belongs to another access key.")
 	}
 	if err != nil {
 		_ = s.Verify(in, nil, dir.SigningKeys()) // Take as long as a wrong signature would.
@@ -273,7 +274,7 @@ func signatureError(err error, identity string) error {
 		case sigv4.Scope, sigv4.Unsigned:
 			kind, reason = FailureMismatch, message
 		case sigv4.Mismatch:
-			kind, reason = FailureMismatch, "The signature is not that of the request and the secret access key."
+			kind, reason = FailureMismatch, "The signature does not match the request and the secret access key."
 		}
 	}
 	return unauthenticated(kind, identity, message, reason)

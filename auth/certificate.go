@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -62,6 +63,11 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 		if !a.mayHaveIssued(r.TLS.PeerCertificates) {
 			continue
 		}
+		// A CA may have an anchor for each of many roles. Names are matched only after the chain has been verified.
+		matches := func(m kms.CertificateMapping) bool { return MappingMatches(&m, leaf) }
+		if valid != nil && !slices.ContainsFunc(a.Mappings, matches) {
+			continue
+		}
 		if tried++; tried > maxAnchorsTried {
 			break
 		}
@@ -76,19 +82,19 @@ func (c *certAuthenticator) authenticate(dir Directory, r *Request) (*Principal,
 					return p, nil
 				}
 				return nil, errUnmapped("The trust anchor " + a.ARN + " maps the client certificate to the role " +
-					m.Role + ", which is not there or does not trust the anchor.")
+					m.Role + ", which does not exist or does not trust the anchor, or access is suspended.")
 			}
 		}
 	}
 	switch {
 	case valid != nil:
-		return nil, errUnmapped("No mapping of the trust anchor " + valid.ARN + " is for the client certificate.")
+		return nil, errUnmapped("No mapping of the trust anchor " + valid.ARN + " matches the client certificate.")
 	case invalid != nil:
 		return nil, errUnmapped("The client certificate is not valid for the trust anchor " + invalid.ARN + ": " +
 			why.Error())
 	}
 	return nil, errUnmapped("No trust anchor of the account " + account +
-		" has the authority of the client certificate.")
+		" contains the CA that issued the client certificate.")
 }
 
 // errUnmapped returns the error for a client certificate that maps to no role.
@@ -150,7 +156,7 @@ func VerifyClient(chain []*x509.Certificate, roots *x509.CertPool, now time.Time
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 }
 
-var errChain = errors.New("the certificate chain is not one of different authorities, or too long")
+var errChain = errors.New("the certificate chain repeats a CA or is too long")
 
 // mayHaveIssued reports whether any certificate in chain names one of the anchor's authorities as its issuer.
 func (a *Anchor) mayHaveIssued(chain []*x509.Certificate) bool {

@@ -308,6 +308,7 @@ func TestCertificateMapping(t *testing.T) {
 		{[][]kms.CertificateMapping{{none, first, second}}, "read"},
 		{[][]kms.CertificateMapping{{none, second, first}}, "deploy"},
 		{[][]kms.CertificateMapping{{none}, {first}}, "read"},
+		{[][]kms.CertificateMapping{{none}, {none}, {none}, {none}, {none}, {first}}, "read"},
 		{[][]kms.CertificateMapping{{none}}, ""},
 		// The first matching mapping applies, even if its role does not exist.
 		{[][]kms.CertificateMapping{{gone, first}}, ""},

@@ -24,6 +24,9 @@ type Query struct {
 	Grants  policy.Grants  // the key's grants; nil if there are none
 	Work    *policy.Work   // remaining evaluation budget of the request; nil means a full budget
 
+	// Analysis, if set, receives the outcome over all values of what is unknown. It replaces Grants and Work.
+	Analysis *policy.Analysis
+
 	// These fields are scratch space, so that Decide does not allocate when a Query is reused.
 	context principalContext
 	query   policy.Query
@@ -32,12 +35,12 @@ type Query struct {
 // These are the reasons for decisions that are made without evaluating any policy.
 const (
 	ReasonEveryone    = "open to every authenticated principal"
-	ReasonNoRule      = "no rule names what the query asks about"
+	ReasonNoRule      = "no rule covers the requested action"
 	ReasonNotOperator = "the principal does not belong to the operator account"
 	ReasonUnreadable  = "the key policy cannot be read"
-	ReasonNotOneself  = "only a user or root that is in no session may ask for a session of its own"
-	ReasonOwnSession  = "a user's or root's own session may not act on identities, nor ask for sessions but of roles"
-	ReasonConsole     = "a session of the console counts at no other door"
+	ReasonNotOneself  = "only a user or root user with an access key, not a session, can request its own session"
+	ReasonOwnSession  = "a session of a user or root user cannot manage identities, and can request only role sessions"
+	ReasonConsole     = "a console session is valid only in the console"
 )
 
 // Decision is the result of Decide.
@@ -152,7 +155,11 @@ func (d *Decision) evaluate(q *Query, action string) {
 	if p.Boundary != nil {
 		q.query.Bounded, q.query.Boundary = true, p.Boundary.Document
 	}
-	d.Decision = policy.Evaluate(&q.query)
+	if q.Analysis != nil {
+		d.Decision = q.Analysis.Evaluate(&q.query)
+	} else {
+		d.Decision = policy.Evaluate(&q.query)
+	}
 	d.Reason = d.Decision.Reason.String()
 }
 

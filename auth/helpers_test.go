@@ -205,4 +205,4 @@ func parse(t testing.TB, kind policy.Kind, text string) *policy.Document {
 	return d
 }
 
-func (*directory) KMIPClient(_, _ string) (*Principal, bool) { return nil, false }
+func (*directory) KMIPClient(_, _ string, _ [32]byte) (*Principal, bool) { return nil, false }

@@ -66,7 +66,19 @@ func (l Revoked) With(s *Session) (Revoked, bool) {
 	if held >= maxRevoked-len(l)/revokedEntry {
 		return nil, false
 	}
-	return binary.BigEndian.AppendUint32(slices.Concat(l, id[1:9], holder[:4]), uint32(s.Expires/60_000+1)), true
+	expires := max(s.Expires, s.sealedExpires)
+	return binary.BigEndian.AppendUint32(slices.Concat(l, id[1:9], holder[:4]), uint32(expires/60_000+1)), true
+}
+
+// Fullest returns the number of entries of the holder that has the most, and the number at which With refuses it.
+func (l Revoked) Fullest() (held, limit int) {
+	counts := map[[4]byte]int{}
+	for entry := range slices.Chunk(l, revokedEntry) {
+		counts[[4]byte(entry[8:])]++
+		held = max(held, counts[[4]byte(entry[8:])])
+	}
+	free := maxRevoked - len(l)/revokedEntry
+	return held, max(1, (held+free+1)/2)
 }
 
 // Union returns the list with the entries that only the other has, and their number. The result may exceed the limit of

@@ -45,7 +45,8 @@ func TestAChildInheritsEveryField(t *testing.T) {
 		return !f.IsExported() || slices.Contains(own, f.Name)
 	})
 	for _, f := range fields {
-		samples := []any{"a", uint32(1), int64(1), []string{"a"}, map[string]string{"a": "b"}, true}
+		samples := []any{"a", uint32(1), int64(1), []string{"a"}, map[string]string{"a": "b"}, true,
+			&Origin{}, []Link{}}
 		i := slices.IndexFunc(samples, func(s any) bool { return reflect.TypeOf(s) == f.Type })
 		reflect.ValueOf(parent).Elem().FieldByIndex(f.Index).Set(reflect.ValueOf(samples[i]))
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -59,37 +58,23 @@ type Session struct {
 	Stored bool `cbor:"22,keyasint,omitempty"`
 	// Counted means that each request must first take one of the uses in that record.
 	Counted bool `cbor:"23,keyasint,omitempty"`
+	// Origin is nil if the session, or one that it is derived from, predates level.Suspensions. See KnownOrigin.
+	Origin *Origin `cbor:"24,keyasint,omitempty"`
+	// Links lists the identities whose suspension ends the session.
+	Links []Link `cbor:"25,keyasint,omitempty"`
 
 	document *policy.Document // Policy, parsed
-	cached   atomic.Pointer[cachedPrincipal]
-}
 
-// cachedPrincipal is a session's principal as of one version of the state. It holds no reference to the state itself.
-type cachedPrincipal struct {
-	epoch, index uint64
-	principal    *Principal
-}
-
-// CachedPrincipal returns the principal last passed to CachePrincipal. It returns nil if that call was for a different
-// version of the replicated state, that is, for another epoch or index.
-func (s *Session) CachedPrincipal(epoch, index uint64) *Principal {
-	if k := s.cached.Load(); k != nil && k.epoch == epoch && k.index == index {
-		return k.principal
-	}
-	return nil
-}
-
-// CachePrincipal caches the session's principal for later requests at the same epoch and index.
-func (s *Session) CachePrincipal(epoch, index uint64, p *Principal) {
-	s.cached.Store(&cachedPrincipal{epoch, index, p})
+	sealedExpires int64 // Expires before Shorten
 }
 
 // Limits on sessions.
 const (
-	MaxSessionToken  = 8192 // characters
-	MaxSessionPolicy = 2048 // characters of the document
-	MaxParents       = 4    // ancestors of a child
-	sessionSchema    = 1
+	MaxSessionToken   = 12288 // characters
+	MaxSessionContent = 8192  // the same without Session.OriginSize
+	MaxSessionPolicy  = 2048  // characters of the document
+	MaxParents        = 4     // ancestors of a child
+	sessionSchema     = 1
 )
 
 // NewSessionKey is like NewAccessKey, but generates the access key of a session.
@@ -109,7 +94,7 @@ func (s *Session) Encode() ([]byte, error) {
 	return b.Bytes(), err
 }
 
-var errMalformedSession = errors.New("the session token is of another form")
+var errMalformedSession = errors.New("the session token has an unknown format")
 
 // DecodeSession parses the plaintext of a token. An error says where the content is malformed. That detail is meant
 // only for code that holds the token encryption key, not for clients.
@@ -155,7 +140,7 @@ func (s *Session) Child() *Session {
 		Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy, PolicyARNs: s.PolicyARNs,
 		Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject, OfKey: s.OfKey, Transitive: s.Transitive,
 		Parents: append(slices.Clone(s.Parents), s.AccessKeyID), NotAfter: s.NotAfter, Stored: s.Stored,
-		Counted: s.Counted}
+		Counted: s.Counted, Origin: s.Origin, Links: s.Links}
 }
 
 // Inherited returns the transitive tags. A session created from this one gets them in addition to its own tags.
@@ -189,5 +174,5 @@ func (s *Session) CheckIssued(now int64) error {
 		return nil
 	}
 	return unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired",
-		"The session was issued by clocks that were ahead.")
+		"The session was issued while the cluster's clocks were ahead.")
 }

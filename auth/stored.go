@@ -38,6 +38,13 @@ func (s *Session) HasToken(token string) bool {
 // OwnsRecord reports whether s itself is stored, and not only its ancestor.
 func (s *Session) OwnsRecord() bool { return s != nil && s.Stored && len(s.Parents) == 0 }
 
+// Shorten makes a child expire no later than its stored ancestor. Renewing the ancestor can undo that, so a revocation
+// still lasts until the expiry in the child's token.
+func (s *Session) Shorten(expires int64) {
+	s.sealedExpires = s.Expires
+	s.Expires = min(s.Expires, expires)
+}
+
 // StoredTokenID returns the access key id that a token claims, if it has the form of a stored token.
 func StoredTokenID(token string) (id string, ok bool) {
 	prefix, rest, _ := strings.Cut(token, ".")

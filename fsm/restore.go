@@ -337,7 +337,12 @@ func (s *state) buildRestoredState(body []byte) (*state, error) {
 			n.floors[kind] = s.floors[kind]
 			n.dropKind(kind, s.takesFromBackup)
 			n.copyKind(kind, s)
-		case KindStaged, KindRestore, KindRekey:
+		case KindApprovers: // While approvals are on, a restore neither turns them off nor changes the approvers.
+			if e, ok := s.records[kind].Get(ApproversID); ok && !e.deleted() {
+				n.dropKind(kind, func(Kind, ID) bool { return false })
+				n.copyKind(kind, s)
+			}
+		case KindStaged, KindRestore, KindRekey, KindApproval:
 			n.dropKind(kind, func(Kind, ID) bool { return false })
 		}
 	}

@@ -44,7 +44,13 @@ const (
 	KindObject        Kind = 29
 	KindAncestor      Kind = 30 // see ancestors.go
 	KindOpenItem      Kind = 31
+	KindSuspension    Kind = 32
+	KindApprovers     Kind = 33
+	KindApproval      Kind = 34
 )
+
+// ApproversID is the id of the only KindApprovers record, which exists while approvals are on.
+const ApproversID ID = "on"
 
 // numKinds is one more than the highest kind, so that arrays can be indexed by kind.
 const numKinds = len(kindNames)
@@ -62,7 +68,8 @@ var kindNames = [...]string{
 	KindMount:     "mount",
 	KindAuthMount: "auth mount", KindRevocations: "list of revoked sessions",
 	KindKeyStore: "key store", KindSecretID: "secret id", KindStoredToken: "stored token",
-	KindObject: "KMIP object", KindAncestor: "ancestor", KindOpenItem: "open item",
+	KindObject: "KMIP object", KindAncestor: "ancestor", KindOpenItem: "open item", KindSuspension: "suspension",
+	KindApprovers: "list of approvers", KindApproval: "approval request",
 }
 
 // String returns the kind's name, for messages.
@@ -93,7 +100,7 @@ func (k Kind) level() uint32 {
 // Clear reports whether records of this kind are stored unencrypted.
 func (k Kind) Clear() bool {
 	switch k {
-	case KindSealConfig, KindNode, KindLevel, KindStaged, KindRestore, KindOldestTerm, KindAncestor:
+	case KindSealConfig, KindNode, KindLevel, KindStaged, KindRestore, KindOldestTerm, KindAncestor, KindApprovers:
 		return true
 	}
 	return false

@@ -23,7 +23,7 @@ type KeyRef struct {
 // that the key or alias exists.
 func ParseKeyRef(s string) (KeyRef, error) {
 	if s == "" || len(s) > 2048 {
-		return KeyRef{}, Errorf(CodeValidation, "A key identifier has 1 to 2048 characters.")
+		return KeyRef{}, Errorf(CodeValidation, "A key identifier must have 1 to 2048 characters.")
 	}
 	var ref KeyRef
 	rest := s
@@ -132,7 +132,9 @@ func ValidateAliasName(name string) error {
 	case strings.HasPrefix(name, ManagedAliasPrefix) || name == "alias/aws":
 		return Errorf(CodeInvalidAliasName, "Alias names that begin with alias/aws/ are reserved for managed keys.")
 	case !validAliasName(name):
-		return Errorf(CodeInvalidAliasName, "An alias name has at most 256 characters of a-z, A-Z, 0-9, '/', '_', '-' after \"alias/\".")
+		return Errorf(CodeInvalidAliasName,
+			"An alias name can have at most 256 characters. After \"alias/\", it can contain only a-z, A-Z, 0-9, "+
+				"'/', '_' and '-'.")
 	}
 	return nil
 }

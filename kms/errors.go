@@ -55,6 +55,8 @@ const (
 	// the key share is well-formed, but is not the value that was issued
 	CodeShareWrong      Code = "share_wrong"
 	CodeUnauthenticated Code = "unauthenticated" // the credentials are missing or wrong
+	// the change is irreversible; repeat it after approvers have signed the request that the message names
+	CodeApprovalRequired Code = "approval_required"
 	// no policy or grant allows the request, or a policy denies it
 	CodeAccessDenied     Code = "access_denied"
 	CodeNotFound         Code = "not_found"          // the named resource or the path does not exist
@@ -149,8 +151,8 @@ var classByCode = map[Code]Class{
 	CodeInvalidShare: ClassInvalid, CodeShareOtherCluster: ClassInvalid, CodeShareSuperseded: ClassInvalid,
 	CodeShareDuplicate: ClassInvalid, CodeShareWrong: ClassInvalid,
 	CodeUnauthenticated: ClassUnauthenticated, CodeAccessDenied: ClassDenied, CodeNotFound: ClassNotFound, CodeCustomKeyStoreNotFound: ClassNotFound,
-	CodeMethodNotAllowed: ClassMethod,
-	CodeKeyDisabled:      ClassState, CodeInvalidState: ClassState, CodeInvalidKeyUsage: ClassState, CodeAlreadyExists: ClassState,
+	CodeMethodNotAllowed: ClassMethod, CodeApprovalRequired: ClassDenied,
+	CodeKeyDisabled: ClassState, CodeInvalidState: ClassState, CodeInvalidKeyUsage: ClassState, CodeAlreadyExists: ClassState,
 	CodeConflict: ClassState, CodeIdempotencyMismatch: ClassState, CodeAlreadyInitialized: ClassState,
 	CodeIndexNotReached: ClassPrecondition, CodeDryRun: ClassPrecondition, CodeTooLarge: ClassTooLarge, CodeUnsupportedEncoding: ClassInvalid,
 	CodeLimitExceeded: ClassInvalid, CodeThrottled: ClassThrottled,
@@ -242,7 +244,7 @@ func AsError(err error) *Error {
 		return e
 	}
 	return Errorf(CodeInternal, "The node could not complete the request because of an internal error; search the "+
-		"node's log for the request id.").WithCause(err)
+		"node's log for the request ID.").WithCause(err)
 }
 
 // CodeOf returns the code of err, or "" for nil.
@@ -266,6 +268,7 @@ func IsRefusal(err error) bool {
 		CodeAlreadyExists, CodeLimitExceeded, CodeIncorrectKey, CodeInvalidCiphertext, CodeInvalidTag, CodeUnsupported,
 		CodeInvalidGrantID, CodeInvalidGrantToken, CodeInvalidImportToken, CodeExpiredImportToken, CodeIncorrectKeyMaterial, CodeDryRun,
 		CodeKeyStoreState, CodeKeyStoreNameInUse, CodeKeyStoreHasKeys, CodeXksURIInUse, CodeXksKeyInUse,
+		CodeApprovalRequired,
 		CodeInvalidIdentityToken, CodeDeleteConflict, CodeValidation, CodeMalformedPolicy, CodeCustomKeyStoreNotFound, CodeLevelNotTaken:
 		return true
 	default:

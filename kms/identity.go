@@ -22,8 +22,8 @@ type Identity struct {
 	// the account id for the root; otherwise a type prefix and 16 letters, never reused
 	ID       string `cbor:"2,keyasint"`
 	Type     string `cbor:"3,keyasint"`
-	Disabled bool   `cbor:"4,keyasint,omitempty"`
-	Created  int64  `cbor:"5,keyasint"` // Unix milliseconds
+	Disabled bool   `cbor:"4,keyasint,omitempty"` // the user or role is suspended
+	Created  int64  `cbor:"5,keyasint"`           // Unix milliseconds
 
 	Name        string            `cbor:"6,keyasint,omitempty"`
 	Path        string            `cbor:"7,keyasint,omitempty"` // begins and ends with '/'
@@ -37,6 +37,8 @@ type Identity struct {
 
 	Trust      string `cbor:"14,keyasint,omitempty"` // a role's trust policy, which says who may assume the role
 	MaxSession int32  `cbor:"15,keyasint,omitempty"` // maximum duration of a role's sessions, in seconds
+	// ClaimTags maps the keys of session tags to the claims of a web identity token that supply their values.
+	ClaimTags map[string]string `cbor:"28,keyasint,omitempty"`
 	// Generation is copied into each session of a role. Changing it revokes all existing sessions.
 	Generation uint32 `cbor:"16,keyasint,omitempty"`
 	// A role's sessions are revoked if they were issued before this time (Unix milliseconds).
@@ -98,6 +100,8 @@ type Credential struct {
 	Disabled bool      `cbor:"5,keyasint,omitempty"`
 	Created  int64     `cbor:"6,keyasint"`
 	Holder   string    `cbor:"7,keyasint,omitempty"` // the holder's Identity.Key; "" for the root
+	// CreatedBy identifies the origin and the roles of the caller that created the credential, from level 5.
+	CreatedBy string `cbor:"8,keyasint,omitempty"`
 }
 
 // PolicyVersion is one version of a managed policy.

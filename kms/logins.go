@@ -27,6 +27,18 @@ var (
 		Name: "UseOwnSession", Source: sourceLockstep, Resource: ResourceNone, Mutates: true})
 )
 
+// The operations by which the Vault API acts on any token of the caller's account. They are not in Operations.
+var (
+	OpLookupToken = op[Empty, Empty](Operation{
+		Name: "LookupToken", Action: "vault:LookupToken", Source: sourceLockstep, Resource: ResourceAccount})
+	OpRenewToken = op[Empty, Empty](Operation{
+		Name: "RenewToken", Action: "vault:RenewToken", Source: sourceLockstep, Resource: ResourceAccount,
+		Mutates: true})
+	OpRevokeToken = op[Empty, Empty](Operation{
+		Name: "RevokeToken", Action: "vault:RevokeToken", Source: sourceLockstep, Resource: ResourceAccount,
+		Mutates: true, Revokes: true})
+)
+
 // AuthMount is the record that says what the logins at one path below Vault's auth/ mean.
 type AuthMount struct {
 	Schema      uint8  `cbor:"0,keyasint"` // always 1
@@ -78,4 +90,6 @@ type SecretID struct {
 	// Seed lets a node derive a secret that it generated again, for a request that is repeated.
 	Seed     string            `cbor:"9,keyasint,omitempty"`
 	Metadata map[string]string `cbor:"10,keyasint,omitempty"`
+
+	CreatedBy string `cbor:"11,keyasint,omitempty"` // see Credential
 }

@@ -134,6 +134,7 @@ type (
 		Operator  bool      `json:"operator"`
 		Disabled  bool      `json:"disabled"`
 		CreatedAt time.Time `json:"created_at"`
+		Suspended bool      `json:"suspended,omitzero"` // whether an operator has suspended the account
 	}
 
 	// CreateAccountAnswer carries the new account and its root access key. The secret is returned only this once.

@@ -34,9 +34,10 @@ type (
 		StartTime string `json:"-" query:"start_time" is:"Filter"`
 		// the latest eventTime to include, in RFC 3339 format
 		EndTime string `json:"-" query:"end_time" is:"Filter"`
-		// the caller's ARN, principal id or access key id, or the ARN of its session's role
+		// the caller's ARN, principal id or access key id, the ARN of its session's role, or the principal id or name
+		// of its session's origin
 		Principal string `json:"-" query:"principal" is:"Filter"`
-		// the name of the calling user, or of the caller's session, as which a person appears; unlike the other
+		// the name of the calling user, of the caller's session, or of that session's origin; unlike the other
 		// filters it has no index
 		UserName string `json:"-" query:"user_name" is:"Filter"`
 		// a key that the record must have among its resources: a key id, key ARN, alias name or alias ARN; or the id of
@@ -96,21 +97,21 @@ type (
 		Until  *time.Time `json:"until,omitempty"` // the end of the gap, if known
 	}
 
-	// AuditCheckpointAnswer identifies the newest signed record (the head) of each node's audit trail, as stored in the
+	// AuditCheckpointAnswer identifies the newest signed record (the head) of each node's audit log, as stored in the
 	// cluster's state. Audit files are verified against these heads.
 	AuditCheckpointAnswer struct {
 		ClusterID string             `json:"cluster_id"` // the id of the cluster, in hexadecimal
-		Anchors   []AuditAnchorEntry `json:"anchors"`    // the head of each node's trail, ordered by node
+		Anchors   []AuditAnchorEntry `json:"anchors"`    // the head of each node's audit log, ordered by node
 		// the last heads of nodes that were replaced under the same name
 		Former []AuditAnchorEntry `json:"former,omitempty"`
 	}
 
-	// AuditAnchorEntry identifies the newest signed record (the head) of one node's audit trail.
+	// AuditAnchorEntry identifies the newest signed record (the head) of one node's audit log.
 	AuditAnchorEntry struct {
 		Node string `json:"node"`
 		// the 32-byte Ed25519 key (RFC 8032) that verifies the node's signatures
 		PublicKey []byte    `json:"public_key"`
-		Seq       uint64    `json:"seq"`  // the position of the head record in the node's audit trail
+		Seq       uint64    `json:"seq"`  // the position of the head record in the node's audit log
 		Hash      string    `json:"hash"` // the SHA-256 of the head record's line, in base64url without padding
 		Time      time.Time `json:"time"` // the time at which the node signed the head, by its own clock
 	}

@@ -31,6 +31,8 @@ type (
 		MaxSessionDuration  *int              `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"`
 		PermissionsBoundary string            `json:"permissions_boundary,omitempty" is:"noted"`
 		Tags                map[string]string `json:"tags,omitempty" is:"Tags"`
+		// the claim that supplies each session tag of a web identity, as a name or a JSON pointer, by tag key
+		ClaimTags map[string]string `json:"claim_tags,omitempty" is:"ClaimTags" since:"5"`
 	}
 
 	// IdentityRequest names a user, group or role. In the AWS API, an omitted user name can stand for the caller.
@@ -59,8 +61,12 @@ type (
 		// the maximum duration of a session, in seconds
 		MaxSessionDuration int        `json:"max_session_duration,omitzero"`
 		SessionsValidFrom  *time.Time `json:"sessions_valid_from,omitempty"`
-		// a role's settings for the logins of Vault's clients
+		// whether the user or role is suspended
+		Suspended bool `json:"suspended,omitempty"`
+		// a role's settings for Vault logins
 		Logins *RoleLogins `json:"logins,omitempty"`
+		// the claim that supplies each session tag of a web identity, by tag key
+		ClaimTags map[string]string `json:"claim_tags,omitempty"`
 	}
 
 	// UserAnswer carries a user.
@@ -76,6 +82,8 @@ type (
 	// RoleAnswer carries a role.
 	RoleAnswer struct {
 		Role IdentityEntry `json:"role"`
+		// warnings that the trust policy lets in every account, or other customers of a shared issuer
+		Warnings []string `json:"warnings,omitempty"`
 	}
 
 	// GetGroupAnswer carries a group and one page of its users.
@@ -146,6 +154,8 @@ type (
 		AnyAZP *bool `json:"any_azp,omitempty" is:"noted" since:"4"`
 		// the seconds by which a web identity token's times may be off; 0 means 300
 		ClockLeeway *int `json:"clock_leeway,omitempty" is:"noted,ClockLeeway" since:"4"`
+		// the new claim tags, which replace all current ones; this also needs iam:UpdateAssumeRolePolicy
+		ClaimTags *map[string]string `json:"claim_tags,omitempty" is:"ClaimTags" since:"5"`
 	}
 
 	// UpdateAssumeRolePolicyRequest replaces the trust policy of a role. The trust policy lists the principals that may
@@ -394,7 +404,7 @@ type (
 		Provider string `json:"-" path:"provider" is:"required,noted,Reference"`
 		// one or more CA certificates in PEM format
 		Certificate string               `json:"certificate,omitempty" is:"Authorities"`
-		Mappings    []CertificateMapping `json:"mappings,omitempty" is:"Mappings"`
+		Mappings    []CertificateMapping `json:"mappings,omitempty" is:"nonempty,Mappings"`
 	}
 
 	// TrustAnchorEntry describes a trust anchor.
@@ -416,6 +426,8 @@ type (
 	// ListTrustAnchorsAnswer lists trust anchors.
 	ListTrustAnchorsAnswer struct {
 		TrustAnchors []TrustAnchorEntry `json:"trust_anchors"`
+		// ClientCertificates is that setting of the node that responded. Without it, no trust anchor works there.
+		ClientCertificates bool `json:"client_certificates,omitempty"`
 	}
 
 	// AssumeRoleRequest requests a session of a role.
@@ -512,6 +524,11 @@ type (
 	// SimulateAnswer carries the verdict.
 	SimulateAnswer struct {
 		Verdict Verdict `json:"verdict"`
+		// Access is "yes", "no" or "conditional". Unlike the verdict, it treats the condition keys that were not given
+		// as unknown. It does not cover roles that the principal may assume.
+		Access    Access `json:"access,omitempty"`
+		Condition string `json:"condition,omitempty"` // what conditional access depends on, in words
+		Warning   string `json:"warning,omitempty"`   // for example, that the action or the secret does not exist
 	}
 
 	// WhoCanRequest asks which principals may perform an action on a key.
@@ -520,15 +537,22 @@ type (
 		Action string `json:"action" is:"required,noted,PolicyAction"`
 		Limit  int    `json:"limit,omitempty" is:"noted,Page1000"`
 		Marker string `json:"marker,omitempty" is:"noted"`
+		// PrincipalARN limits the response to one user, role or root, or to the members of a group.
+		PrincipalARN string `json:"principal_arn,omitempty" is:"noted,Reference"`
 	}
 
-	// WhoCanAnswer lists the allowed principals, each with the reason why it is allowed. The key policy or a grant may
-	// also name principals of other accounts. These are listed separately as "others", because they also need
-	// permission from their own account.
+	// WhoCanAnswer is one page of the principals that may perform an action. A page may be empty although more follow.
 	WhoCanAnswer struct {
-		Allowed    []Verdict `json:"allowed"`
-		Others     []string  `json:"others,omitempty"`
-		NextMarker string    `json:"next_marker,omitempty"`
+		// Allowed has only the principals whose own request is allowed if it has no context.
+		Allowed []Verdict `json:"allowed"`
+		// Others has the principals of other accounts that the key's policy or grants name, for any action.
+		Others     []string `json:"others,omitempty"`
+		NextMarker string   `json:"next_marker,omitempty"`
+		// Principals has everyone who may perform the action, also under a condition or through roles.
+		Principals []PrincipalAccess `json:"principals,omitempty"`
+		Resource   string            `json:"resource,omitempty"`    // the resource's ARN; absent before release 5
+		Warnings   []string          `json:"warnings,omitempty"`    // sentences for the user, such as a missing name
+		NotChecked []string          `json:"not_checked,omitempty"` // what the listing does not cover
 	}
 )
 

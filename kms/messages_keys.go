@@ -82,6 +82,8 @@ type (
 		CurrentKeyMaterialID string     `json:"current_key_material_id,omitempty"`
 		CreatedAt            time.Time  `json:"created_at"`
 		DeletionDate         *time.Time `json:"deletion_date,omitempty"`
+		// whether the key is kept, even after its deletion date, until the deletion is approved
+		NeedsApproval bool `json:"needs_approval,omitzero"`
 		// PendingDeletionWindowInDays is the deletion window of a primary key that is waiting for its replica keys to
 		// be deleted.
 		PendingDeletionWindowInDays int32                     `json:"pending_deletion_window_in_days,omitzero"`
@@ -104,7 +106,7 @@ type (
 		MinEncryptionVersion int `json:"min_encryption_version,omitzero"`
 		// MovedVersions lists the numbers of the versions that were moved from Vault.
 		MovedVersions []int `json:"moved_versions,omitempty"`
-		// PinnedVersion is set for an asymmetric or HMAC key that has several versions at Vault's API. It is the one
+		// PinnedVersion is set for an asymmetric or HMAC key that has several versions in the Vault API. It is the one
 		// version that all other APIs use.
 		PinnedVersion int `json:"pinned_version,omitzero"`
 		// WaitingVersions lists the versions that decrypt, but do not encrypt or sign until other sites have them.

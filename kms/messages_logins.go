@@ -2,7 +2,7 @@ package kms
 
 // The messages of auth mounts.
 type (
-	// PutAuthMountRequest says what the logins of Vault's clients at one path mean. It replaces an earlier definition.
+	// PutAuthMountRequest configures a Vault auth mount. It replaces an earlier definition.
 	PutAuthMountRequest struct {
 		Path string `json:"-" path:"auth" is:"required,noted,AuthMount"`
 		// the account whose roles and trust anchors the logins use; the caller's account if empty
@@ -49,7 +49,7 @@ type (
 	}
 )
 
-// RoleLogins holds the settings of a role for the logins of Vault's clients.
+// RoleLogins holds the settings of a role for Vault logins.
 type RoleLogins struct {
 	// the role_id of AppRole logins; without one, no secret id works
 	RoleID string `json:"role_id,omitzero" cbor:"1,keyasint,omitempty"`

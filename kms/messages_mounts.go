@@ -24,7 +24,7 @@ type (
 		DropOldest *bool `json:"drop_oldest,omitempty"`
 		// Tuning holds settings of Vault that have no effect here, and are kept for the tools that read them back.
 		Tuning map[string]string `json:"tuning,omitempty"`
-		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves the mount. The default is 2. With 1,
+		// KVVersion is the KV version, 1 or 2, that the Vault API uses for the mount. The default is 2. With 1,
 		// the default of max_versions is 10.
 		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion" since:"4"`
 		DryRun    bool `json:"dry_run,omitempty" is:"DryRun" since:"4"`
@@ -45,7 +45,7 @@ type (
 		// Tuning holds settings of Vault that have no effect here, and are kept for the tools that read them back. An
 		// empty value removes its entry, and entries that are not named stay.
 		Tuning map[string]string `json:"tuning,omitempty"`
-		// KVVersion is the version of KV, 1 or 2, as which Vault's API serves an enabled mount.
+		// KVVersion is the KV version, 1 or 2, that the Vault API uses for an enabled mount.
 		KVVersion *int `json:"kv_version,omitempty" is:"noted,KVVersion" since:"4"`
 	}
 
@@ -67,7 +67,7 @@ type (
 		VersionsAtRisk int `json:"versions_at_risk,omitempty"`
 		// SecretsAtRisk has the ARNs of up to ten of those secrets, as far as the caller may list them.
 		SecretsAtRisk []string `json:"secrets_at_risk,omitempty"`
-		// KVVersion is the version of KV as which Vault's API serves the mount. It is absent for a transit mount.
+		// KVVersion is the KV version that the Vault API uses for the mount. It is absent for a transit mount.
 		KVVersion int `json:"kv_version,omitempty"`
 	}
 

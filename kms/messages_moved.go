@@ -32,7 +32,7 @@ type VaultImport struct {
 	KDF     string `json:"kdf,omitempty" is:"VaultKDF"`        // the key derivation function, for a derived key
 	// EncryptedHMACKey is the HMAC key that Vault keeps beside the version, encrypted like the key material.
 	EncryptedHMACKey []byte `json:"encrypted_hmac_key,omitempty" is:"Blob"`
-	// Convergent says that Vault used convergent encryption. Vault's clients are then warned that the cluster does not.
+	// Convergent says that Vault used convergent encryption. Vault clients are then warned that the cluster does not.
 	Convergent bool `json:"convergent,omitempty"`
 	// MinDecryptionVersion is the key's minimum in Vault. It is adopted unless it would disable a version that the key
 	// has already.

@@ -15,6 +15,8 @@ type (
 		KeySpec  string `json:"-" query:"spec" is:"noted,Search"`  // the key spec to filter by
 		Limit    int    `json:"-" query:"limit" is:"noted,Page100"`
 		Marker   string `json:"-" query:"marker" is:"noted"`
+		// Usage specifies whether to ask all nodes for the last use of each key.
+		Usage bool `json:"-" query:"usage" is:"noted"`
 	}
 
 	// FoundKey is a key that matches a search.
@@ -29,13 +31,23 @@ type (
 		Tags        []Tag     `json:"tags,omitempty"`    // the key's tags, if the caller may list them
 		// Due is the time of the key's next scheduled event: deletion, expiry of its material, or rotation.
 		Due *time.Time `json:"due,omitempty"`
-		// DueEvent is the name that the next scheduled event will have in the audit trail.
+		// DueEvent is the name that the next scheduled event will have in the audit log.
 		DueEvent string `json:"due_event,omitempty"`
+
+		// LastUsedAt is the time of the last known use. It is returned only if usage was requested.
+		LastUsedAt time.Time `json:"last_used_at,omitzero"`
+		// TrackedSince is the key's creation time, or the time of a later restore or recovery, which can lose uses.
+		// It is absent if usage was not requested or cannot be read.
+		TrackedSince time.Time `json:"tracked_since,omitzero"`
+		// ProtectsSecrets is true if secrets are encrypted under the key. It is returned only if usage was requested.
+		ProtectsSecrets bool `json:"protects_secrets,omitzero"`
 	}
 
 	// SearchKeysAnswer is one page of the keys that match.
 	SearchKeysAnswer struct {
 		Keys       []FoundKey `json:"keys"`
 		NextMarker string     `json:"next_marker,omitempty"`
+		// SilentNodes is the number of nodes that did not report the requested usage. Their uses may be missing.
+		SilentNodes int `json:"silent_nodes,omitzero"`
 	}
 )

@@ -147,7 +147,7 @@ type (
 	SecretVersionsRequest struct {
 		Name string `json:"-" path:"secret" is:"required,SecretName"`
 		// Versions is the list of version numbers. The default is the newest version, but versions to destroy must be
-		// listed explicitly.
+		// listed explicitly. An empty JSON list selects no version; the Go client omits an empty slice.
 		Versions []int `json:"versions,omitempty" is:"SecretVersions"`
 	}
 

@@ -106,7 +106,8 @@ func ParseSiteBound(value string) (time.Duration, error) {
 	}
 	if err != nil || d < MinRevocationBound || d > MaxSiteBound {
 		return 0, Errorf(CodeValidation,
-			"The bound of a site must be a duration from 1s to 7d, such as 90m, 36h or 3d, or the word default.")
+			"The revocation bound of a site must be a duration from 1s to 7d, such as 90m, 36h or 3d, or the "+
+				"word default.")
 	}
 	return d.Truncate(time.Millisecond), nil
 }

@@ -31,6 +31,22 @@ type (
 		// Minutes is the list of request statistics for each minute of the last hour, oldest first. The last minute is
 		// still in progress.
 		Minutes []Minute `json:"minutes"`
+		// Unchecked describes each check that could not be run, and why.
+		Unchecked []string `json:"unchecked,omitempty"`
+		// Limits has the highest usage of each limit on stored data. It is absent before release 5.
+		Limits []LimitUsage `json:"limits,omitempty"`
+		// Approvals counts the changes that are waiting for approvers. It is absent if approvals are off.
+		Approvals *ceremony.ApprovalStatus `json:"approvals,omitempty"`
+	}
+
+	// LimitUsage describes the holder, such as an account, role or key, that is closest to a limit.
+	LimitUsage struct {
+		Limit   string `json:"limit"`             // the name of the limit
+		Used    int64  `json:"used"`              // the amount that the holder uses
+		Max     int64  `json:"max"`               // the amount that the holder may use
+		Account string `json:"account,omitempty"` // the account of the holder
+		// Holder is the type and name of a resource, such as "role ci". It is given only for the operator account.
+		Holder string `json:"holder,omitempty"`
 	}
 
 	// NodeStatus is a member of the cluster together with the status that the member reports.
@@ -41,7 +57,7 @@ type (
 		Reported bool `json:"reported"`
 		// LagSeconds is the age in seconds of the node's view of the cluster state, or -1 if the age is unknown.
 		LagSeconds float64 `json:"lag_seconds"`
-		// Audit is the health of the node's audit trail, in one or two words.
+		// Audit is the health of the node's audit log, in one or two words.
 		Audit string `json:"audit,omitempty"`
 		// DiskLasts is the time until the first of the node's disks is full, as human-readable text.
 		DiskLasts    string            `json:"disk_lasts,omitempty"`

@@ -34,6 +34,8 @@ type Mount struct {
 	Tuning      map[string]string `cbor:"9,keyasint,omitempty"`
 	// Version1 says that Vault's API serves the secrets as KV version 1. Only an enabled mount has it.
 	Version1 bool `cbor:"10,keyasint,omitempty"`
+	// Version1Since is the time at which the mount went from version 2 to 1, or 0 if it never did or that is unknown.
+	Version1Since int64 `cbor:"11,keyasint,omitempty"`
 }
 
 // SettingRequireMounts names the setting that refuses the first secret of a mount that is not enabled.

@@ -2,6 +2,8 @@ package kms
 
 import (
 	"bytes"
+	"cmp"
+	"slices"
 	"time"
 )
 
@@ -18,12 +20,16 @@ type ObjectType uint32
 const (
 	SymmetricKeyObject ObjectType = 2
 	SecretDataObject   ObjectType = 7
+	OpaqueObject       ObjectType = 8
 )
 
 // String returns KMIP's name of the type.
 func (t ObjectType) String() string {
-	if t == SymmetricKeyObject {
+	switch t {
+	case SymmetricKeyObject:
 		return "SymmetricKey"
+	case OpaqueObject:
+		return "OpaqueObject"
 	}
 	return "SecretData"
 }
@@ -51,10 +57,10 @@ type Object struct {
 	Schema     uint8      `cbor:"0,keyasint"` // always 1
 	Account    string     `cbor:"1,keyasint"`
 	Scope      string     `cbor:"2,keyasint"` // the set of objects that the clients of one system share
-	ID         string     `cbor:"3,keyasint"` // a random UUID
+	ID         string     `cbor:"3,keyasint"` // a UUID, which is random unless ImportedID is set
 	Type       ObjectType `cbor:"4,keyasint"`
 	Format     uint32     `cbor:"5,keyasint"`           // KMIP's Key Format Type
-	SecretType uint32     `cbor:"6,keyasint,omitempty"` // KMIP's Secret Data Type
+	SecretType uint32     `cbor:"6,keyasint,omitempty"` // KMIP's Secret Data Type or Opaque Data Type
 	Value      Sensitive  `cbor:"7,keyasint,omitempty"`
 	Created    int64      `cbor:"8,keyasint"`
 	Changed    int64      `cbor:"9,keyasint"`
@@ -72,7 +78,12 @@ type Object struct {
 	Restored int64 `cbor:"16,keyasint,omitempty"`
 	// Kept is set if a rejoin has hidden the object. No client of this history asked for that, so it is never erased.
 	Kept bool `cbor:"17,keyasint,omitempty"`
+	// ImportedID is the id that the object had at another server. It is unique only in the scope.
+	ImportedID string `cbor:"18,keyasint,omitempty"`
 }
+
+// KMIPID returns the id by which clients know the object.
+func (o *Object) KMIPID() string { return cmp.Or(o.ImportedID, o.ID) }
 
 // ObjectAttributes are the attributes that clients set.
 type ObjectAttributes struct {
@@ -104,9 +115,9 @@ type ObjectRevocation struct {
 }
 
 // HasUniqueName reports whether no other object of the scope may have this name. PyKMIP names an object after its type
-// unless it is told otherwise, so all of Barbican's objects have one of two names.
+// unless it is told otherwise, so all of Barbican's objects have one of three names.
 func (a *ObjectAttributes) HasUniqueName() bool {
-	return a.Name != "" && a.Name != "Symmetric Key" && a.Name != "Secret Data"
+	return a.Name != "" && a.Name != "Symmetric Key" && a.Name != "Secret Data" && a.Name != "Opaque Object"
 }
 
 // StateAt returns the state that the object's dates have led to at a time. It ignores Destroyed.
@@ -142,6 +153,18 @@ func ObjectARN(partition, account, scope, id string) string {
 type KMIPClient struct {
 	Scope        string              `cbor:"1,keyasint"`
 	Certificates []PinnedCertificate `cbor:"2,keyasint,omitempty"` // oldest first
+	// Revoked has the fingerprints that were revoked last. They grant nothing, and only attribute refusals.
+	Revoked [][32]byte `cbor:"3,keyasint,omitempty"`
+}
+
+// Accepts reports whether the certificate is registered and not revoked. The client may be nil.
+func (c *KMIPClient) Accepts(sha256 [32]byte) bool {
+	return c != nil && slices.ContainsFunc(c.Certificates, PinnedCertificate{SHA256: sha256}.Is)
+}
+
+// Knows is like Accepts, but includes the certificates in Revoked.
+func (c *KMIPClient) Knows(sha256 [32]byte) bool {
+	return c.Accepts(sha256) || c != nil && slices.Contains(c.Revoked, sha256)
 }
 
 // PinnedCertificate is a client certificate that is trusted as it is, without an authority.
@@ -149,6 +172,8 @@ type PinnedCertificate struct {
 	SHA256  [32]byte `cbor:"1,keyasint"`
 	Added   int64    `cbor:"2,keyasint"`
 	Expires int64    `cbor:"3,keyasint"`
+
+	CreatedBy string `cbor:"4,keyasint,omitempty"` // see Credential
 }
 
 // Is reports whether both are the same certificate.

@@ -242,7 +242,9 @@ var (
 		Name: "ListAccounts", Action: "lockstep:ListAccounts", Source: sourceLockstep, Resource: ResourceCluster})
 	OpDisableAccount = op[AccountRequest, AccountAnswer](Operation{
 		Name: "DisableAccount", Action: "lockstep:DisableAccount", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
-	OpGetSetting = op[SettingRequest, SettingAnswer](Operation{
+	OpSuspendAccount = revoking(clusterOp[AccountRequest, AccountAnswer]("SuspendAccount", Operation{Mutates: true}))
+	OpResumeAccount  = clusterOp[AccountRequest, AccountAnswer]("ResumeAccount", Operation{Mutates: true})
+	OpGetSetting     = op[SettingRequest, SettingAnswer](Operation{
 		Name: "GetSetting", Action: "lockstep:GetSetting", Source: sourceLockstep, Resource: ResourceCluster})
 	OpPutSetting = op[PutSettingRequest, SettingAnswer](Operation{
 		Name: "PutSetting", Action: "lockstep:PutSetting", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})

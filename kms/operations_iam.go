@@ -131,6 +131,8 @@ var (
 
 	OpSimulatePrincipalPolicy = iamReadOp[SimulateRequest, SimulateAnswer]("SimulatePrincipalPolicy")
 	OpWhoCan                  = readOp[WhoCanRequest, WhoCanAnswer]("WhoCan")
+	OpWhoCanAccess            = iamReadOp[WhoCanAccessRequest, WhoCanAnswer]("WhoCanAccess")
+	OpListAccess              = iamReadOp[ListAccessRequest, ListAccessAnswer]("ListAccess")
 )
 
 // PolicyOperations holds the operations on the policies of one type of identity. Groups have no permissions boundary,

@@ -32,6 +32,9 @@ var (
 	OpGetObjectAttributes = kmipOp[ObjectRequest, ObjectAttributesAnswer]("GetObjectAttributes",
 		Operation{Crypto: true})
 
+	OpEncryptWithObject = kmipOp[ObjectCipherRequest, ObjectCipherAnswer]("EncryptWithObject", Operation{Crypto: true})
+	OpDecryptWithObject = kmipOp[ObjectCipherRequest, ObjectCipherAnswer]("DecryptWithObject", Operation{Crypto: true})
+
 	OpSetObjectAttribute = editObjectOp[SetObjectAttributeRequest, SetObjectAttributeAnswer]("SetObjectAttribute")
 	OpActivateObject     = editObjectOp[ObjectRequest, ObjectIDAnswer]("ActivateObject")
 	OpRevokeObject       = editObjectOp[RevokeObjectRequest, ObjectIDAnswer]("RevokeObject")
@@ -44,6 +47,10 @@ var (
 	OpListObjects   = kmipOp[ListObjectsRequest, ListObjectsAnswer]("ListObjects", Operation{})
 	OpRestoreObject = kmipOp[RestoreObjectRequest, ObjectEntry]("RestoreObject", Operation{Mutates: true})
 	OpRenameObject  = editObjectOp[RenameObjectRequest, ObjectEntry]("RenameObject")
+
+	OpGenerateObject = kmipOp[GenerateObjectRequest, ObjectEntry]("GenerateObject",
+		Operation{Mutates: true, Created: true})
+	OpDeactivateObject = editObjectOp[DeactivateObjectRequest, ObjectEntry]("DeactivateObject")
 
 	OpCreateKMIPClient = kmipOp[CreateKMIPClientRequest, KMIPClientEntry]("CreateKMIPClient",
 		Operation{Resource: ResourceIdentity, Mutates: true, Created: true})

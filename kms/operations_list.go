@@ -41,7 +41,7 @@ var operationTable = []struct {
 		OpCreateCustomKeyStore, OpUpdateCustomKeyStore, OpDeleteCustomKeyStore, OpDescribeCustomKeyStores,
 		OpConnectCustomKeyStore, OpDisconnectCustomKeyStore,
 		OpSearchKeys, OpGetResources, OpGetCallerIdentity,
-		OpCreateAccount, OpListAccounts, OpDisableAccount,
+		OpCreateAccount, OpListAccounts, OpDisableAccount, OpSuspendAccount, OpResumeAccount,
 		OpPutAuthMount, OpListAuthMounts, OpDeleteAuthMount,
 		OpGetSetting, OpPutSetting, OpLookupEvents, OpGetAuditCheckpoint, OpReadMembers, OpAllowMember, OpRemoveMember,
 		OpPromoteMember, OpDemoteMember, OpTransferLeadership,
@@ -54,6 +54,7 @@ var operationTable = []struct {
 		OpMergeSnapshot,
 		OpRelease,
 		OpListOpenItems, OpAcceptOpenItems, OpDismissOpenItems,
+		OpEnableApprovals, OpDisableApprovals, OpListApprovals, OpDescribeApproval, OpApproveRequests, OpRejectRequests,
 	}},
 	// Identities and sessions
 	{APIREST, []*Operation{
@@ -64,6 +65,7 @@ var operationTable = []struct {
 		OpUntagRole, OpRevokeSessions,
 		OpCreateAccessKey, OpListAccessKeys, OpUpdateAccessKey, OpDeleteAccessKey, OpGetAccessKeyLastUsed,
 		OpCreateSecretID, OpImportSecretID, OpListSecretIDs, OpDeleteSecretID,
+		OpDescribeAccess, OpSuspendAccess, OpResumeAccess, OpListSuspensions,
 		OpCreatePolicy, OpGetPolicy, OpListPolicies, OpDeletePolicy,
 		OpCreatePolicyVersion, OpGetPolicyVersion, OpListPolicyVersions, OpSetDefaultPolicyVersion,
 		OpDeletePolicyVersion,
@@ -81,7 +83,7 @@ var operationTable = []struct {
 		OpUpdateOIDCThumbprint, OpTagOIDCProvider, OpUntagOIDCProvider,
 		OpCreateTrustAnchor, OpGetTrustAnchor, OpListTrustAnchors, OpUpdateTrustAnchor, OpDeleteTrustAnchor,
 		OpCreateAccountAlias, OpListAccountAliases, OpDeleteAccountAlias,
-		OpSimulatePrincipalPolicy, OpWhoCan,
+		OpSimulatePrincipalPolicy, OpWhoCan, OpWhoCanAccess, OpListAccess,
 		OpAssumeRole, OpAssumeRoleWithWebIdentity, OpGetSessionToken,
 	}},
 	// Secrets and mounts
@@ -93,7 +95,7 @@ var operationTable = []struct {
 	// KMIP administration
 	{APIREST, []*Operation{
 		OpListObjects, OpRestoreObject, OpRenameObject, OpCreateKMIPClient, OpRenewKMIPClient, OpRevokeKMIPClient,
-		OpListKMIPClients,
+		OpListKMIPClients, OpGenerateObject, OpDeactivateObject,
 	}},
 	// Compatibility with AWS tools
 	{APIAWS, []*Operation{
@@ -106,7 +108,10 @@ var operationTable = []struct {
 	{APIKMIP, []*Operation{
 		OpQueryKMIP, OpCreateObject, OpRegisterObject, OpLocateObjects, OpGetObject, OpGetObjectAttributes,
 		OpSetObjectAttribute, OpActivateObject, OpRevokeObject, OpRekeyObject, OpDestroyObject,
+		OpEncryptWithObject, OpDecryptWithObject,
 	}},
+	// Vault tokens
+	{APIVault, []*Operation{OpLookupToken, OpRenewToken, OpRevokeToken}},
 	// Browser sign-in
 	{APIConsole, []*Operation{OpBeginSignIn, OpPrepareLogin, OpConfirmLogin}},
 	// The caller's own session. These operations have no policy action.

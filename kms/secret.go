@@ -87,6 +87,8 @@ type SecretVersion struct {
 	DeletedAtSource bool `cbor:"11,keyasint,omitempty"`
 	// UndeletedHere says that somebody has undeleted this imported version, so that no import hides it again.
 	UndeletedHere bool `cbor:"12,keyasint,omitempty"`
+	// UndoOnly marks a deleted or destroyed version that a former KV version 1 mount kept for undo.
+	UndoOnly bool `cbor:"13,keyasint,omitempty"`
 }
 
 // SecretValue is the record that holds the encrypted value of one version of a secret. The encryption context ties the
@@ -109,6 +111,12 @@ func (s *Secret) Current() SecretVersion {
 func (s *Secret) HasValue() bool {
 	v := s.Current()
 	return v.Version != 0 && v.Deleted == 0 && !v.Destroyed
+}
+
+// IsUndoOnly reports whether the secret is a deleted entry of a former KV version 1 mount, with no readable version.
+func (s *Secret) IsUndoOnly() bool {
+	return s.Current().UndoOnly &&
+		!slices.ContainsFunc(s.Versions, func(v SecretVersion) bool { return v.Deleted == 0 && !v.Destroyed })
 }
 
 // Version returns version number n, or nil if there is no such version.

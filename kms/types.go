@@ -255,7 +255,12 @@ type Account struct {
 	Disabled bool   `cbor:"4,keyasint,omitempty"`
 	Created  int64  `cbor:"5,keyasint"`
 	Alias    string `cbor:"6,keyasint,omitempty"` // display name for the account's users and tools; need not be unique
+
+	Suspended bool `cbor:"7,keyasint,omitempty"` // like Disabled, but an operator can undo it
 }
+
+// Stopped reports whether the account is disabled or suspended. Its identities and keys then cannot be used.
+func (a *Account) Stopped() bool { return a.Disabled || a.Suspended }
 
 // GrantOperation is an operation that a grant allows.
 type GrantOperation string

@@ -45,7 +45,7 @@ const (
 )
 
 // ErrOpen is the error that Open returns for any body that cannot be decrypted, whatever the cause.
-var ErrOpen = errors.New("seal: record does not open")
+var ErrOpen = errors.New("seal: record cannot be decrypted")
 
 // Barrier encrypts and decrypts record bodies and derives record ids, using keys in locked memory. It is safe for
 // concurrent use. After Wipe, its methods fail with kms.CodeSealed. When the cluster's seal configuration changes,
@@ -74,7 +74,7 @@ type keySet struct {
 func openBarrier(c Config, unsealKey []byte, allowUnlocked bool) (*Barrier, error) {
 	return newBarrier(c, allowUnlocked, func(root []byte) error {
 		if _, err := aead.Open(root[:0], unsealKey, labelRoot, c.rootInfo(), nil, c.WrappedRoot); err != nil {
-			return errConfig("the root key does not open")
+			return errConfig("the root key cannot be decrypted")
 		}
 		return nil
 	})
@@ -119,11 +119,11 @@ func (r *keySet) unwrap(c Config) error {
 	var err error
 	if r.indexKey, err = aead.Open(mem[keySize:keySize:2*keySize], r.rootKey, labelIndex, c.ClusterID[:], nil,
 		c.WrappedIndexKey); err != nil {
-		return errConfig("the index key does not open")
+		return errConfig("the index key cannot be decrypted")
 	}
 	keyring, err := aead.Open(mem[2*keySize:2*keySize], r.rootKey, labelKeyring, c.ClusterID[:], nil, c.WrappedKeyring)
 	if err != nil {
-		return errConfig("the keyring does not open")
+		return errConfig("the keyring cannot be decrypted")
 	}
 	r.activeTerm, r.keysByTerm, err = parseKeyring(keyring)
 	return err

@@ -37,7 +37,7 @@ func (c Config) Open(shares []string, allowUnlocked bool) (*Barrier, error) {
 		s.wipe()
 	}
 	if !h.full() {
-		return nil, kms.Errorf(kms.CodeValidation, "%d of the %d key shares that are needed were given.",
+		return nil, kms.Errorf(kms.CodeValidation, "Only %d of the %d required key shares were given.",
 			len(h.shareNumbers), h.threshold)
 	}
 	return h.unseal(c, allowUnlocked)
@@ -62,7 +62,8 @@ func (b *Barrier) BackupMAC(c Config, manifest []byte) ([32]byte, error) {
 		return [32]byte{}, errSealed()
 	}
 	if c.verify(b.current.rootKey) != nil {
-		return [32]byte{}, kms.Errorf(kms.CodeUnavailable, "The cluster's keys were replaced while the backup was made; save again.")
+		return [32]byte{}, kms.Errorf(kms.CodeUnavailable,
+			"The cluster's keys were replaced during the backup; save the backup again.")
 	}
 	key, err := hkdf.Key(sha256.New, b.current.rootKey, nil, labelBackup, keySize)
 	if err != nil {

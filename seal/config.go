@@ -8,13 +8,14 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 // Bounds of an encoded Config.
 const (
 	configSchema   = 1
-	maxTerms       = 1024
+	maxTerms       = limits.MaxKeyringTerms
 	maxConfigSize  = 64 << 10
 	wrappedKeySize = aead.Overhead + keySize
 )
@@ -83,24 +84,29 @@ func DecodeConfig(body []byte) (Config, error) {
 		return Config{}, err
 	}
 	if !bytes.Equal(again, body) {
-		return Config{}, errConfig("it is not in its one canonical form")
+		return Config{}, errConfig("it is not in canonical form")
 	}
 	return c, nil
 }
 
+// Terms returns the number of keys in the keyring.
+func (c Config) Terms() int {
+	return (len(c.WrappedKeyring) - aead.Overhead - keyringHeaderSize) / keyringEntrySize
+}
+
 func (c Config) validate() error {
-	terms := (len(c.WrappedKeyring) - aead.Overhead - keyringHeaderSize) / keyringEntrySize
+	terms := c.Terms()
 	switch {
 	case c.Schema != configSchema:
-		return errConfig("its schema is %d, which this release does not know", c.Schema)
+		return errConfig("its schema is %d, which this release does not support", c.Schema)
 	case checkSplit(int(c.Threshold), int(c.Shares), true) != nil:
-		return errConfig("%d of %d shares are not possible", c.Threshold, c.Shares)
+		return errConfig("a threshold of %d with %d shares is not valid", c.Threshold, c.Shares)
 	case len(c.ShareMACs) != int(c.Shares):
 		return errConfig("it knows %d of %d shares", len(c.ShareMACs), c.Shares)
 	case len(c.WrappedRoot) != wrappedKeySize || len(c.WrappedIndexKey) != wrappedKeySize:
 		return errConfig("a wrapped key has the wrong length")
 	case len(c.Wrappers) > MaxWrappers || slices.ContainsFunc(c.Wrappers, func(w Wrapper) bool { return !w.valid() }):
-		return errConfig("a key that unseals beside the shares is too long, too short or one too many")
+		return errConfig("an auto-unseal key has the wrong length, or there are too many of them")
 	case terms < 1 || terms > maxTerms ||
 		len(c.WrappedKeyring) != aead.Overhead+keyringHeaderSize+terms*keyringEntrySize:
 		return errConfig("the keyring has the wrong length")

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -44,7 +45,8 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	}
 	keyring := b.current.keyring()
 	if !sharesOnly && len(b.current.keysByTerm) == maxTerms {
-		return Config{}, nil, kms.Errorf(kms.CodeLimitExceeded, "The keyring has %d terms, which is the limit.", maxTerms)
+		return Config{}, nil, limits.KeyringTerms.Errorf("The keyring has %d terms (generations of internal "+
+			"encryption keys), which is the limit.", maxTerms)
 	}
 	// unseal key | root key | keyring
 	mem, err := secret.NewLocked(2*keySize+len(keyring)+keyringEntrySize, p.AllowUnlocked)
@@ -143,7 +145,7 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	if b.current == nil {
 		err = errSealed()
 	} else if c.ClusterID != b.clusterID || !r.hasAllKeysOf(b.current) {
-		err = errConfig("the one that is to follow lacks a key that is in use")
+		err = errConfig("the new configuration lacks a key that is in use")
 	}
 	if err != nil {
 		r.wipe()

@@ -60,7 +60,8 @@ func checkSplit(t, n int, allowSingle bool) error {
 		return nil
 	}
 	if t < 2 || t > n || n > MaxShares {
-		return kms.Errorf(kms.CodeValidation, "%d shares with threshold %d is not possible: the threshold is at least 2 and at most the number of shares, which is at most %d.", n, t, MaxShares)
+		return kms.Errorf(kms.CodeValidation, "A set of %d shares with threshold %d is not possible. The threshold "+
+			"must be at least 2 and at most the number of shares. A set can have at most %d shares.", n, t, MaxShares)
 	}
 	return nil
 }

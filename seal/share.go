@@ -86,7 +86,9 @@ func fingerprint(clusterID [16]byte) [8]byte {
 // parseShare parses the text form of a share, ignoring surrounding whitespace. The error is CodeInvalidShare and never
 // quotes the text.
 func parseShare(text string) (*share, error) {
-	malformed := kms.Errorf(kms.CodeInvalidShare, "This is not a key share: a character is missing, added or mistyped. A share is one line of %d characters that begins with %s1. The shares submitted before still count.", shareLength, shareHRP)
+	malformed := kms.Errorf(kms.CodeInvalidShare, "This is not a key share: a character is missing, added or "+
+		"mistyped. A share is one line of %d characters that begins with %s1. Previously submitted shares "+
+		"still count.", shareLength, shareHRP)
 	text = strings.TrimSpace(text)
 	if len(text) != shareLength {
 		return nil, malformed
@@ -102,7 +104,8 @@ func parseShare(text string) (*share, error) {
 	}
 	defer clear(raw)
 	if raw[0] != shareVersion {
-		return nil, kms.Errorf(kms.CodeInvalidShare, "This key share has format %d, which this release does not know. The shares submitted before still count.", raw[0])
+		return nil, kms.Errorf(kms.CodeInvalidShare, "This key share has format %d, which this release does not "+
+			"support. Previously submitted shares still count.", raw[0])
 	}
 	s := &share{t: raw[17], n: raw[18], x: raw[19]}
 	copy(s.fingerprint[:], raw[1:9])
@@ -133,14 +136,14 @@ func (c Config) checkShare(text string) (*share, error) {
 	}
 	refuse := func(code kms.Code, message string) (*share, error) {
 		s.wipe()
-		return nil, kms.Errorf(code, "%s The shares submitted before still count.", message)
+		return nil, kms.Errorf(code, "%s Previously submitted shares still count.", message)
 	}
 	switch {
 	case s.fingerprint != fingerprint(c.ClusterID):
 		return refuse(kms.CodeShareOtherCluster, "This key share belongs to another cluster.")
 	case s.set != c.SetID:
-		return refuse(kms.CodeShareSuperseded, "This key share belongs to another set of this cluster. "+
-			"Use the shares that begin with "+SharePrefix(c.ClusterID, c.SetID)+".")
+		return refuse(kms.CodeShareSuperseded, "This key share belongs to another set of this cluster's shares. Use "+
+			"the shares that begin with "+SharePrefix(c.ClusterID, c.SetID)+".")
 	case int(s.x) > len(c.ShareMACs):
 		return refuse(kms.CodeShareWrong, "This key share is well-formed, but it was never issued.")
 	}

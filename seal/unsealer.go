@@ -70,10 +70,12 @@ func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier,
 	defer u.mu.Unlock()
 	u.dropStale(c)
 	if attemptID != "" && (u.attempt == nil || !secret.Equal([]byte(attemptID), []byte(u.attempt.id))) {
-		return u.progress(c), nil, kms.Errorf(kms.CodeConflict, "The unseal attempt that was named is over; begin again without an attempt id.")
+		return u.progress(c), nil, kms.Errorf(kms.CodeConflict,
+			"The specified unseal attempt has ended; start again without an attempt ID.")
 	}
 	if u.attempt != nil && u.attempt.shares.has(s.x) {
-		return u.progress(c), nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was already submitted in this attempt. The shares submitted before still count.")
+		return u.progress(c), nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was already submitted in this "+
+			"attempt. Previously submitted shares still count.")
 	}
 	if u.attempt == nil {
 		if err := u.begin(c); err != nil {
@@ -109,7 +111,7 @@ func (u *Unsealer) Cancel(attemptID string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.attempt == nil || !secret.Equal([]byte(attemptID), []byte(u.attempt.id)) {
-		return kms.Errorf(kms.CodeNotFound, "No unseal attempt with this id is running on this node.")
+		return kms.Errorf(kms.CodeNotFound, "No unseal attempt with this ID is running on this node.")
 	}
 	u.drop()
 	return nil

@@ -22,8 +22,8 @@ func TestWipedBarrierAuthenticatesNothing(t *testing.T) {
 
 func TestDamagedKeysUnderAValidMACDoNotUnseal(t *testing.T) {
 	for want, damage := range map[string]func(Config){
-		"the index key does not open": func(c Config) { c.WrappedIndexKey[len(c.WrappedIndexKey)-1] ^= 1 },
-		"the keyring does not open":   func(c Config) { c.WrappedKeyring[len(c.WrappedKeyring)-1] ^= 1 },
+		"the index key cannot be decrypted": func(c Config) { c.WrappedIndexKey[len(c.WrappedIndexKey)-1] ^= 1 },
+		"the keyring cannot be decrypted":   func(c Config) { c.WrappedKeyring[len(c.WrappedKeyring)-1] ^= 1 },
 	} {
 		c, shares, b := newSet(t, 1, 1)
 		damage(c)

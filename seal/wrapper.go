@@ -2,12 +2,13 @@ package seal
 
 import (
 	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // Limits on wrappers.
 const (
-	MaxWrappers    = 8
+	MaxWrappers    = limits.MaxUnsealKeys
 	maxWrapperName = 1024 // bytes
 	maxWrapperKey  = 1024
 )
@@ -50,10 +51,12 @@ func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 		return Config{}, errSealed()
 	}
 	if c.verify(b.current.rootKey) != nil { // The keys may have been replaced during the slow call to the provider.
-		return Config{}, kms.Errorf(kms.CodeConflict, "The cluster's keys were replaced meanwhile; nothing was changed.")
+		return Config{}, kms.Errorf(kms.CodeConflict,
+			"The cluster's keys were replaced during the operation; nothing was changed.")
 	}
 	if len(all) > MaxWrappers {
-		return Config{}, kms.Errorf(kms.CodeLimitExceeded, "The cluster has %d keys that unseal it, which is the limit: remove one first.", MaxWrappers)
+		return Config{}, limits.UnsealKeys.Errorf("The cluster has %d auto-unseal keys, which is the limit: remove "+
+			"one first.", MaxWrappers)
 	}
 	c.Wrappers = all
 	var err error
@@ -66,7 +69,7 @@ func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 func (c Config) Unwrap(w Wrapper, key []byte, allowUnlocked bool) (*Barrier, error) {
 	return newBarrier(c, allowUnlocked, func(root []byte) error {
 		if _, err := aead.Open(root[:0], key, labelWrapper, c.ClusterID[:], nil, w.Root); err != nil {
-			return errConfig("the root key does not open with the key of %s", w.Name)
+			return errConfig("the root key cannot be decrypted with the key of %s", w.Name)
 		}
 		return nil
 	})

@@ -4,19 +4,13 @@ import (
 	"math"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/metrics"
 )
 
-const (
-	// reportedShare is the share of a limit from which an account is in the metrics. It bounds the number of series.
-	reportedShare = 0.5
-	// fullShare is the share from which an account is called full. A secret that does not fit is refused before the
-	// account has reached its limit.
-	fullShare = 0.95
-
-	keyBytesSetting = "max_key_bytes_per_account"
-)
+// reportedShare is the share of a limit from which an account is in the metrics. It bounds the number of series.
+const reportedShare = 0.5
 
 // accountUses returns the accounts that use much of a limit of bytes. A sealed node knows none.
 func (n *node) accountUses() (all []metrics.AccountUse) {
@@ -29,10 +23,10 @@ func (n *node) accountUses() (all []metrics.AccountUse) {
 			all = append(all, metrics.AccountUse{Account: account, Limit: setting, Share: share})
 		}
 	}
-	limits := n.cfg.Limits.OfAccounts()
+	most := n.cfg.Limits.OfAccounts()
 	for _, a := range view.Accounts("", math.MaxInt) {
-		add(a.ID, keyBytesSetting, limits.CountedKeyBytes(view, a.ID), limits.MaxKeyBytes)
-		add(a.ID, "max_secret_bytes_per_account", view.SecretBytes(a.ID), limits.MaxSecretBytes)
+		add(a.ID, limits.KeyBytes.Setting, most.CountedKeyBytes(view, a.ID), most.MaxKeyBytes)
+		add(a.ID, limits.SecretBytes.Setting, view.SecretBytes(a.ID), most.MaxSecretBytes)
 	}
 	return all
 }
@@ -40,11 +34,11 @@ func (n *node) accountUses() (all []metrics.AccountUse) {
 // accountWarnings warns about full accounts. Only the log names them, because anyone may read the health response.
 func (n *node) accountWarnings() (all []warning) {
 	for _, use := range n.accountUses() {
-		if use.Share < fullShare {
+		if use.Share < limits.KeyBytes.Threshold() {
 			continue
 		}
 		detail := use.Account + ", limits." + use.Limit
-		if view := n.catalog.View(); view != nil && use.Limit == keyBytesSetting {
+		if view := n.catalog.View(); view != nil && use.Limit == limits.KeyBytes.Setting {
 			if above := n.cfg.Limits.OfAccounts().RaiseAbove(view, use.Account); above != "" {
 				detail += "; raise it" + above
 			}
@@ -64,7 +58,7 @@ func (n *node) kmipClientEnds() (all []metrics.KMIPClient) {
 	for _, a := range view.Accounts("", math.MaxInt) {
 		var first metrics.KMIPClient
 		for _, user := range view.Identities(a.ID, kms.TypeUser, "", math.MaxInt) {
-			if user.KMIP == nil || user.Disabled || a.Disabled {
+			if user.KMIP == nil || user.Disabled || a.Stopped() {
 				continue
 			}
 			for _, c := range user.KMIP.Certificates {

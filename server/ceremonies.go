@@ -58,7 +58,9 @@ func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*s
 	defer m.Wipe()
 	if blocked := n.finishRecord(ctx, rec, err); blocked != nil {
 		if err == nil {
-			blocked = kms.Errorf(kms.CodeAuditBlocked, "The cluster was initialized, but the audit record could not be written, so shares and access key are withheld. Once records can be written, --again with the init token replaces them.").WithCause(blocked)
+			blocked = kms.Errorf(kms.CodeAuditBlocked, "The cluster was initialized, but the audit record could not "+
+				"be written, so the key shares and the access key are withheld. Once records can be written, repeat "+
+				"the command with --again and the init token to replace them.").WithCause(blocked)
 		}
 		return nil, blocked
 	}
@@ -114,12 +116,17 @@ func collectionAuditFields(c *ceremony.Collection) []audit.Pair {
 
 // RootAccessKey implements sys.Node. The caller needs no identity, because anyone with a threshold of the shares could
 // read every record anyway.
-func (n *node) RootAccessKey(ctx context.Context, who sys.Caller, given []kms.SensitiveString) (*sys.RootAccessKeyAnswer, error) {
-	rec := n.newCallRecord(ctx, who, eventRootAccessKey, audit.Int("keyShares", int64(len(given))))
+func (n *node) RootAccessKey(ctx context.Context, who sys.Caller, q *sys.RootAccessKeyRequest) (
+	*sys.RootAccessKeyAnswer, error) {
+	parameters := []audit.Pair{audit.Int("keyShares", int64(len(q.KeyShares)))}
+	if q.Account != "" {
+		parameters = audit.AppendTexts(parameters, "accountId", kms.PrintableTo(q.Account, 16))
+	}
+	rec := n.newCallRecord(ctx, who, eventRootAccessKey, parameters...)
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
-	answer, err := n.ceremonies.RootAccessKey(ctx, given, n.intend(rec))
+	answer, err := n.ceremonies.RootAccessKey(ctx, q, n.intend(rec))
 	if err == nil {
 		rec.Response = []audit.Pair{{Key: "accessKeyId", Value: answer.AccessKeyID}}
 	}
@@ -158,7 +165,8 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 	// A new cluster rejects the upload of a backup until its nodes have agreed on a format level, so wait for that.
 	_ = n.cluster.SettleLevel(ctx)
 	if s := n.cluster.Status(); !s.Member {
-		return kms.Errorf(kms.CodeUnavailable, "A backup needs a cluster, and %s. Leave machines that are gone for good out of 'peers', on every node.", s.Reason)
+		return kms.Errorf(kms.CodeUnavailable, "A restore needs a running cluster, but %s. Remove permanently lost "+
+			"machines from 'peers' on every node.", s.Reason)
 	}
 	_, err := n.StageSnapshot(ctx, q)
 	return err
@@ -189,14 +197,14 @@ func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 		return nil, err
 	}
 	n.cluster.SettleSites(ctx)
-	answer, _, err := n.RestoreSnapshot(ctx, q)
+	answer, _, err := n.RestoreSnapshot(ctx, q, nil)
 	return answer, err
 }
 
 // RestoreSnapshot implements gate.Cluster.
-func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (
+func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
-	return n.ceremonies.RestoreSnapshot(ctx, q)
+	return n.ceremonies.RestoreSnapshot(ctx, q, approve)
 }
 
 // ReadStaged implements gate.Cluster.
@@ -206,7 +214,7 @@ func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 }
 
 // Rejoin implements gate.Cluster.
-func (n *node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge) (
+func (n *node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, approve gate.Approve) (
 	*ceremony.RejoinSiteAnswer, uint64, error) {
-	return n.ceremonies.Rejoin(ctx, q, merge)
+	return n.ceremonies.Rejoin(ctx, q, merge, approve)
 }

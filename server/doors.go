@@ -65,13 +65,13 @@ func (s *Server) openAPI(cfg config.Node, hooks TestHooks, svc *service.Service)
 	return s.openVault(cfg, hooks.VaultListener, d, svc)
 }
 
-// apiListener returns the listener for the API's HTTP server. With lean_http, the listener serves simple requests
+// leanListener returns the listener for an API's HTTP server. With lean_http, the listener serves simple requests
 // itself, so http.Server.Shutdown does not wait for them. The returned function drain waits for them.
-func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
-	if !s.node.cfg.LeanHTTP {
-		return s.api, func(context.Context) {}
+func (s *Server) leanListener(inner net.Listener, h *http.Server) (_ net.Listener, drain func(context.Context)) {
+	if inner == nil || !s.node.cfg.LeanHTTP {
+		return inner, func(context.Context) {}
 	}
-	l := door.Lean(s.api, s.http)
+	l := door.Lean(inner, h)
 	return l, l.Drain
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -172,7 +173,7 @@ func TestLeanHTTPCanBeTurnedOff(t *testing.T) {
 		env := func(name string) (string, bool) { return value, name == "LOCKSTEP_LEAN_HTTP" && value != "" }
 		cfg, _ := config.Load("", env, nil) // The error is about the settings that are left out.
 		s := &Server{node: &node{cfg: cfg}, http: &http.Server{}}
-		listener, _ := s.apiListener()
+		listener, _ := s.leanListener(&net.TCPListener{}, s.http)
 		if _, got := listener.(*lean.Listener); got != want {
 			t.Errorf("LOCKSTEP_LEAN_HTTP=%s: the listener is %T", value, listener)
 		}

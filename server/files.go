@@ -103,7 +103,8 @@ func Check(cfg config.Node) (warnings []string, err error) {
 		return nil, err
 	}
 	if api := f.api.Load(); api != nil && time.Now().After(api.cert.Leaf.NotAfter) {
-		return nil, fmt.Errorf("api_tls: the certificate has expired on %s, so clients refuse it; the node would start all the same, for the other nodes need it",
+		return nil, fmt.Errorf("api_tls: the certificate has expired on %s, so clients refuse it. The node would "+
+			"still start, because the other nodes depend on this node",
 			api.cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
 	now := time.Now()
@@ -118,7 +119,7 @@ func Check(cfg config.Node) (warnings []string, err error) {
 		warnings = append(warnings, fmt.Sprintf("auto_unseal: the node would start, but not unseal itself: %v", err))
 	}
 	if err := secret.Harden(cfg.AllowUnlockedMemory); err != nil {
-		warnings = append(warnings, fmt.Sprintf("with the limits of this shell the node does not start: %v", err))
+		warnings = append(warnings, fmt.Sprintf("the node would not start with this shell's resource limits: %v", err))
 	}
 	return warnings, nil
 }
@@ -170,7 +171,7 @@ func checkPEMComplete(file string, pems []byte) error {
 		blocks++
 	}
 	if bytes.Count(pems, []byte("-----BEGIN ")) > blocks {
-		return fmt.Errorf("%s has a block that is not whole", file)
+		return fmt.Errorf("%s has an incomplete PEM block", file)
 	}
 	return nil
 }
@@ -189,10 +190,12 @@ func (f *configFiles) warnings(cfg config.Node, now time.Time) (all []string) {
 	}
 	if api := f.api.Load(); api != nil {
 		if host := hostOf(cfg.APIAddr); api.cert.Leaf.VerifyHostname(host) != nil {
-			all = append(all, fmt.Sprintf("api_tls: the certificate is not for %s, where api_addr sends clients", host))
+			all = append(all, fmt.Sprintf("api_tls: the certificate is not for %s, which is the "+
+				"host in api_addr", host))
 		}
 		if from := api.cert.Leaf.NotBefore; now.Before(from) {
-			all = append(all, fmt.Sprintf("api_tls: the certificate is valid from %s on only", from.UTC().Format(time.DateTime)))
+			all = append(all, fmt.Sprintf("api_tls: the certificate is not valid before %s",
+				from.UTC().Format(time.DateTime)))
 		}
 	}
 	if cfg.ProxyFromEnvironment {

@@ -179,7 +179,7 @@ func TestCheckBesideTheNode(t *testing.T) {
 	warnings, err := Check(cfg)
 	text := strings.Join(warnings, "\n")
 	for _, want := range []string{"the api certificate ends in less than 14 days", "is not for 127.0.0.1",
-		transport.CACertFile + " has a block that is not whole", "key_store_ca_file: ", "no-program"} {
+		transport.CACertFile + " has an incomplete PEM block", "key_store_ca_file: ", "no-program"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q, %v: %q is missing", warnings, err, want)
 		}

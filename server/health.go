@@ -36,6 +36,9 @@ func (n *node) health(st cluster.Status) sys.Health {
 	blocked := n.audit.Blocked()
 	stopping := n.stopping.Load()
 	h.CanServeCrypto = h.Initialized && !h.Sealed && lease == nil && !blocked && !stopping
+	if port := n.kmipPort.Load(); port != nil {
+		_, _ = port.update() // Whoever sees a healthy node can connect at once. Accept reports a failure.
+	}
 	h.Site = n.cfg.Site
 	h.MissesSite = n.cluster.MissesSite()
 	if left, cutOff := n.cluster.CutOff(); cutOff && !h.Sealed {

@@ -41,22 +41,23 @@ func (n *node) safeReleaseCommand() string {
 func (n *node) onHoldWarning() string {
 	v := n.fsm.View()
 	if v.Held() {
-		return "the cluster was restored from a backup, and no key is rotated or deleted by itself before " +
+		return "the cluster was restored from a backup, and no key is rotated or deleted automatically until you run " +
 			n.safeReleaseCommand()
 	}
 	held := n.countHeldDeletions()
 	if held == 0 && !v.DeletionsHeld() {
 		return ""
 	}
-	why := "the clocks jumped or the cluster was off or sealed during their waiting period"
+	why := "the clocks jumped or the cluster was off or sealed during the keys' waiting period"
 	if n.cluster.Seen(v).Recovered > 0 {
-		why = "the cluster was recovered or restored and they may have been cancelled"
+		why = "the cluster was recovered or restored and the deletions may have been cancelled"
 	}
 	if n.hasUnmerged() {
 		return fmt.Sprintf("deletions of keys are held (%d), since the nodes left behind may have cancelled them: "+
 			"rejoin those nodes first, then run %s", held, releaseCommand)
 	}
-	return fmt.Sprintf("deletions of keys are held (%d), since %s: %s shows them and asks", held, why, releaseCommand)
+	return fmt.Sprintf("deletions of keys are held (%d), since %s. %s shows the deletions and asks for confirmation",
+		held, why, releaseCommand)
 }
 
 // timeAheadWarning returns a warning if the cluster's time is ahead of the nodes' clocks, and otherwise "".
@@ -65,12 +66,13 @@ func (n *node) timeAheadWarning() string {
 	if ahead <= 0 {
 		return ""
 	}
-	when := "once the clocks are right"
+	when := "once the clocks are correct"
 	if !level.Taken(n.fsm.View(), level.SeenTime) {
-		when += " and level 3 is taken"
+		when += " and level 3 is finalized"
 	}
-	return fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks, which were ahead or are behind: "+
-		"%s, %s sets it back", roughDuration(ahead), when, n.safeReleaseCommand())
+	return fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks. Either the clocks were ahead earlier, "+
+		"or they are behind now: %s, %s sets the "+
+		"cluster's time back", roughDuration(ahead), when, n.safeReleaseCommand())
 }
 
 // roughDuration formats a duration of a minute or more as whole days, hours or minutes.

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -11,19 +12,23 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/kmip"
+	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/config"
 )
 
 // openKMIP opens the listener for KMIP clients, if one is configured or a test has given one.
-func (s *Server) openKMIP(cfg config.Node, l net.Listener) (err error) {
+func (s *Server) openKMIP(cfg config.Node, l net.Listener) error {
 	if l == nil {
 		if cfg.KMIPListen == "" {
 			return nil
 		}
-		if l, err = net.Listen("tcp", cfg.KMIPListen); err != nil {
+		port, err := listenKMIP(cfg.KMIPListen, s.node.canServe)
+		if err != nil {
 			return fmt.Errorf("kmip_listen: %w", err)
 		}
+		s.node.kmipPort.Store(port)
+		l = port
 	}
 	s.closeOnShutdown("KMIP listener", func() error { return ignoreClosed(l.Close()) })
 	if s.node.files.ofKMIP() == nil {
@@ -41,7 +46,8 @@ func (s *Server) serveKMIP() (stop func() <-chan struct{}) {
 	go func() {
 		defer close(stopped)
 		if s.kmip != nil {
-			kmip.Serve(ctx, s.kmip, kmip.Config{Service: s.node.service, Door: s.node.doors, Ready: s.node.canServe})
+			kmip.Serve(ctx, s.kmip, kmip.Config{Service: s.node.service, Door: s.node.doors, Ready: s.node.canServe,
+				Known: s.node.knowsKMIPClient})
 		}
 	}()
 	return func() <-chan struct{} { cancel(); return stopped }
@@ -51,6 +57,15 @@ func (s *Server) serveKMIP() (stop func() <-chan struct{}) {
 // clients here.
 func (n *node) canServe() bool {
 	return !n.catalog.Sealed() && n.cluster.Lease() == nil && !n.audit.Blocked()
+}
+
+func (n *node) knowsKMIPClient(state *tls.ConnectionState) bool {
+	view := n.catalog.View()
+	if view == nil {
+		return true // A sealed node cannot tell.
+	}
+	_, err := n.service.Authenticator.Authenticate(view, &auth.Request{KMIP: true, TLS: state})
+	return err == nil
 }
 
 // ofKMIP returns the credentials for KMIP's listener. A development node may have none.
@@ -69,7 +84,8 @@ func readKMIPCredentials(files config.TLSFiles) (*credentials, error) {
 	_, err = c.cert.Leaf.Verify(x509.VerifyOptions{Roots: c.pool, Intermediates: between})
 	// An expired certificate has its warning, and must not keep the node from its other work.
 	if invalid, _ := errors.AsType[x509.CertificateInvalidError](err); err != nil && invalid.Reason != x509.Expired {
-		return nil, fmt.Errorf("clients that trust %s would refuse %s: %w", files.CAFile, files.CertFile, err)
+		return nil, fmt.Errorf("clients that trust the CA in %s would refuse the "+
+			"certificate in %s: %w", files.CAFile, files.CertFile, err)
 	}
 	return c, nil
 }

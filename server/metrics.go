@@ -23,10 +23,6 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// maxDueKeysScanned limits how many overdue keys one metrics scrape examines. A key is overdue if its rotation,
-// deletion or expiry is late.
-const maxDueKeysScanned = 10_000
-
 // newMetrics creates the node's metrics. It may be called before the node is fully assembled, because the node's state
 // is not read until the first scrape.
 func (n *node) newMetrics(lostLines func() uint64) *metrics.Metrics {
@@ -150,23 +146,14 @@ func (n *node) addKeyMetrics(s *metrics.State) {
 	_, old := view.SealedRecords()
 	s.OldKeys = int(old)
 	s.Accounts = n.accountUses()
+	s.Limits = n.limitUses(backgroundReuse)
 	s.KMIPClients = n.kmipClientEnds()
 	s.Waiting = countWaitingVersions(view)
 	for kind, count := range view.KeyKinds() {
 		s.Keys = append(s.Keys, metrics.KeyCount{Spec: string(kind.Spec), State: string(kind.State), Keys: count})
 	}
 	s.Held, s.TimeAhead = n.countHeldDeletions(), n.cluster.LogTimeAhead()
-	now := n.cluster.Clock()
-	s.Scheduler = make([]metrics.Due, len(kms.ScheduledEvents))
-	for i, event := range kms.ScheduledEvents {
-		s.Scheduler[i].Event = event
-	}
-	for _, k := range view.Due(now, maxDueKeysScanned) {
-		at, event := k.DueEvent()
-		due := &s.Scheduler[slices.Index(kms.ScheduledEvents, event)]
-		due.Keys++
-		due.Oldest = max(due.Oldest, time.Duration(now-at)*time.Millisecond)
-	}
+	s.Scheduler, s.Approvals = n.backlog.measure(view, n.cluster.Clock())
 }
 
 // checkMetricsToken checks that the bearer token allows the caller to read the metrics on the API address.
@@ -177,7 +164,8 @@ func (n *node) checkMetricsToken(bearer string) error {
 	case n.cfg.MetricsToken == "":
 		return kms.Errorf(kms.CodeNotFound, "This node has no metrics_token in its configuration, so it serves no metrics at this address.")
 	case !secret.Equal([]byte(bearer), []byte(n.cfg.MetricsToken)):
-		return kms.Errorf(kms.CodeUnauthenticated, "Metrics need the metrics_token of the node's configuration as bearer token.")
+		return kms.Errorf(kms.CodeUnauthenticated,
+			"Metrics require the metrics_token from the node's configuration as a bearer token.")
 	}
 	return nil
 }

@@ -74,6 +74,7 @@ type node struct {
 	peerUnsealer *peerunseal.Sponsor
 	limiters     map[string]*door.Limiter // by queue name in the metrics; not modified once the API is open
 	apiTLS       atomic.Pointer[tls.Config]
+	kmipPort     atomic.Pointer[kmipPort]
 	kmipTLS      atomic.Pointer[tls.Config]
 
 	refusalLogLimit *limit.Quota // limits log lines about client certificates that a sealed node rejects
@@ -85,6 +86,9 @@ type node struct {
 	decrypting      atomic.Bool   // an unseal is decrypting the records, which can take long
 	sealConfigCache atomic.Pointer[cachedSealConfig]
 	sealHistory     sealHistory
+
+	limitMeter limitMeter
+	backlog    backlogMeter
 }
 
 // lockBarrier acquires the lock that serializes sealing and unsealing. The lock is a channel, because the simulated
@@ -124,19 +128,21 @@ func (n *node) initialized(revision uint64) bool { return revision > 0 || n.dir.
 // errNoSealConfig returns the error that explains why the node has no seal configuration.
 func (n *node) errNoSealConfig() error {
 	if n.initialized(0) && n.cfg.Site != "" {
-		return kms.Errorf(kms.CodeUnavailable, "This node can be unsealed once it hears a leader. If the site with "+
-			"the votes is lost, see 'lockstep operator site failover --help'.")
+		return kms.Errorf(kms.CodeUnavailable, "This node can be unsealed once it reaches a leader. If the voting "+
+			"site is lost, see 'lockstep operator site failover --help'.")
 	}
 	if n.initialized(0) {
-		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it can "+
-			"be unsealed once a leader is in contact. If most voters are lost, see "+
-			"'lockstep operator failover --help'.")
+		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it "+
+			"can be unsealed once it reaches a leader. If most voters are lost, see 'lockstep operator failover "+
+			"--help'.")
 	}
 	if n.cfg.Site != "" {
-		return kms.Errorf(kms.CodeNotInitialized, "This node has no keys. If another site has them, let it reach that "+
-			"site through its setting peers. Only for a new cluster, run 'lockstep operator init'.")
+		return kms.Errorf(kms.CodeNotInitialized, "This node has no keys. If the cluster already runs at another "+
+			"site, add that site's nodes to this node's 'peers' setting. Run 'lockstep operator init' only if this "+
+			"is a new cluster.")
 	}
-	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet; run 'lockstep operator init'.")
+	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet. If its nodes lost their disks, "+
+		"restore a backup. Run 'lockstep operator init' only if this is a new cluster.")
 }
 
 // bindDirectory writes the cluster ID to the data directory as soon as the Raft log provides it, so that the directory
@@ -241,7 +247,8 @@ func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 	defer cancel()
 	for n.cluster.CatchingUp() && n.cluster.Confirm(ctx) != nil {
 		if !transport.Pause(ctx, 50*time.Millisecond) {
-			return seal.Config{}, kms.Errorf(kms.CodeUnavailable, "This node is still catching up with the cluster; give the share again in a moment.")
+			return seal.Config{}, kms.Errorf(kms.CodeUnavailable,
+				"This node is still catching up with the cluster; submit the share again in a moment.")
 		}
 	}
 	c, revision, err := n.sealConfig()
@@ -324,7 +331,8 @@ func (s *sealHistory) notSealedSince(count int) bool {
 }
 
 func errSealedAfterShare() error {
-	return kms.Errorf(kms.CodeConflict, "The node was sealed after this key share was given; give the shares again to unseal it.")
+	return kms.Errorf(kms.CodeConflict,
+		"The node was sealed after this key share was submitted; submit the shares again to unseal it.")
 }
 
 // completeUnseal unseals the node with the keys in b, which were decrypted from configuration c. The parameter seals is
@@ -385,7 +393,8 @@ func (n *node) activateSealConfig(ctx context.Context, was seal.Config, b *seal.
 		case err != nil:
 			return err
 		case c.SetID != was.SetID:
-			return kms.Errorf(kms.CodeShareSuperseded, "A newer set of key shares has replaced this one meanwhile; give shares of that set.")
+			return kms.Errorf(kms.CodeShareSuperseded,
+				"A newer set of key shares has replaced this set; submit shares from the new set.")
 		case c.Activated:
 			return b.Verify(c)
 		}
@@ -412,7 +421,8 @@ func (n *node) activateSealConfig(ctx context.Context, was seal.Config, b *seal.
 		}
 		// The configuration was changed concurrently. Wait until that change is applied here, then retry.
 		if err := n.fsm.Wait(ctx, out.Index); err != nil {
-			return kms.Errorf(kms.CodeUnavailable, "The node did not catch up in time; give the shares again.").WithCause(err)
+			return kms.Errorf(kms.CodeUnavailable,
+				"The node did not catch up in time; submit the shares again.").WithCause(err)
 		}
 	}
 }

@@ -147,8 +147,10 @@ func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing prov
 		OIDC:            issuers,
 		KeyStores:       keyStores,
 		KMIPServer:      n.describeKMIP,
-		LoopbackIssuers: cfg.Dev,
-		Logger:          s.logs.Of("service"),
+
+		ClientCertificates: cfg.ClientCertificates,
+		LoopbackIssuers:    cfg.Dev,
+		Logger:             s.logs.Of("service"),
 	}), nil
 }
 

@@ -147,7 +147,7 @@ func TestNodeCertificateAloneNeitherSealsNorQueries(t *testing.T) {
 	defer outsider.Close()
 	for _, method := range []string{methodAsk, methodSeal} {
 		_, err := outsider.Call(t.Context(), n.cfg.Name, method, nil)
-		if err == nil || !strings.Contains(err.Error(), "outsider is no member of this cluster.") {
+		if err == nil || !strings.Contains(err.Error(), "outsider is not a member of this cluster.") {
 			t.Errorf("%s: got %v", method, err)
 		}
 	}
@@ -171,13 +171,13 @@ func TestSharesAreNotCollectedForAnInvalidRecovery(t *testing.T) {
 		message string
 	}{
 		{request{Ceremony: ceremony.KindRestore, KeyShares: theirs, SealConfig: foreign.Body},
-			kms.CodeConflict, "of another cluster"},
+			kms.CodeConflict, "from another cluster"},
 		{request{Ceremony: ceremony.KindRestore, KeyShares: ours, SealConfig: own.Body[1:]},
 			kms.CodeValidation, "seal configuration cannot be read"},
 		{request{Ceremony: ceremony.KindRestore, KeyShares: ours, SealConfig: own.Body, Proof: []byte("short")},
 			kms.CodeValidation, "manifest cannot be read"},
 		{request{Ceremony: ceremony.KindRejoin, KeyShares: ours, Site: "not a name"},
-			kms.CodeValidation, "Name the site"},
+			kms.CodeValidation, "Specify the site"},
 		{request{Ceremony: ceremony.KindRejoin, KeyShares: theirs, Site: "not a name"},
 			kms.CodeShareOtherCluster, ""},
 	} {

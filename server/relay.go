@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/kmserr"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -68,7 +69,7 @@ func (n *node) registerPeerHandlers() {
 	n.transport.Handle(methodSeal, func(ctx context.Context, p transport.Peer, _ []byte) ([]byte, error) {
 		rec := n.newPeerRecord(ctx, p, kms.OpSeal.Name)
 		if !n.cluster.IsMember(p) {
-			err := kms.Errorf(kms.CodeAccessDenied, "%s is no member of this cluster.", p.Name)
+			err := kms.Errorf(kms.CodeAccessDenied, "Node %s is not a member of this cluster.", p.Name)
 			n.finishPeerRecord(ctx, rec, err)
 			return nil, rpcError{err}
 		}
@@ -78,7 +79,7 @@ func (n *node) registerPeerHandlers() {
 	})
 	n.transport.Handle(methodAsk, func(ctx context.Context, p transport.Peer, question []byte) ([]byte, error) {
 		if !n.cluster.IsMember(p) {
-			return nil, rpcError{kms.Errorf(kms.CodeAccessDenied, "%s is no member of this cluster.", p.Name)}
+			return nil, rpcError{kms.Errorf(kms.CodeAccessDenied, "Node %s is not a member of this cluster.", p.Name)}
 		}
 		answer, err := n.service.Answer(ctx, question)
 		if err != nil {
@@ -130,10 +131,11 @@ func (n *node) deliverShare(ctx context.Context, member string, share secret.Byt
 	_, err := n.transport.CallPeer(ctx, member, methodShare, payload, n.cluster.Trusted)
 	var remote *transport.RemoteError
 	if errors.As(err, &remote) {
-		return kms.Errorf(kms.Code(remote.Code), "%s refused the share: %s", member, remote.Message)
+		return kms.Errorf(kms.Code(remote.Code), "Node %s refused the share: %s", member, remote.Message)
 	}
 	if err != nil {
-		return kms.Errorf(kms.CodeUnavailable, "%s could not be reached, or is not known to be a member now.", member).WithCause(err)
+		return kms.Errorf(kms.CodeUnavailable, "Node %s could not be reached, or is not known to be a "+
+			"current member.", member).WithCause(err)
 	}
 	return nil
 }
@@ -144,10 +146,17 @@ func (n *node) askSealed(ctx context.Context, member string) (bool, error) {
 	return len(answer) != 1 || answer[0] != 0, err
 }
 
-// Ask implements gate.Cluster.
+// Ask implements gate.Cluster. Members that the leader does not reach count as silent without being asked.
 func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
-	away := n.awayMembers(ctx)
-	return askAll(ctx, n.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
+	away := map[string]bool{}
+	list := func(ctx context.Context) []string {
+		members, _ := n.cluster.Members(ctx)
+		for _, m := range members {
+			away[m.Name] = m.Unreachable || m.Away && n.cfg.Site != "" && m.Site != n.cfg.Site
+		}
+		return n.otherNames(members)
+	}
+	return askAll(ctx, list, func(ctx context.Context, name string) ([]byte, error) {
 		if away[name] {
 			return nil, transport.ErrUnreachable
 		}
@@ -204,8 +213,12 @@ func (n *node) otherConfiguredPeers() []string {
 // otherMembers returns the names of the other members of the cluster. Until the membership is known, it returns the
 // configured peers.
 func (n *node) otherMembers(ctx context.Context) []string {
-	members, err := n.cluster.Members(ctx)
-	if err != nil || len(members) == 0 {
+	members, _ := n.cluster.Members(ctx)
+	return n.otherNames(members)
+}
+
+func (n *node) otherNames(members []cluster.Member) []string {
+	if len(members) == 0 {
 		return n.otherConfiguredPeers()
 	}
 	var names []string

@@ -78,7 +78,7 @@ func (n *node) renewPeer(ctx context.Context) (notes []warning) {
 	if dropped := slices.DeleteFunc(slices.Clone(held.cas), next.hasCA); len(dropped) > 0 {
 		if need := n.transport.Untrusted(next.pool, others); len(need) > 0 {
 			use.addCAs(dropped)
-			say("the CAs that ca_file named before are trusted still",
+			say("the CAs that were previously in ca_file are still trusted",
 				"these nodes have not yet presented a certificate from a CA that is now in ca_file: "+strings.Join(need,
 					", "))
 		}
@@ -88,7 +88,7 @@ func (n *node) renewPeer(ctx context.Context) (notes []warning) {
 		return notes
 	}
 	if err := n.offerCertificate(ctx, next.cert, others); err != nil {
-		say("the certificate before stays in use", err.Error())
+		say("the previous certificate stays in use", err.Error())
 		return notes
 	}
 	renewed := *use
@@ -216,7 +216,8 @@ func checkReplacement(current, next *x509.Certificate, host string, now time.Tim
 	missing := func(name string) bool { return next.VerifyHostname(strings.Replace(name, "*", "any", 1)) != nil }
 	if current.VerifyHostname(host) == nil && missing(host) || len(names) > 0 &&
 		!slices.ContainsFunc(names, func(name string) bool { return !missing(name) }) {
-		return fmt.Errorf("the certificate is not for %s as the one before; a node is started anew to change its names", strings.Join(names, ", "))
+		return fmt.Errorf("the certificate is not for %s, but the previous certificate was; restart the node to "+
+			"change its host names", strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -226,7 +227,7 @@ func checkValidity(c *x509.Certificate, now time.Time) error {
 		return fmt.Errorf("the certificate has expired on %s", c.NotAfter.UTC().Format(time.DateOnly))
 	}
 	if now.Before(c.NotBefore) {
-		return fmt.Errorf("the certificate is valid from %s on only", c.NotBefore.UTC().Format(time.DateTime))
+		return fmt.Errorf("the certificate is not valid before %s", c.NotBefore.UTC().Format(time.DateTime))
 	}
 	return nil
 }

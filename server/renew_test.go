@@ -33,13 +33,14 @@ func TestRefusedRenewals(t *testing.T) {
 			"expired"},
 		"of tomorrow": {func(ca *transport.CA, cfg config.Node) {
 			issueServer(t, ca, cfg.APITLS, "127.0.0.1", tomorrow)
-		}, "valid from"},
+		}, "not valid before"},
 		"another host": {func(ca *transport.CA, cfg config.Node) {
 			issueServer(t, ca, cfg.APITLS, "elsewhere.example", transport.Validity{})
 		}, "not for 127.0.0.1"},
-		"half a file":  {func(_ *transport.CA, cfg config.Node) { cutFile(t, cfg.APITLS.CertFile) }, "api_tls: "},
-		"half a chain": {func(ca *transport.CA, cfg config.Node) { halfChain(t, ca, cfg.APITLS) }, "not whole"},
-		"no file":      {func(_ *transport.CA, cfg config.Node) { os.Remove(cfg.APITLS.KeyFile) }, "no such file"},
+		"half a file": {func(_ *transport.CA, cfg config.Node) { cutFile(t, cfg.APITLS.CertFile) }, "api_tls: "},
+		"half a chain": {func(ca *transport.CA, cfg config.Node) { halfChain(t, ca, cfg.APITLS) },
+			"incomplete PEM block"},
+		"no file": {func(_ *transport.CA, cfg config.Node) { os.Remove(cfg.APITLS.KeyFile) }, "no such file"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			ca, cfg := nodeFiles(t)
@@ -92,7 +93,8 @@ func TestRefusedPeerRenewals(t *testing.T) {
 		"half a file": {func(_ *transport.CA, f config.TLSFiles) { cutFile(t, f.CertFile) }, "peer_tls: "},
 		"half a CA": {func(ca *transport.CA, f config.TLSFiles) {
 			writeFile(t, f.CAFile, append(ca.CertPEM(), foreign.CertPEM()[:300]...))
-		}, "not whole"},
+		},
+			"incomplete PEM block"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			ca, cfg := nodeFiles(t)

@@ -137,6 +137,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 		return nil, err
 	}
 	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
+	watch.Limits = n.limitUsage
 	s.openCeremonies()
 	svc, err := s.newService(hooks, auditLog, unsealing, watch)
 	if err != nil {
@@ -155,6 +156,7 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 	n.cluster.Schedule("sealing records anew", svc.Reseal)
 	n.cluster.Schedule("revoked sessions that expired", svc.SweepRevocations)
 	n.cluster.Schedule("open items that are resolved", svc.SweepOpenItems)
+	n.cluster.Schedule("expired approval requests", svc.SweepApprovals)
 	n.cluster.Schedule("restores that were given up", n.DropAbandoned)
 	if err := s.openBackups(cfg); err != nil {
 		return nil, err
@@ -176,10 +178,11 @@ func New(cfg config.Node, hooks TestHooks) (_ *Server, err error) {
 // Run serves until ctx ends or the node has to stop, then closes everything.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 3)
-	api, drain := s.apiListener()
+	api, drainAPI := s.leanListener(s.api, s.http)
+	vault, drainVault := s.leanListener(s.vault, s.vaultHTTP)
 	go func() { served <- s.http.Serve(api) }()
-	if s.vault != nil {
-		go func() { served <- s.vaultHTTP.Serve(s.vault) }()
+	if vault != nil {
+		go func() { served <- s.vaultHTTP.Serve(vault) }()
 	}
 	if s.metricsListener != nil {
 		go func() { served <- s.metricsHTTP.Serve(s.metricsListener) }()
@@ -218,7 +221,8 @@ func (s *Server) Run(ctx context.Context) error {
 			h.Close()
 		}
 	}
-	drain(grace)
+	drainAPI(grace)
+	drainVault(grace)
 	select {
 	case <-kmipStopped:
 	case <-grace.Done():

@@ -57,7 +57,8 @@ func (n *node) leftBehindWarning() string {
 	if !awaits {
 		return ""
 	}
-	return "nodes that a failover or recovery left behind are not merged or not back: '" + sitename.Rejoin(site) + "'"
+	return "nodes that a failover or recovery left behind are not merged or have not rejoined: run '" +
+		sitename.Rejoin(site) + "'"
 }
 
 // peersWarning returns a warning if this node could not join again after a failover, and otherwise "".
@@ -66,20 +67,6 @@ func (n *node) peersWarning() string {
 	if len(far) == 0 {
 		return ""
 	}
-	return "the setting peers names no node of another site, which this node needs to join again after a failover: " +
-		"add " + strings.Join(far, ", ") + " before its next start"
-}
-
-// awayMembers returns the nodes of other sites that the leader does not reach. A query counts them as silent without
-// waiting for them, because a site may be away for days.
-func (n *node) awayMembers(ctx context.Context) map[string]bool {
-	if n.cfg.Site == "" || n.ceremonies.MayNeedFailover() {
-		return nil
-	}
-	away := map[string]bool{}
-	members, _ := n.cluster.Members(ctx)
-	for _, m := range members {
-		away[m.Name] = m.Away && m.Site != n.cfg.Site
-	}
-	return away
+	return "the 'peers' setting lists no node of another site, so this node could not join again after a " +
+		"failover: add " + strings.Join(far, ", ") + " before this node's next start"
 }

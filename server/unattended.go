@@ -80,7 +80,8 @@ func (u autoUnsealNode) Open(ctx context.Context, c seal.Config, epoch uint64, b
 			return errSealedAfterShare()
 		}
 		if now, nowIn, known := u.SealConfig(); !known || now.MAC != c.MAC || nowIn != epoch {
-			return kms.Errorf(kms.CodeConflict, "The cluster's keys or its state were replaced while the provider was asked.")
+			return kms.Errorf(kms.CodeConflict,
+				"The cluster's keys or its state were replaced during the call to the provider.")
 		}
 		return nil
 	})

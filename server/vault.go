@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"net/http"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/vault"
@@ -26,6 +27,17 @@ func (s *Server) openVault(cfg config.Node, l net.Listener, d *door.Door, svc va
 		s.vault = renewableListener{l, &s.node.apiTLS}
 	}
 	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
-	s.vaultHTTP = door.Server(v.Handler(), s.logs.Of("api"))
+	s.vaultHTTP = door.Server(s.node.shedConnections(v.Handler()), s.logs.Of("api"))
 	return nil
+}
+
+// shedConnections ends each connection after its response while the node stops or cannot serve. A TCP load balancer
+// moves only new connections, and some clients, such as Ceph, do not repeat a request when a kept one breaks.
+func (n *node) shedConnections(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if n.stopping.Load() || !n.canServe() {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, q)
+	})
 }

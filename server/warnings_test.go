@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
@@ -48,5 +49,11 @@ func TestRemindersDoNotFailOlderCommands(t *testing.T) {
 	all := healthWarnings{{Code: wire.WarningOpenItems, Text: "a"}, {Code: wire.WarningNotCompared, Text: "b"}}
 	if text, list := all.fields(); text != "" || len(*list) != 2 {
 		t.Errorf("got %q and %v", text, list)
+	}
+}
+
+func TestLimitOnMembersIsThatOfTheTable(t *testing.T) {
+	if limits.Members.Max != cluster.MaxMembers {
+		t.Errorf("the table has %d, and the cluster %d", limits.Members.Max, cluster.MaxMembers)
 	}
 }

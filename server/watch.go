@@ -116,6 +116,7 @@ func (w *problemWatcher) check(ctx context.Context, now time.Time) {
 		withCode(wire.WarningRegionMissing, w.node.regionWarnings()),
 		withCode(wire.WarningMemoryLow, w.node.memoryWarnings()),
 		withCode(wire.WarningAccountFull, w.node.accountWarnings()),
+		w.node.limitWarnings(),
 		withCode(wire.WarningKMIPClientExpiry, w.node.kmipClientWarnings(now)),
 		withCode(wire.WarningAuditDegraded, w.node.auditWarnings()),
 	)
@@ -150,8 +151,8 @@ func (n *node) regionWarnings() []warning {
 	if len(lost) == 0 {
 		return nil
 	}
-	return []warning{{text: "some keys cannot be reached on this node: their region is missing from the setting " +
-		"regions", urgent: true, detail: strings.Join(lost, ", ")}}
+	return []warning{{text: "some keys cannot be reached on this node: their region is missing from the " +
+		"'regions' setting", urgent: true, detail: strings.Join(lost, ", ")}}
 }
 
 // memoryWarnings warns while the node is short of memory.
@@ -159,7 +160,7 @@ func (n *node) memoryWarnings() []warning {
 	if !n.memory.Short() {
 		return nil
 	}
-	return []warning{{text: "this node is short of memory: it stores nothing new and serves few requests at a time " +
-		"until its memory limit is raised", urgent: true,
-		detail: "the limit is GOMEMLIMIT, or else that of the cgroup"}}
+	return []warning{{text: "this node is short of memory: it cannot store new data and serves few requests at a " +
+		"time until its memory limit is raised", urgent: true,
+		detail: "the limit is GOMEMLIMIT, or the cgroup's memory limit if GOMEMLIMIT is not set"}}
 }

@@ -122,5 +122,5 @@ func BenchmarkCreateKey(b *testing.B) {
 	}
 }
 
-func (leaseOnlyNode) AwaitPresent(context.Context, uint64) bool { return true }
-func (leaseOnlyNode) CutOff() (time.Duration, bool)             { return 0, false }
+func (leaseOnlyNode) AwaitPresent(context.Context, uint64) ([]string, bool) { return nil, true }
+func (leaseOnlyNode) CutOff() (time.Duration, bool)                         { return 0, false }

@@ -197,5 +197,11 @@ func TestWaitAllNamesSites(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(result.AwaitingSites, want) {
 			t.Errorf("%s: %+v, %v", node, result, err)
 		}
+		call = servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
+		call.Wait = gate.WaitPresent
+		result, err = w.Service.Do(t.Context(), call)
+		if err != nil || result.Awaiting != nil || !reflect.DeepEqual(result.Unconfirmed, []string{node}) {
+			t.Errorf("%s, default wait: %+v, %v", node, result, err)
+		}
 	}
 }

@@ -40,7 +40,8 @@ func TestAliasesAsTheyAreAnswered(t *testing.T) {
 	f.rest(t, "PUT", whole, to, 200, `"name":"alias/alias/team/app"`)
 	f.rest(t, "PUT", twice, to, 200, `"name":"alias/alias/team/app"`)
 	create("alias/team/app")
-	f.rest(t, "DELETE", whole, "", 400, "It ends in team%2Fapp for the first and in alias%2Falias%2Fteam%2Fapp for the second.")
+	f.rest(t, "DELETE", whole, "", 400,
+		"End the path with team%2Fapp for the first alias or alias%2Falias%2Fteam%2Fapp for the second.")
 	f.rest(t, "DELETE", twice, "", 200, "{}")
 	f.rest(t, "DELETE", thrice, "", 200, "{}")
 

@@ -368,6 +368,7 @@ func ways(op *kms.Operation) (all []way) {
 	switch {
 	case op.Source == kms.OpEncrypt.Source && op != kms.OpWhoCan && op != kms.OpSearchKeys, op == kms.OpGetResources:
 		all = append(all, jsonWay(op))
+	case strings.HasSuffix(op.Name, "Access"), op == kms.OpListSuspensions:
 	case op.Source == kms.OpAssumeRole.Source:
 		all = append(all, queryWay("sts"))
 	case strings.Contains(op.Name, "SecretID"):

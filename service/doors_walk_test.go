@@ -164,6 +164,7 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 				record := a.records[0]
 				if parameters, _ := record["requestParameters"].(map[string]any); row.code == served && reflect.TypeOf(request).Elem().NumField() > 0 && len(parameters) == 0 &&
 					op != kms.OpListLockedKeys && op != kms.OpListOpenItems && op != kms.OpSaveSnapshot &&
+					op != kms.OpListApprovals &&
 					!(op.RequestType() == reflect.TypeFor[kms.ListRequest]() || op == kms.OpDecrypt || op == kms.OpListAliases || op == kms.OpDestructionStatus || op == kms.OpSearchKeys || op == kms.OpGetResources || op == kms.OpDescribeCustomKeyStores || op == kms.OpGetSessionToken || op == kms.OpSeal) {
 					t.Errorf("%s: no parameters: %v", what, record)
 				} else if row.arn == nobody && !op.Open && parameters != nil {

@@ -169,7 +169,7 @@ func TestEveryChangeIsDecidedAgain(t *testing.T) {
 	// Only ceremonies and changes that call a proxy ask the leader at a healthy node.
 	confirming := []*kms.Operation{kms.OpRekey, kms.OpRekeyFinish, kms.OpAddAutoUnseal, kms.OpResetKeyPolicy,
 		kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpRekeyProve,
-		kms.OpRekeyCancel}
+		kms.OpRekeyCancel, kms.OpEnableApprovals, kms.OpDisableApprovals, kms.OpApproveRequests, kms.OpRejectRequests}
 	handlers := st.NewWorld(t, options).Handlers
 	for _, op := range st.Operations {
 		if handlers[op].Change == nil {
@@ -236,7 +236,7 @@ func TestBackgroundWorkIsDecidedAgain(t *testing.T) {
 func TestChangesOfDifferentObjectsDoNotConflict(t *testing.T) {
 	// These compare the new object with all others of its kind, or are about a single one.
 	exclusive := regexp.MustCompile(`Rekey|AutoUnseal|Account|Setting|AuthMount|CreateMount|CustomKeyStore|` +
-		`OpenID|^CreateAlias$`)
+		`OpenID|^CreateAlias$|ableApprovals`)
 	handlers := st.NewWorld(t, st.Options{}).Handlers
 	for _, op := range st.Operations {
 		if handlers[op].Change == nil || exclusive.MatchString(op.Name) {
@@ -296,16 +296,20 @@ func TestEveryReadIsRecorded(t *testing.T) {
 	exempt := strings.Fields(
 		// These read no record, or only this node's memory.
 		`Recording Peek SameState ReadUnguarded Unguarded Guard Index Epoch LogTime IDs Txn ClusterID DefaultPolicy
-		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten Partition Fetches ` +
+		SigningKeys UsedKeys DrainUse NoteAccessKey AccessKeyUsed UsedAccessKeys AccessKeyWritten Partition Fetches
+		Searches CertificateEvents CallerLinks SessionLinks ApprovalRef KeyDeletion ObjectErasure ` +
+			// These only select work or fill responses. The gate checks approvals again.
+			`ShowsUnapproved DueWork HasDueWork ` +
 			// Every change guards the keyring, the level and what it writes.
 			`RestoreEpoch Barrier Term Keyring SealConfig SealToken OpenToken SealSession Session HasRetiredTerm
 			RequireLevel RequireLevelOfSetting Taken
-			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering TokenEpoch TokenEpochEnded`)
+			Put Delete PutSealConfig Reseal RetireTerms Growths NameOwner Numbering TokenEpoch TokenEpochEnded
+			PutApprovers`)
 	w, _ := st.NewestWorld(t, st.Options{})
 	raw, _ := kms.KeyIDBytes(w.CreateKey(w.Alice))
 	view := w.Catalog.View()
 	key, _ := view.Key(st.AliceScope, raw)
-	examples := []any{key, "a/b", int64(1), view.IDs().Rekey(),
+	examples := []any{key, "a/b", int64(1), view.IDs().Rekey(), []fsm.Write{{Kind: fsm.KindSecret}},
 		&kms.Object{Attributes: kms.ObjectAttributes{Name: "a"}},
 		&kms.Key{State: kms.StateEnabled, External: &kms.ExternalKey{}}}
 	guards := func(v *catalog.View) int {

@@ -101,6 +101,12 @@ func TestRecordedIdentities(t *testing.T) {
 		if id, _ := got["principalId"].(string); id == "" && name != "nobody" {
 			t.Errorf("%s has no principal id", name)
 		}
+		origin, _ := got["origin"].(map[string]any)
+		if name == "certificate" && origin["principalId"] != "c" ||
+			name == "session" && origin["name"] != servicetest.IAMARN(servicetest.AliceID, "root") {
+			t.Errorf("%s has the origin %v", name, origin)
+		}
+		delete(got, "origin")
 		delete(got, "principalId")
 		if name != "root" {
 			delete(got, "accessKeyId")
@@ -120,7 +126,9 @@ func TestRecordedWebIdentity(t *testing.T) {
 	record := w.lastRecord(t)
 	_, issuer, _ := strings.Cut(answer.Provider, "/")
 	const subject = "system:serviceaccount:shop:orders"
-	if want := map[string]any{"type": "WebIdentityUser", "principalId": issuer + ":lockstep:" + subject, "userName": subject, "identityProvider": issuer}; !reflect.DeepEqual(record.UserIdentity, want) {
+	if want := map[string]any{"type": "WebIdentityUser", "principalId": issuer + ":lockstep:" + subject,
+		"origin":   map[string]any{"accountId": servicetest.AliceID, "issuer": answer.Provider, "principalId": subject},
+		"userName": subject, "identityProvider": issuer}; !reflect.DeepEqual(record.UserIdentity, want) {
 		t.Errorf("it is %v, want %v", record.UserIdentity, want)
 	}
 	if got := record.ResponseElements; got["subjectFromWebIdentityToken"] != subject || got["provider"] != answer.Provider || got["audience"] != "lockstep" ||
@@ -175,6 +183,8 @@ var responses = map[string]string{
 	"CreateUser":                  "user.arn user.createDate user.path user.userId user.userName",
 	"DeleteAlias":                 "keyId",
 	"DeleteImportedKeyMaterial":   "keyId",
+	"SuspendAccount":              "accountId",
+	"ResumeAccount":               "accountId",
 	"DisableAccount":              "accountId",
 	"DisableKey":                  "keyId",
 	"DisableKeyRotation":          "keyId",

@@ -21,6 +21,9 @@ var excused = map[string]string{
 	"ImportSecretIDRequest.Metadata": "the caller's text, which might be secret",
 	"DeleteSecretIDRequest.Accessor": "shown once it is found, since it might be a secret id in the wrong place",
 
+	"EnableApprovalsRequest.Approvers": "shown as fingerprints once they are valid, since one might be a private key",
+	"SignApprovalsRequest.Signature":   "shown with its statement once it is verified",
+
 	"ImportSecretRequest.Planned": "only a dry run has it, and it is the sum of other requests",
 
 	"EncryptRequest.Plaintext":                                     "plaintext",
@@ -65,6 +68,9 @@ var excused = map[string]string{
 
 	"*.Expected":                          "the policy that an earlier record shows",
 	"LocateObjectsRequest.After":          "the door derives it from the offset",
+	"ObjectCipherRequest.Data":            "plaintext or ciphertext",
+	"ObjectCipherRequest.IV":              "part of a ciphertext",
+	"ObjectCipherRequest.AAD":             "may hold anything",
 	"RegisterObjectRequest.Value":         "plaintext",
 	"*.Attributes":                        "may hold anything; their names and the object's are shown",
 	"SetObjectAttributeRequest.Attribute": "may hold anything; its name is shown",
@@ -95,8 +101,12 @@ var fieldValues = map[string]any{
 	"TokenMaxTTL":   new(64),
 	"TokenUses":     new(65),
 	"ClockLeeway":   new(66),
-	"Lifetime":      new(67),
-	"Uses":          new(68),
+
+	"CreateRoleRequest.ClaimTags": map[string]string{"job": "nomad_job_id"},
+	"UpdateRoleRequest.ClaimTags": &map[string]string{"job": "nomad_job_id"},
+
+	"Lifetime": new(67),
+	"Uses":     new(68),
 
 	"KVVersion":                   new(1),
 	"ImportSecretRequest.Source":  "system_seven",
@@ -108,6 +118,7 @@ var fieldValues = map[string]any{
 	"SearchKeysRequest.KeySpec":              "HMAC_256",
 	"PreviousState":                          "before-restore.backup",
 	"OpenItemsRequest.IDs":                   []string{"5d41402abc4b2a76"},
+	"ListApprovalsRequest.Marker":            "5d41402abc4b2a76",
 	"ListOpenItemsRequest.Marker":            "5d41402abc4b2a76",
 	"RejoinSiteRequest.GiveUp":               []string{"given-up"},
 	"MergeSnapshotRequest.Keys":              []string{"alias/merged"},
@@ -152,6 +163,9 @@ var fieldValues = map[string]any{
 	"GetSecretRequest.Version":               7,
 	"CAS":                                    new(7),
 	"PutAuthMountRequest.AccountID":          servicetest.BobID,
+	"WhoCanRequest.PrincipalARN":             "arn:aws:iam::111111111111:user/a",
+	"WhoCanAccessRequest.PrincipalARN":       "arn:aws:iam::111111111111:user/a",
+	"ListAccessRequest.Subject":              "a-subject",
 	"Issuer":                                 "https://issuer.example",
 	"RolePrefix":                             "prefix-",
 	"DefaultRole":                            "usual",
@@ -224,6 +238,9 @@ var fieldValues = map[string]any{
 	"SetObjectAttributeRequest.Index": 5,
 	"RevokeObjectRequest.Message":     "stolen",
 	"RevokeObjectRequest.Occurred":    77,
+	"ObjectCipherRequest.AAD":         kms.Sensitive("additional data"),
+	"ImportedID":                      "17",
+	"TagBytes":                        13,
 	"RekeyObjectRequest.Offset":       new(time.Hour),
 }
 

@@ -294,6 +294,18 @@ func TestIdempotency(t *testing.T) {
 			&kms.PutAuthMountRequest{Path: "other"}},
 		row{w.Root, kms.OpDeleteAuthMount, func() any { return &kms.AuthMountRequest{Path: "ci"} },
 			&kms.AuthMountRequest{Path: "other"}})
+	for _, op := range []*kms.Operation{kms.OpSuspendAccount, kms.OpResumeAccount} {
+		rows = append(rows, row{w.Root, op, func() any { return &kms.AccountRequest{AccountID: servicetest.AliceID} },
+			&kms.AccountRequest{AccountID: servicetest.BobID}})
+	}
+	rows = append(rows, row{w.Root, kms.OpEnableApprovals,
+		func() any { return servicetest.EnableApprovalsRequest(w.KeyShare()) },
+		servicetest.EnableApprovalsRequest("other")})
+	for _, op := range []*kms.Operation{kms.OpApproveRequests, kms.OpRejectRequests, kms.OpDisableApprovals} {
+		r := servicetest.ValidRequests[op]
+		request := sync.OnceValue(func() any { return r.Request(w.NewSubject(t, w.Root, op, "alias/"+op.Name)) })
+		rows = append(rows, row{w.Root, op, request, r.Request(&servicetest.Subject{})})
+	}
 	seen := map[*kms.Operation]bool{}
 	for _, row := range rows {
 		seen[row.op] = true

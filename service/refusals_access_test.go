@@ -75,7 +75,7 @@ func TestUnsafeLoginSettingsAreRefused(t *testing.T) {
 		{"role id that is an access key id", kms.OpUpdateRole,
 			&kms.UpdateRoleRequest{Name: "app", RoleID: &w.Bob.AccessKeyID}, kms.CodeValidation, "access key"},
 		{"use limit without stored tokens", kms.OpUpdateRole,
-			&kms.UpdateRoleRequest{Name: "app", TokenUses: new(1)}, kms.CodeValidation, "need token_ttl"},
+			&kms.UpdateRoleRequest{Name: "app", TokenUses: new(1)}, kms.CodeValidation, "require token_ttl"},
 		{"lifetime above the maximum", kms.OpUpdateRole,
 			&kms.UpdateRoleRequest{Name: "app", TokenTTL: new(3600), TokenMaxTTL: new(3599)},
 			kms.CodeValidation, "must not be less"},
@@ -93,12 +93,12 @@ func TestSessionsCannotExtendThemselves(t *testing.T) {
 	child := &iam.ChildRequest{DurationSeconds: 60}
 	session.Must(t, kms.OpGetSessionToken, child)
 	wantUnchanged(t, w, session, []st.ErrorCase{
-		{"child without a duration", kms.OpGetSessionToken, &iam.ChildRequest{}, kms.CodeValidation, "a second"},
-		{"renewal without a record", kms.OpRenewOwnSession, &iam.Renewal{}, kms.CodeValidation, "no stored token"},
+		{"child without a duration", kms.OpGetSessionToken, &iam.ChildRequest{}, kms.CodeValidation, "one second"},
+		{"renewal without a record", kms.OpRenewOwnSession, &iam.Renewal{}, kms.CodeValidation, "not a stored token"},
 	})
 	w.Advance(2 * time.Hour) // The node's own clock stays behind, so it still accepts the session.
 	wantUnchanged(t, w, session, []st.ErrorCase{
-		{"child of an expired session", kms.OpGetSessionToken, child, kms.CodeAccessDenied, "ends now"},
+		{"child of an expired session", kms.OpGetSessionToken, child, kms.CodeAccessDenied, "about to expire"},
 	})
 }
 

@@ -38,7 +38,7 @@ func TestSecretOfADeletedKeyGetsNoOtherKeySilently(t *testing.T) {
 	w.Advance(8 * st.Day)
 	w.MustRunDue(t)
 	wantUnchanged(t, w, alice, []st.ErrorCase{
-		{"put", kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 2), kms.CodeInvalidState, "is deleted: name a key"},
+		{"put", kms.OpPutSecret, st.PutSecretRequest("kv/a", "", 2), kms.CodeInvalidState, "is deleted: specify a key"},
 	})
 }
 

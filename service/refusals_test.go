@@ -74,12 +74,12 @@ func TestRefusedIdentitiesAreLogged(t *testing.T) {
 		"a wrong secret":         {basic(w.Alice.AccessKeyID, "secret"), "secret access key is wrong"},
 		"an inactive access key": {basic(key.AccessKey.AccessKeyID, string(key.SecretAccessKey)), "disabled"},
 		"a wrong signature": {by(servicetest.SignedBy(t, c.Now(), w.Alice.AccessKeyID, "secret", "")),
-			"not that of the request"},
+			"does not match the request"},
 		"a signature of an unknown key": {by(servicetest.SignedBy(t, c.Now(), nobody, "secret", "")),
 			"no such access key"},
 		"an old signature": {by(servicetest.SignedBy(t, c.Now().Add(-time.Hour), w.Alice.AccessKeyID,
 			w.Alice.Secret, "")), "Signature expired"},
-		"no session token":       {by(servicetest.Bearer("x")), "not one of this cluster"},
+		"no session token":       {by(servicetest.Bearer("x")), "not issued by this cluster"},
 		"a session that is over": {by(servicetest.Bearer(over.SessionToken)), "expired"},
 		"a revoked session":      {by(servicetest.Bearer(session.SessionToken)), "revoked"},
 
@@ -102,7 +102,7 @@ func TestRefusedIdentitiesAreLogged(t *testing.T) {
 		"a stranger's token":    {login("pod", stranger.Token(claims("iss", issuer.URL()))), "signature is not valid"},
 		"a subject of others":   {login("pod", issuer.Token(claims("sub", "somebody\n"+strings.Repeat("x", 200)))), "not a string"},
 		"a long subject":        {login("pod", issuer.Token(claims("sub", "somebody"+strings.Repeat("x", 200)))), "trust policy of pod"},
-		"a role that is not":    {login("none", issuer.Token(claims("sub", "s"))), "not there"},
+		"a role that is not":    {login("none", issuer.Token(claims("sub", "s"))), "does not exist"},
 		"a role of other means": {login("shop", issuer.Token(claims("sub", "s"))), "trust policy of shop"},
 	}
 	for what, row := range rows {

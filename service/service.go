@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/approval"
 	"github.com/lockstep-kms/lockstep/service/crypto"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
@@ -17,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/mounts"
 	"github.com/lockstep-kms/lockstep/service/objects"
 	"github.com/lockstep-kms/lockstep/service/operator"
+	"github.com/lockstep-kms/lockstep/service/review"
 	"github.com/lockstep-kms/lockstep/service/secrets"
 	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
@@ -33,6 +35,7 @@ func New(c gate.Config) *Service {
 	keys.Bind(t)
 	schedule.Bind(t)
 	iam.Bind(t)
+	review.Bind(t)
 	crypto.Bind(t)
 	operator.Bind(t)
 	secrets.Bind(t)
@@ -40,6 +43,7 @@ func New(c gate.Config) *Service {
 	vaultrules.Bind(t)
 	objects.Bind(t)
 	merge.Bind(t)
+	approval.Bind(t)
 	return &Service{Gate: gate.New(c, t)}
 }
 
@@ -60,7 +64,15 @@ func (s *Service) Held(limit int) int {
 	if view == nil {
 		return 0
 	}
-	return len(schedule.HeldDeletions(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
+	clock := s.Node.Seen(view.State())
+	count := 0
+	for _, k := range schedule.HeldDeletions(view, clock, s.Node.Clock(), limit) {
+		// Any outage holds the deletions that are past their date. That matters only once they are approved.
+		if !k.NeedsApproval || view.Held() || clock.Recovered > 0 {
+			count++
+		}
+	}
+	return count
 }
 
 // Reseal re-encrypts records that are still encrypted under keys that a rekey replaced. The leader calls it
@@ -74,6 +86,9 @@ func (s *Service) SweepRevocations(ctx context.Context) error {
 
 // SweepOpenItems closes the open items whose change the cluster now has. The leader calls it periodically.
 func (s *Service) SweepOpenItems(ctx context.Context) error { return merge.Sweep(ctx, s.Gate) }
+
+// SweepApprovals deletes the approval requests that have ended. The leader calls it periodically.
+func (s *Service) SweepApprovals(ctx context.Context) error { return approval.Sweep(ctx, s.Gate) }
 
 // WriteUsage stores the usage of keys and access keys that this node has recorded since the last call. A node calls it
 // hourly, and before it is sealed or stopped. Usage that cannot be written, or that occurs during the write, is kept

@@ -2,7 +2,6 @@ package service_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -48,10 +47,6 @@ func alicesRequest(t *testing.T, w *servicetest.World, op *kms.Operation) (servi
 }
 
 func TestEveryKindCountsOrHasACap(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/limits.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, kind := range fsm.Kinds() {
 		t.Run(kind.String(), func(t *testing.T) {
 			w, _ := servicetest.NewestWorld(t, servicetest.Options{})
@@ -65,8 +60,8 @@ func TestEveryKindCountsOrHasACap(t *testing.T) {
 				if stored <= 0 || counted < stored {
 					t.Errorf("%s stores %d bytes, and %d are counted", op.Name, stored, counted)
 				}
-			case b.Few == "" && (b.Cap == "" || !strings.Contains(string(page), b.Cap)):
-				t.Error("count the kind in catalog/sizes.go, or give it a cap in limits.md; then say so in its row")
+			case b.Few == "" && b.Cap == nil:
+				t.Error("count the kind in catalog/sizes.go, or give it a cap in internal/limits; say so in its row")
 			}
 			if b.FewTombstones != "" {
 				return

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -225,6 +226,10 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 			continue // Seal is tested below with the other cluster operations. Here it could end the test early.
 		}
 		theirs := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/theirs-%d", i))
+		if w.As(w.Root).Approvals(t).Enabled { // Later operations would need approval.
+			shares := []kms.SensitiveString{w.KeyShare()}
+			w.Must(t, w.Root, kms.OpDisableApprovals, &ceremony.KeySharesRequest{KeyShares: shares})
+		}
 		for form, name := range map[string]string{"id": theirs.ID, "arn": account + "key/" + theirs.ID,
 			"alias arn": account + theirs.Alias} {
 			ask := func(name string) (any, error) {
@@ -256,6 +261,8 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				continue
 			}
 			if op.Resource == kms.ResourceMount || op == kms.OpImportSecret || op == kms.OpListObjects ||
+				op == kms.OpGenerateObject ||
+				op == kms.OpWhoCanAccess ||
 				op == kms.OpListKMIPClients || op == kms.OpCreateKMIPClient { // A name means the caller's own.
 				if strings.Contains(fmt.Sprintf("%+v %v", answer, err), servicetest.AliceID) {
 					t.Errorf("%s shows the other tenant: %+v, %v", op.Name, answer, err)
@@ -273,7 +280,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				servicetest.Want(t, op.Name, err, "")
 				continue
 			}
-			if strings.Contains(op.Name, "SecretID") { // The role's name means one of the caller's own.
+			if strings.Contains(op.Name, "SecretID") || op == kms.OpListAccess { // Only the caller's own are found.
 				servicetest.Want(t, op.Name, err, kms.CodeNotFound)
 				continue
 			}

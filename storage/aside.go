@@ -48,7 +48,7 @@ func (d *Dir) SetAside(note []byte) error {
 	defer d.mu.Unlock()
 	to := d.AsidePath(d.node.NodeID)
 	if _, err := os.Stat(to); err == nil { // The node was recovered from a copy of it.
-		return fmt.Errorf("%s is in the way: move it out of the data directory, and keep it", to)
+		return fmt.Errorf("%s already exists: move it out of the data directory, and keep it", to)
 	}
 	return saveFile(filepath.Join(d.path, asideOrderFile), Aside{NodeID: d.node.NodeID, Note: note})
 }
@@ -64,7 +64,7 @@ func loadAside(dir, file string) (Aside, error) {
 		return Aside{}, fmt.Errorf("%s is damaged: %w", path, err)
 	}
 	if _, ok := AsideID(asidePrefix + a.NodeID); !ok {
-		return Aside{}, fmt.Errorf("%s is damaged: it has no node id", path)
+		return Aside{}, fmt.Errorf("%s is damaged: it has no node ID", path)
 	}
 	return a, nil
 }

@@ -20,7 +20,7 @@ func wantErrorText(t *testing.T, err error, want string) {
 func TestRefusedSetAsideKeepsTheState(t *testing.T) {
 	for want, try := range map[string]func(*Dir) error{
 		"too long": func(d *Dir) error { return d.SetAside([]byte(strings.Repeat("1", maxNodeFileSize/2+1))) },
-		"is in the way": func(d *Dir) error {
+		"already exists": func(d *Dir) error {
 			must(t, makePrivate(d.AsidePath(d.NodeID())))
 			return d.SetAside([]byte("1"))
 		},
@@ -44,7 +44,7 @@ func TestDamagedSetAsideOrderMovesNothing(t *testing.T) {
 	order := filepath.Join(path, asideOrderFile)
 	must(t, saveFile(order, Aside{NodeID: "damaged"}))
 	_, err = Open(path)
-	wantErrorText(t, err, "it has no node id")
+	wantErrorText(t, err, "it has no node ID")
 	must(t, os.Remove(order))
 	if openDir(t, path).NodeID() != d.NodeID() {
 		t.Error("the state was set aside")
@@ -78,9 +78,9 @@ func TestLogIndexesMustAscend(t *testing.T) {
 func TestDamagedBucketIsNotReadAsEmpty(t *testing.T) {
 	zeros := &page{head: make([]byte, 2*pageHeaderSize), size: 2 * pageHeaderSize}
 	for want, e := range map[string]element{
-		"is no bucket": {page: zeros, n: zeros.size},
-		"is cut off":   {page: zeros, n: zeros.size - 1, flags: bucketFlag},
-		"is no leaf":   {page: zeros, n: zeros.size, flags: bucketFlag},
+		"is not a bucket": {page: zeros, n: zeros.size},
+		"is cut off":      {page: zeros, n: zeros.size - 1, flags: bucketFlag},
+		"is not a leaf":   {page: zeros, n: zeros.size, flags: bucketFlag},
 	} {
 		wantErrorText(t, new(boltFile).walkBucket(e, func(element) error { return nil }), want)
 	}

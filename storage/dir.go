@@ -124,7 +124,7 @@ func (d *Dir) SetClusterID(id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if id == "" || !validHex(id) {
-		return fmt.Errorf("cluster id %q is not hex", id)
+		return fmt.Errorf("cluster ID %q is not hex", id)
 	}
 	switch d.node.ClusterID {
 	case id:
@@ -155,7 +155,8 @@ func (d *Dir) Close() error {
 func (d *Dir) createNode() error {
 	_, noLog := os.Stat(d.RaftDir())
 	if _, noEpoch := os.Stat(filepath.Join(d.path, epochFile)); noLog == nil || noEpoch == nil {
-		return fmt.Errorf("data directory %s holds Raft state but no %s: restore that file, or move the directory away and keep it, then the node joins as new", d.path, nodeFile)
+		return fmt.Errorf("data directory %s holds Raft state but no %s: restore that file, or move the directory "+
+			"away and keep it, so that the node joins as a new member", d.path, nodeFile)
 	}
 	var id [16]byte
 	rand.Read(id[:])
@@ -185,7 +186,8 @@ func makePrivate(path string) error {
 		return nil
 	}
 	if err := os.Chmod(path, 0o700); err != nil {
-		return fmt.Errorf("data directory %s can be entered by others and its mode cannot be changed to 0700 (name a subdirectory, which will be created): %w", path, err)
+		return fmt.Errorf("data directory %s is accessible to other users and its mode cannot be changed to 0700 "+
+			"(specify a subdirectory, which will be created): %w", path, err)
 	}
 	return nil
 }
@@ -260,7 +262,7 @@ func parseNode(b []byte) (nodeIdentity, error) {
 		return nodeIdentity{}, fmt.Errorf("format %d is not known", n.Format)
 	}
 	if len(n.NodeID) != 32 || !validHex(n.NodeID) || !validHex(n.ClusterID) {
-		return nodeIdentity{}, errors.New("a damaged node or cluster id")
+		return nodeIdentity{}, errors.New("a damaged node or cluster ID")
 	}
 	return n, nil
 }

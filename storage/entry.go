@@ -67,9 +67,9 @@ func verifyEntry(index uint64, log *raft.Log) error {
 	case n < 0:
 		return &CorruptError{Index: index, Detail: "it has no checksum"}
 	case log.Index != index:
-		return &CorruptError{Index: index, Detail: "another entry stands in its place"}
+		return &CorruptError{Index: index, Detail: "another entry is in its place"}
 	case binary.BigEndian.Uint32(log.Extensions[n:]) != entryCRC(log, log.Extensions[:n]):
-		return &CorruptError{Index: index, Detail: "its checksum does not fit"}
+		return &CorruptError{Index: index, Detail: "its checksum does not match"}
 	}
 	if log.Extensions = log.Extensions[:n]; n == 0 {
 		log.Extensions = nil

@@ -107,13 +107,15 @@ func loadEpochs(dir string, n nodeIdentity) (epochs, error) {
 	case err != nil:
 		return epochs{}, damagedFile(path, err)
 	case e.Sum != 0 && e.Sum != e.sum():
-		return epochs{}, damagedFile(path, errors.New("its checksum does not fit"))
+		return epochs{}, damagedFile(path, errors.New("its checksum does not match"))
 	case e.NodeID != "" && e.NodeID != n.NodeID, e.ClusterID != "" && e.ClusterID != n.ClusterID:
-		return epochs{}, damagedFile(filepath.Join(dir, nodeFile), errors.New("its ids are not those in "+epochFile))
+		return epochs{}, damagedFile(filepath.Join(dir, nodeFile), errors.New("its IDs do not match those in "+
+			epochFile))
 	}
 	return e, nil
 }
 
 func damagedFile(path string, err error) error {
-	return fmt.Errorf("%s is damaged: %w; restore that file, or move the directory away and keep it, then the node joins as new", path, err)
+	return fmt.Errorf("%s is damaged: %w; restore that file, or move the directory away and keep it, so that the "+
+		"node joins as a new member", path, err)
 }

@@ -17,8 +17,8 @@ import (
 
 // Advice tells the operator how to handle a damaged data directory. Following it destroys no data, whatever the state
 // of the other members.
-const Advice = "move the data directory away and keep it, then start the node with an empty one: it joins as new and takes the state from the other members; " +
-	"where no other member has the state, restore a backup"
+const Advice = "move the data directory away and keep it, then start the node with an empty one: it joins as a new " +
+	"member and copies the state from the other members; if no other member has the state, restore a backup"
 
 func withAdvice(err error) error { return fmt.Errorf("%w; %s", err, Advice) }
 
@@ -68,7 +68,8 @@ func checkStart(tail span, s *SnapshotStore) error {
 	for _, id := range ids {
 		if later := parseSnapshotID(id); slices.Compare(later[:2], parseSnapshotID(chosen)[:2]) > 0 &&
 			later[1] > tail.to {
-			return errors.Join(fmt.Errorf("the snapshot %s cannot be used, and the raft log does not reach to its last entry", s.path(id)), damaged)
+			return errors.Join(fmt.Errorf("the snapshot %s cannot be used, and the raft log does not reach its "+
+				"last entry", s.path(id)), damaged)
 		}
 	}
 	return nil

@@ -196,7 +196,7 @@ func (l *LogStore) noteSpace(free uint64, err error) {
 	case err != nil:
 		l.options.Logger.Warn("the free disk space cannot be determined", "error", err)
 	case l.lowSpaceErr == nil && free < mark:
-		l.lowSpaceErr = fmt.Errorf("%w: %d bytes for %s, under the mark of %d", ErrDiskLow, free, l.path, mark)
+		l.lowSpaceErr = fmt.Errorf("%w: %d bytes for %s, below the minimum of %d", ErrDiskLow, free, l.path, mark)
 		l.signal()
 	case l.lowSpaceErr != nil && free >= mark+mark/4:
 		l.lowSpaceErr = nil

@@ -573,6 +573,6 @@ func FuzzEntry(f *testing.F) {
 }
 
 func ExampleCorruptError() {
-	fmt.Println((&CorruptError{Index: 7, Detail: "its checksum does not fit"}).Error())
-	// Output: raft log entry 7 is corrupt: its checksum does not fit
+	fmt.Println((&CorruptError{Index: 7, Detail: "its checksum does not match"}).Error())
+	// Output: raft log entry 7 is corrupt: its checksum does not match
 }

@@ -57,7 +57,7 @@ func readMeta(r io.ReaderAt, at int64) (m boltMeta, err error) {
 	m.pageSize, m.root, m.freelist, m.pages, m.txid = int64(nativeEndian.Uint32(b[8:])), nativeEndian.Uint64(b[16:]),
 		nativeEndian.Uint64(b[32:]), nativeEndian.Uint64(b[40:]), nativeEndian.Uint64(b[48:])
 	if nativeEndian.Uint32(b) != boltMagic || nativeEndian.Uint32(b[4:]) != boltVersion || !m.checksumOK() {
-		return m, errors.New("its checksum does not fit")
+		return m, errors.New("its checksum does not match")
 	}
 	if m.pageSize < minPageSize || m.pageSize > maxPageSize || m.pageSize&(m.pageSize-1) != 0 {
 		return m, fmt.Errorf("it names pages of %d bytes", m.pageSize)
@@ -260,7 +260,7 @@ func (f *boltFile) walkTree(id uint64, low, high []byte, depth int, do func(elem
 	case err != nil:
 		return err
 	case p.count == 0 || depth > maxDepth || p.flags != branchPage && p.flags != leafPage:
-		return corruptf("%s: it is no page of a tree", p.name)
+		return corruptf("%s: it is not a tree page", p.name)
 	case p.flags == leafPage:
 		defer func() { f.spareBuf = p.head }()
 		return p.forEachElement(low, high, do)
@@ -287,7 +287,7 @@ func (f *boltFile) walkTree(id uint64, low, high []byte, depth int, do func(elem
 // walkBucket calls the function do for each element in the bucket e.
 func (f *boltFile) walkBucket(e element, do func(element) error) error {
 	if e.flags != bucketFlag || e.n < pageHeaderSize {
-		return corruptf("%s: %q is no bucket", e.page.name, e.key)
+		return corruptf("%s: %q is not a bucket", e.page.name, e.key)
 	}
 	v, err := e.value()
 	if err != nil {
@@ -302,7 +302,7 @@ func (f *boltFile) walkBucket(e element, do func(element) error) error {
 	p := &page{name: fmt.Sprintf("bucket %q", e.key), head: v, size: int64(len(v)),
 		flags: int(nativeEndian.Uint16(v[8:])), count: int(nativeEndian.Uint16(v[10:]))}
 	if p.flags != leafPage {
-		return corruptf("%s: it is no leaf", p.name)
+		return corruptf("%s: it is not a leaf", p.name)
 	}
 	return p.forEachElement(nil, nil, do)
 }
@@ -339,7 +339,7 @@ func (f *boltFile) checkFreelist() error {
 		at, count = at+8, nativeEndian.Uint64(b)
 	}
 	if p.flags != freelistPage || count > f.pages {
-		return corruptf("%s: it is no list of free pages", p.name)
+		return corruptf("%s: it is not a list of free pages", p.name)
 	}
 	b, err := p.bytes(at, 8*int64(count))
 	if err != nil {

@@ -68,7 +68,7 @@ func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) er
 		return f.walkBucket(b, func(e element) (err error) {
 			switch {
 			case e.flags != 0:
-				return corruptf("%s: %q is no value", e.page.name, e.key)
+				return corruptf("%s: %q is not a value", e.page.name, e.key)
 			case string(b.key) == "conf":
 				value, err := e.value()
 				if err == nil {
@@ -76,7 +76,7 @@ func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) er
 				}
 				return err
 			case len(e.key) != 8:
-				return corruptf("%s: a key that is no index", e.page.name)
+				return corruptf("%s: a key that is not an index", e.page.name)
 			}
 			index := binary.BigEndian.Uint64(e.key)
 			if found, err = extendSpans(found, index); err != nil || entry == nil {

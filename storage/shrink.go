@@ -110,7 +110,7 @@ func (l *LogStore) shrink() error {
 	old, renamed := l.bolt, false // No other goroutine replaces l.bolt.
 	if err == nil {
 		var aborted error
-		err = l.write("putting a smaller file in the place of the raft log's", func() error {
+		err = l.write("replacing the raft log file with a compacted copy", func() error {
 			if aborted = c.finish(); aborted != nil {
 				return nil // The log is unchanged, so this is not a failed write.
 			}

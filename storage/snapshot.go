@@ -216,7 +216,7 @@ func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *os.File, error) {
 		meta, err = readSnapshotHead(f, info.Size())
 	}
 	if err == nil && meta.ID != id {
-		err = errDamagedSnapshot("its name is not its own")
+		err = errDamagedSnapshot("its name does not match its metadata")
 	}
 	if err != nil {
 		f.Close()
@@ -391,7 +391,7 @@ func readSnapshotHead(r io.Reader, fileSize int64) (*raft.SnapshotMeta, error) {
 		return nil, errDamagedSnapshot("its metadata")
 	}
 	if meta.Size = fileSize - int64(len(start)+len(body)+snapshotFooterSize); meta.Size < 0 {
-		return nil, errDamagedSnapshot("it is cut short")
+		return nil, errDamagedSnapshot("it is truncated")
 	}
 	return meta, nil
 }
@@ -414,7 +414,7 @@ func verifySnapshot(r io.ReaderAt, stateSize int64) (io.Reader, error) {
 		return nil, err
 	}
 	if binary.BigEndian.Uint64(footer) != uint64(stateSize) || !bytes.Equal(footer[8:], sum.Sum(nil)) {
-		return nil, errDamagedSnapshot("its SHA-256 does not fit")
+		return nil, errDamagedSnapshot("its SHA-256 does not match")
 	}
 	return io.NewSectionReader(r, start, stateSize), nil
 }

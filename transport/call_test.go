@@ -105,7 +105,7 @@ func TestCallErrors(t *testing.T) {
 		{"busy", RemoteError{Code: CodeBusy}, true}, // A handler's code is not mistaken for the transport's own.
 		{"long", RemoteError{Code: strings.Repeat("c", maxErrorCode), Message: strings.Repeat("m", maxFaultMessage)}, true},
 		{"panic", RemoteError{Code: CodeFailed, Message: "internal error"}, true},
-		{"big answer", RemoteError{Code: CodeAnswerLarge, Message: "the answer is over the frame limit"}, true},
+		{"big answer", RemoteError{Code: CodeAnswerLarge, Message: "the response exceeds the frame limit"}, true},
 		{"nothing", RemoteError{Code: CodeUnknownMethod, Message: "node b has no method nothing", Rejected: true}, false},
 	} {
 		_, err := a.Call(timeoutContext(t), "b", test.method, nil)

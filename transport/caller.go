@@ -270,7 +270,7 @@ func (l *callLink) readResponses() {
 		var err error
 		switch {
 		case h.kind == frameAnswer && tooLong:
-			err = &RemoteError{Code: CodeAnswerLarge, Message: "the answer is over this node's frame limit"}
+			err = &RemoteError{Code: CodeAnswerLarge, Message: "the response exceeds this node's frame limit"}
 		case h.kind == frameAnswer:
 		case (h.kind == frameFault || h.kind == frameRejection) && !tooLong:
 			code, message, bad := decodeFault(body)

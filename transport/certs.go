@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -62,6 +63,8 @@ func (v Validity) bounds(life time.Duration) (from, to time.Time) {
 type CA struct {
 	Cert *x509.Certificate
 	key  crypto.Signer
+
+	issuesRSA bool
 }
 
 // Pair is a certificate and its key in PEM. Printing a Pair does not reveal the key.
@@ -128,10 +131,25 @@ func ValidName(name string) bool { return validName().MatchString(name) }
 
 // NewCA creates a P-256 CA that can sign node, operator and server certificates, but not other CAs. name is used only
 // as the common name in the certificate.
-func NewCA(name string, v Validity) (*CA, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func NewCA(name string, v Validity) (*CA, error) { return newCA(name, v, false) }
+
+// NewRSACA is like NewCA with an RSA key, for appliances that cannot verify ECDSA.
+func NewRSACA(name string, v Validity) (*CA, error) { return newCA(name, v, true) }
+
+// IssuingRSA returns the same CA, except that the certificates it issues get RSA keys.
+func (ca *CA) IssuingRSA() *CA { return &CA{Cert: ca.Cert, key: ca.key, issuesRSA: true} }
+
+func generateKey(useRSA bool) (crypto.Signer, error) {
+	if useRSA {
+		return rsa.GenerateKey(rand.Reader, 2048)
+	}
+	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+}
+
+func newCA(name string, v Validity, useRSA bool) (*CA, error) {
+	key, err := generateKey(useRSA)
 	if err != nil {
-		return nil, fmt.Errorf("making the CA key: %w", err)
+		return nil, fmt.Errorf("creating the CA key: %w", err)
 	}
 	from, to := v.bounds(caLife)
 	template := &x509.Certificate{
@@ -145,11 +163,11 @@ func NewCA(name string, v Validity) (*CA, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("making the CA certificate: %w", err)
+		return nil, fmt.Errorf("creating the CA certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("making the CA certificate: %w", err)
+		return nil, fmt.Errorf("creating the CA certificate: %w", err)
 	}
 	return &CA{Cert: cert, key: key}, nil
 }
@@ -233,20 +251,21 @@ func (ca *CA) issue(id Identity, hosts []string, v Validity, usages ...x509.ExtK
 	}
 	if id != (Identity{}) {
 		if !ValidName(id.Name) {
-			return nil, fmt.Errorf("%q cannot name a %s: use 1 to 63 of a-z 0-9 - . beginning and ending with a letter or digit", id.Name, id.Role)
+			return nil, fmt.Errorf("%q is not a valid %s name: use 1 to 63 lower-case letters, digits, hyphens and "+
+				"dots, beginning and ending with a letter or digit", id.Name, id.Role)
 		}
 		template.URIs = []*url.URL{id.uri()}
 	}
 	if err := AddHosts(template, hosts); err != nil {
 		return nil, err
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := generateKey(ca.issuesRSA)
 	if err != nil {
-		return nil, fmt.Errorf("making a key: %w", err)
+		return nil, fmt.Errorf("creating a key: %w", err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Cert, key.Public(), ca.key)
 	if err != nil {
-		return nil, fmt.Errorf("making a certificate: %w", err)
+		return nil, fmt.Errorf("creating a certificate: %w", err)
 	}
 	keyPEM, err := encodeKey(key)
 	if err != nil {
@@ -266,7 +285,7 @@ func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error
 	}
 	if old.IsCA {
 		if key, ok := ca.key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !key.Equal(old.PublicKey) {
-			return nil, errors.New("it is the certificate of another CA, which only that one can renew")
+			return nil, errors.New("it is the certificate of another CA, which must renew it with its own key")
 		}
 		parent, life = template, caLife
 		template.IsCA, template.MaxPathLen, template.MaxPathLenZero, template.SubjectKeyId = true, old.MaxPathLen, old.MaxPathLenZero, old.SubjectKeyId
@@ -324,10 +343,10 @@ func (p *Pair) Save(certFile, keyFile string) error {
 	if _, err := os.Lstat(certFile); err == nil {
 		return errExists(certFile)
 	}
-	if err := writeNew(keyFile, p.KeyPEM, 0o600); err != nil {
+	if err := WriteNew(keyFile, p.KeyPEM, 0o600); err != nil {
 		return err
 	}
-	if err := writeNew(certFile, p.CertPEM, 0o644); err != nil {
+	if err := WriteNew(certFile, p.CertPEM, 0o644); err != nil {
 		return errors.Join(err, os.Remove(keyFile))
 	}
 	return nil
@@ -336,10 +355,11 @@ func (p *Pair) Save(certFile, keyFile string) error {
 // errExists returns the error for an existing file. Its advice also applies if an interrupted run left a key without
 // its certificate.
 func errExists(file string) error {
-	return fmt.Errorf("%s exists already: move it away, or write to another folder", file)
+	return fmt.Errorf("%s exists already: move it away, or write to another directory", file)
 }
 
-func writeNew(file string, content []byte, mode os.FileMode) error {
+// WriteNew writes and syncs a file that must not exist yet.
+func WriteNew(file string, content []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
 		return errExists(file)

@@ -22,7 +22,7 @@ const (
 var (
 	ErrClosed       = errors.New("transport: closed")
 	ErrUnreachable  = errors.New("transport: peer unreachable")
-	ErrDisconnected = errors.New("transport: connection lost before the answer")
+	ErrDisconnected = errors.New("transport: connection lost before the response")
 	ErrTooLarge     = errors.New("transport: payload over the frame limit")
 	ErrRaftCut      = errors.New("transport: raft traffic is cut on this node")
 )

@@ -228,13 +228,13 @@ func checkPeer(p Peer, certName, ownName string, check func(Peer) error) error {
 	}
 	switch {
 	case p.Protocol != ProtocolVersion:
-		return refuse("protocol %d is not spoken here, %d is", p.Protocol, ProtocolVersion)
+		return refuse("protocol %d is not supported; this node uses protocol %d", p.Protocol, ProtocolVersion)
 	case p.Name != certName:
 		return refuse("the hello says node %q but the certificate names node %q", p.Name, certName)
 	case p.Name == ownName:
 		return refuse("%q is the name of the node itself", p.Name)
 	case p.NodeID == "":
-		return refuse("the hello has no node id")
+		return refuse("the hello has no node ID")
 	case check == nil:
 		return nil
 	}

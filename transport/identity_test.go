@@ -98,7 +98,7 @@ func TestAcceptorRefuses(t *testing.T) {
 		{what: "a hello with another name", cert: n.cert("b"), hello: helloOf("c"), says: `"c" but the certificate names node "b"`},
 		{what: "this node's own name", cert: n.cert("a"), hello: helloOf("a"), says: "the node itself"},
 		{what: "another protocol", cert: n.cert("b"), hello: hello(func(h *Hello) { h.Protocol = 2 }), says: "protocol 2"},
-		{what: "no node id", cert: n.cert("b"), hello: hello(func(h *Hello) { h.NodeID = "" }), says: "no node id"},
+		{what: "no node id", cert: n.cert("b"), hello: hello(func(h *Hello) { h.NodeID = "" }), says: "no node ID"},
 		{what: "another cluster id", cert: n.cert("b"), hello: hello(func(h *Hello) { h.ClusterID = "other" }), says: "this is cluster one"},
 	} {
 		t.Run(test.what, func(t *testing.T) {

@@ -23,7 +23,7 @@ const (
 	maxMissedPings = 3                // unanswered pings after which the link fails
 )
 
-var errPeerSilent = errors.New("the peer is silent")
+var errPeerSilent = errors.New("the peer is not responding")
 
 // link is either end of a call connection. It has a writer that combines queued frames into one write, a reader, and
 // pings that detect a dead peer when TCP does not.

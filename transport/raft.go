@@ -114,7 +114,8 @@ func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	}
 	if one && s.peer.NodeID != nodeID {
 		_ = s.Close()
-		return nil, fmt.Errorf("node %s is another incarnation (%s) than the member that is meant (%s)", name, s.peer.NodeID, nodeID)
+		return nil, fmt.Errorf("node %s is a different instance (%s) from the expected member (%s)",
+			name, s.peer.NodeID, nodeID)
 	}
 	return s, nil
 }

@@ -143,7 +143,7 @@ func (s *server) respond(ctx context.Context, id uint64, size int, handler Handl
 	var frame []byte
 	switch {
 	case err == nil && len(result) > s.owner.cfg.MaxFrame:
-		frame = appendError(frameFault, id, CodeAnswerLarge, "the answer is over the frame limit")
+		frame = appendError(frameFault, id, CodeAnswerLarge, "the response exceeds the frame limit")
 	case err == nil:
 		frame = appendHeader(make([]byte, 0, frameHeaderSize+len(result)), frameAnswer, id, len(result))
 		frame = append(frame, result...)

@@ -1,6 +1,7 @@
-// Package allow gives a user or role the use of one key or one folder of secrets, and takes it away, for the command
-// line and the console. It writes one ordinary inline policy for each target, with the caller's own permissions, so a
-// node needs no rule of its own for it. Other policies count too, so it asks the cluster afterwards what holds.
+// Package allow lets a user, group or role use a key, a secret or a folder, and takes that away, for the command line
+// and the console. It writes one ordinary inline policy for each target, with the caller's own permissions, so changes
+// to different targets never overwrite each other. Other policies count too, so it checks the effect afterwards.
+// The package also reads the access reviews that both interfaces show.
 package allow
 
 import (
@@ -11,10 +12,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Change adds rights to those that a user or role has on a target, or removes some.
+// Change adds rights to those that an identity has on a target, or removes some.
 type Change struct {
 	Target     *Target
-	Noun, Name string   // "user" or "role", and the identity as it was typed
+	Noun, Name string   // "user", "group" or "role", and the identity as it was typed
 	Rights     []string // none means the usual ones for adding, and all for removing
 	Remove     bool
 }
@@ -24,9 +25,18 @@ type Result struct {
 	Principal string   `json:"principal"`
 	Resource  string   `json:"resource"`
 	Policy    string   `json:"policy"`
-	Rights    []string `json:"rights"`  // without any, the policy does not exist
-	Changed   bool     `json:"changed"` // false if there was nothing to remove
-	Warning   string   `json:"warning,omitempty"`
+	Rights    []string `json:"rights"`            // without any, the policy does not exist
+	Changed   bool     `json:"changed"`           // false if there was nothing to remove
+	Warning   string   `json:"warning,omitempty"` // the warnings as one text
+
+	Warnings   []string    `json:"-"`
+	Remaining  []Remaining `json:"remaining,omitempty"`   // the access that is left after a removal
+	NotChecked []string    `json:"not_checked,omitempty"` // what the search for such access did not cover
+}
+
+func (r *Result) warn(sentences ...string) {
+	r.Warnings = appendNew(r.Warnings, sentences...)
+	r.Warning = strings.Join(r.Warnings, " ")
 }
 
 // Apply makes the change. It fails if other policies keep it from having its effect; the change then stays.
@@ -52,19 +62,24 @@ func (c Change) Apply(r *names.Resolver) (*Result, error) {
 	}
 	result := &Result{Principal: principal, Resource: t.resource, Policy: t.policy, Rights: wordsOf(rights),
 		Changed: len(rights)+len(had) > 0}
-	switch err := c.check(r, result, asked); {
-	case kms.CodeOf(err) == kms.CodeInvalidState:
-		return nil, err
-	case kms.CodeOf(err) == kms.CodeAccessDenied:
-		result.Warning = "Other policies may decide otherwise, and you lack a permission to check that."
-	case err != nil:
-		result.Warning = "Other policies may decide otherwise, and checking that failed: " + err.Error()
-	}
 	if !result.Changed {
-		result.Warning = strings.TrimSpace("Nothing was taken back, because this had not been allowed. " +
-			result.Warning)
+		result.warn("Nothing was removed, because 'allow' has written no policy for this " + c.Noun + " and resource.")
 	}
-	return result, nil
+	removed := t.where(func(one right) bool { return has(had, one) && !has(rights, one) })
+	if err = c.check(r, result, asked); err == nil && c.Remove {
+		err = c.checkMissingSlash(r, result, len(removed) > 0)
+	}
+	if err == nil {
+		return result, nil
+	}
+	failure := *kms.AsError(err)
+	if len(removed) > 0 {
+		failure.Message = "Removed the permission to " + strings.Join(wordsOf(removed), " and ") +
+			" that 'allow' gave. However, " + failure.Message
+	} else if c.Remove {
+		failure.Message = "Nothing was removed: " + failure.Message
+	}
+	return nil, &failure
 }
 
 const maxTries = 5
@@ -83,24 +98,47 @@ func (c Change) edit(r *names.Resolver, asked []right) (had, rights []right, err
 		return has(had, one)
 	})
 	if len(rights) > 0 {
+		text := t.document(rights, c.wantsCompact(r, document))
 		_, err = r.Do(c.operations().Put, &kms.PutInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
-			PolicyDocument: kms.PolicyDocument(t.document(rights)), Expected: &document})
+			PolicyDocument: kms.PolicyDocument(text), Expected: &document})
 	} else if len(had) > 0 {
 		_, err = r.Do(c.operations().Delete, &kms.DeleteInlinePolicyRequest{Name: c.Name, PolicyName: t.policy,
 			Expected: &document})
 	}
 	if kms.CodeOf(err) == kms.CodeInvalidRequest && strings.Contains(err.Error(), `unknown member "expected"`) {
-		err = kms.Errorf(kms.CodeUnsupported, "Nothing was changed, because the node is too old for this. Ask an "+
-			"upgraded one, or edit the policies with 'lockstep %s policy'.", c.Noun)
+		err = kms.Errorf(kms.CodeUnsupported, "Nothing was changed, because the node is too old for this command. "+
+			"Use an upgraded node, or edit the policies with 'lockstep %s policy'.", c.Noun)
+	}
+	if kms.CodeOf(err) == kms.CodeLimitExceeded {
+		advised := *kms.AsError(err)
+		advised.Message += " You can also replace several permissions with one on their parent folder, or allow " +
+			"users through another group with --group."
+		err = &advised
 	}
 	return had, rights, err
+}
+
+// maxIndented is the number of inline policies from which new ones have no white space, which saves a third of their
+// size. The first ones are indented, because the commands of release 4 recognize only that form.
+const maxIndented = 27
+
+// wantsCompact reports whether to write the policy without white space. An existing policy keeps its form.
+func (c Change) wantsCompact(r *names.Resolver, existing string) bool {
+	if existing != "" {
+		return !strings.HasPrefix(existing, "{\n")
+	}
+	all, err := names.Call[kms.ListInlinePoliciesAnswer](r, c.operations().List, &kms.IdentityRequest{Name: c.Name})
+	return err == nil && len(all.PolicyNames) >= maxIndented
 }
 
 func has(rights []right, one right) bool { return slices.Contains(wordsOf(rights), one.word) }
 
 func (c Change) operations() *kms.PolicyOperations {
-	if c.Noun == "role" {
+	switch c.Noun {
+	case "role":
 		return &kms.RolePolicyOperations
+	case "group":
+		return &kms.GroupPolicyOperations
 	}
 	return &kms.UserPolicyOperations
 }
@@ -111,7 +149,8 @@ func (c Change) asked() (all []right, err error) {
 	for _, word := range c.Rights {
 		found := t.where(func(r right) bool { return names.Alike(r.word, strings.TrimSpace(word)) })
 		if len(found) == 0 {
-			return nil, kms.Errorf(kms.CodeValidation, "There is no right %.40q here: choose from %s.", word,
+			return nil, kms.Errorf(kms.CodeValidation,
+				"Permission %.40q does not apply to this resource: choose from %s.", word,
 				strings.Join(wordsOf(t.rights), ", "))
 		}
 		if !has(all, found[0]) {
@@ -143,9 +182,11 @@ func (c Change) present(r *names.Resolver) (_ []right, document string, _ error)
 		return nil, "", err
 	}
 	rights, _ := t.read(answer.PolicyDocument)
-	if strings.TrimSpace(answer.PolicyDocument) != t.document(rights) {
-		return nil, "", kms.Errorf(kms.CodeInvalidState, "Nothing was changed, because the policy for this was "+
-			"edited by hand. Go on editing it: 'lockstep %s policy get %s %s' prints it.", c.Noun, c.Name, t.policy)
+	text := strings.TrimSpace(answer.PolicyDocument)
+	if text != t.document(rights, false) && text != t.document(rights, true) {
+		return nil, "", kms.Errorf(kms.CodeInvalidState, "Nothing was changed, because the policy for this resource "+
+			"was edited by hand. Edit the policy directly. To print it, run 'lockstep %s "+
+			"policy get %s %s'.", c.Noun, c.Name, t.policy)
 	}
 	return rights, answer.PolicyDocument, nil
 }

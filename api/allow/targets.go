@@ -37,10 +37,13 @@ var folderRights = []right{
 	{"write", []string{"kv:PutSecret"}, "kms:Encrypt"},
 }
 
+// secretRights lacks kv:ListSecrets, which would reveal the other names that begin with the secret's name.
+var secretRights = []right{{"read", []string{"kv:GetSecret", "kv:DescribeSecret"}, "kms:Decrypt"}, folderRights[1]}
+
 // KeyRights returns the rights that there are on a key with a usage.
 func KeyRights(usage kms.KeyUsage) []string { return wordsOf(keyRights[usage]) }
 
-// FolderRights returns the rights that there are on a folder of secrets.
+// FolderRights returns the rights that there are on a secret or folder.
 func FolderRights() []string { return wordsOf(folderRights) }
 
 func wordsOf(rights []right) []string {
@@ -51,15 +54,15 @@ func wordsOf(rights []right) []string {
 	return words
 }
 
-// Target is a key or a folder of secrets.
+// Target is a key, a secret or a folder of secrets.
 type Target struct {
 	policy        string // the name of the inline policy
 	resource      string // as the policy names it
 	rights, usual []right
 	always        []string // the actions that come with any right
 
-	folder        string // empty for a key
-	pattern, keys string // what the folder's names match, and what the account's keys do
+	name          string // of the secret or folder; empty for a key
+	pattern, keys string // the patterns for the names of the secrets, and for the account's keys
 }
 
 // Key looks a key up. The policy names it by its ARN, so moving an alias moves no right.
@@ -80,16 +83,20 @@ func Key(r *names.Resolver, typed string) (*Target, error) {
 	return t, nil
 }
 
-const folderPolicyPrefix = "secrets-"
+// policyHashDigits is the length of the hash that ends the name of a policy for secrets.
+const policyHashDigits = 8
 
-// Folder returns the target for the secrets whose names begin with a folder, in every region. It need not exist yet.
-func Folder(r *names.Resolver, folder string) (*Target, error) {
-	parts := strings.Split(strings.TrimSuffix(folder, "/"), "/")
+func (t *Target) isFolder() bool { return strings.HasSuffix(t.name, "/") }
+
+// Secrets returns the target for a secret in every region, or for a folder if the name ends with a slash. Neither needs
+// to exist yet.
+func Secrets(r *names.Resolver, name string) (*Target, error) {
+	parts := strings.Split(strings.TrimSuffix(name, "/"), "/")
 	odd := func(part string) bool { return strings.Trim(part, ".") == "" || strings.ContainsAny(part, "*?") }
-	if !strings.HasSuffix(folder, "/") || slices.ContainsFunc(parts, odd) || kms.IsReservedMount(parts[0]) ||
-		len(folder) > 511 {
-		return nil, kms.Errorf(kms.CodeValidation, "%.60q is not a folder of secrets. One begins with its mount, "+
-			"ends with a slash and has no wildcard, such as kv/shop/.", folder)
+	if !strings.Contains(name, "/") || slices.ContainsFunc(parts, odd) || kms.IsReservedMount(parts[0]) ||
+		len(name) > 512 || strings.HasPrefix(name, "arn:") {
+		return nil, kms.Errorf(kms.CodeValidation, "%.60q is not the name of a secret, such as kv/shop/db, or of a "+
+			"folder, such as kv/shop/. A name begins with its mount and has no wildcard.", name)
 	}
 	partition, account, err := r.Home()
 	if err != nil {
@@ -100,12 +107,17 @@ func Folder(r *names.Resolver, folder string) (*Target, error) {
 			return c
 		}
 		return '-'
-	}, strings.ToLower(folder))
-	pattern := strings.ReplaceAll(folder, "$", "${$}") + "*"
-	return &Target{policy: fmt.Sprintf("%s%.64s%.4x", folderPolicyPrefix, readable, sha256.Sum256([]byte(folder))),
-		resource: "arn:" + partition + ":kv:*:" + account + ":secret/" + pattern,
-		rights:   folderRights, usual: folderRights[:1],
-		folder: folder, pattern: pattern, keys: "arn:" + partition + ":kms:*:" + account + ":key/*"}, nil
+	}, strings.ToLower(strings.Join(parts, "/")+"/"))
+	t := &Target{policy: fmt.Sprintf("secrets-%.64s%.*x", readable, policyHashDigits/2, sha256.Sum256([]byte(name))),
+		rights: secretRights, name: name, pattern: strings.ReplaceAll(name, "$", "${$}"),
+		keys: "arn:" + partition + ":kms:*:" + account + ":key/*"}
+	if t.isFolder() {
+		t.rights = folderRights
+		t.pattern += "*"
+	}
+	t.usual = t.rights[:1]
+	t.resource = "arn:" + partition + ":kv:*:" + account + ":secret/" + t.pattern
+	return t, nil
 }
 
 type document struct {
@@ -122,18 +134,21 @@ type statement struct {
 
 // document returns the policy that gives exactly some rights. Its text must stay as it is in later releases, or they
 // take the policies of this one for edited.
-func (t *Target) document(rights []right) string {
+func (t *Target) document(rights []right, compact bool) string {
 	var actions, keyActions []string
 	for _, r := range rights {
 		actions = append(actions, r.actions...)
 		keyActions = append(keyActions, r.keyAction)
 	}
 	d := document{"2012-10-17", []statement{{"Allow", append(actions, t.always...), t.resource, nil}}}
-	if t.folder != "" {
+	if t.name != "" {
 		d.Statement = append(d.Statement, statement{"Allow", keyActions, t.keys, map[string]map[string]string{
 			"Bool": {"kv:ViaSecret": "true"}, "StringLike": {"kms:EncryptionContext:kv:name": t.pattern}}})
 	}
 	text, _ := json.MarshalIndent(d, "", "  ") // Encoding strings cannot fail.
+	if compact {
+		text, _ = json.Marshal(d)
+	}
 	return string(text)
 }
 

@@ -107,7 +107,8 @@ func (e *Edge) addHostHint(err error, host string) error {
 		return err
 	}
 	hinted := *f
-	hinted.Message += fmt.Sprintf(" The request came for the host %q, which is no name of this node: a proxy has to pass on the Host header that the client signed.", kms.Printable(host))
+	hinted.Message += fmt.Sprintf(" The request was for host %q, which is not a name of this node. A proxy must "+
+		"forward the Host header that the client signed.", kms.Printable(host))
 	return kms.AsError(err).WithCause(&hinted)
 }
 

@@ -28,7 +28,8 @@ func TestProxiesThatChangeTheHost(t *testing.T) {
 	} {
 		err := e.addHostHint(tt.err, tt.host)
 		f, _ := Failure(err)
-		if hinted := f != nil && strings.Contains(f.Message, `for the host "lockstep"`); hinted != tt.hint || kms.CodeOf(err) != kms.CodeOf(tt.err) {
+		if hinted := f != nil && strings.Contains(f.Message, `for host "lockstep"`); hinted != tt.hint ||
+			kms.CodeOf(err) != kms.CodeOf(tt.err) {
 			t.Errorf("%v for %s: hinted %v", tt.err, tt.host, hinted)
 		}
 	}

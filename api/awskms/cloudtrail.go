@@ -90,7 +90,7 @@ func toLookupRequest(in *lookupInput) (*paging.CloudTrailRequest, error) {
 	case in.MaxResults != nil && (q.MaxResults < 1 || q.MaxResults > 50):
 		return nil, errLookup("InvalidMaxResultsException", "MaxResults must be between 1 and 50.")
 	case in.EventCategory != "" && !q.Insights:
-		return nil, errLookup("InvalidEventCategoryException", "EventCategory must be insight, or be left out.")
+		return nil, errLookup("InvalidEventCategoryException", "EventCategory must be insight, or be omitted.")
 	case in.StartTime < 0 || in.EndTime != nil && *in.EndTime < in.StartTime:
 		return nil, errLookup("InvalidTimeRangeException", "StartTime must be between 1970 and EndTime.")
 	}
@@ -115,7 +115,7 @@ func checkAttributes(all []lookupAttribute) string {
 	names := validate.Named("LookupAttribute").Enum
 	switch key, value := all[0].AttributeKey, all[0].AttributeValue; {
 	case len(all) > 1:
-		return "A look-up takes one attribute. 'lockstep audit search' combines filters."
+		return "A lookup can have only one attribute. To combine filters, use 'lockstep audit search'."
 	case !slices.Contains(names, key):
 		return "AttributeKey must be one of " + strings.Join(names, ", ") + "."
 	case validate.Named("LookupValue").CheckText(key, value) != nil:

@@ -46,7 +46,7 @@ func (e *unixMillis) UnmarshalJSON(raw []byte) error {
 	}
 	seconds, err := strconv.ParseFloat(string(raw), 64)
 	if err != nil || !(math.Abs(seconds) <= 253402300799) { // end of the year 9999
-		return errors.New("no number of seconds")
+		return errors.New("not a number of seconds")
 	}
 	*e = unixMillis(math.Round(seconds * 1000))
 	return nil

@@ -50,6 +50,7 @@ var exceptions = map[kms.Code]exception{
 	kms.CodeInvalidIdentityToken:   clientException("ValidationException"),
 	kms.CodeIssuerUnreachable:      clientException("ValidationException"),
 	kms.CodeDeleteConflict:         clientException("ConflictException"),
+	kms.CodeApprovalRequired:       clientException("AccessDeniedException"),
 	kms.CodeAccessDenied:           clientException("AccessDeniedException"),
 	kms.CodeNotFound:               clientException("NotFoundException"),
 	kms.CodeCustomKeyStoreNotFound: clientException("CustomKeyStoreNotFoundException"),

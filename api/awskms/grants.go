@@ -178,7 +178,8 @@ func errMissingField(name string) error {
 // rejectServicePrincipal returns an error if a field that refers to an AWS service is set.
 func rejectServicePrincipal(named string) error {
 	if named != "" {
-		return kms.Errorf(kms.CodeUnsupported, "Grants to AWS services (GranteeServicePrincipal, RetiringServicePrincipal, SourceArn) are not served: name a principal by its ARN.")
+		return kms.Errorf(kms.CodeUnsupported, "Grants to AWS services (GranteeServicePrincipal, "+
+			"RetiringServicePrincipal, SourceArn) are not supported: specify a principal by its ARN.")
 	}
 	return nil
 }

@@ -61,7 +61,8 @@ func taggingActions() []*action {
 	a := bind(kms.OpGetResources,
 		func(in *resourcesInput) (*kms.GetResourcesRequest, error) {
 			if in.IncludeComplianceDetails || in.ExcludeCompliantResources {
-				return nil, kms.Errorf(kms.CodeUnsupported, "There are no tag policies that resources could comply with: leave out IncludeComplianceDetails and ExcludeCompliantResources.")
+				return nil, kms.Errorf(kms.CodeUnsupported,
+					"Tag policies are not supported: omit IncludeComplianceDetails and ExcludeCompliantResources.")
 			}
 			return &kms.GetResourcesRequest{
 				TagFilters:          paging.Each(in.TagFilters, func(f tagFilter) kms.TagFilter { return kms.TagFilter{Key: *f.Key, Values: f.Values} }),

@@ -45,7 +45,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	defer in.Release()
 	f, err := parseForm(string(in.Body)) // Even a refused request is parsed, because its form names the operation.
 	if err == nil && q.URL.RawQuery != "" {
-		err = errMalformed("The parameters belong into the body; the URL takes none.")
+		err = errMalformed("Parameters must be sent in the request body, not in the URL.")
 	}
 	a := apiOf(q.Header, f)
 	o, unknown := d.operation(a, f)

@@ -182,6 +182,8 @@ func requiredOf(shape reflect.Type) (names []string) {
 // notAWS lists the operations on identities and sessions that AWS has in another API or not at all.
 var notAWS = []*kms.Operation{kms.OpRevokeSessions, kms.OpCreateTrustAnchor, kms.OpGetTrustAnchor, kms.OpListTrustAnchors, kms.OpUpdateTrustAnchor, kms.OpDeleteTrustAnchor, kms.OpUpdateOIDCProvider,
 	kms.OpCreateSecretID, kms.OpImportSecretID, kms.OpListSecretIDs, kms.OpDeleteSecretID,
+	kms.OpDescribeAccess, kms.OpSuspendAccess, kms.OpResumeAccess, kms.OpListSuspensions,
+	kms.OpWhoCanAccess, kms.OpListAccess,
 	kms.OpGetResources, kms.OpLookupEvents}
 
 // Every operation on identities and sessions is either served by this door or not part of AWS's IAM and STS.

@@ -52,6 +52,7 @@ var iamErrorCodes = map[kms.Code]errorCode{
 	kms.CodeIssuerUnreachable:    {"IDPCommunicationError", http.StatusBadRequest}, // SDKs retry on this error code.
 	kms.CodeDeleteConflict:       {"DeleteConflict", http.StatusConflict},
 	kms.CodeUnauthenticated:      {"InvalidClientTokenId", http.StatusForbidden}, // see authErrorCodes
+	kms.CodeApprovalRequired:     {"AccessDenied", http.StatusForbidden},
 	kms.CodeAccessDenied:         {"AccessDenied", http.StatusForbidden},
 	kms.CodeNotFound:             {"NoSuchEntity", http.StatusNotFound},
 	kms.CodeInvalidState:         {"UnmodifiableEntity", http.StatusBadRequest},

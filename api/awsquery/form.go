@@ -47,7 +47,7 @@ func parseForm(body string) (form, error) {
 			return f, errMalformed("The form has a parameter whose name is empty or longer than %d bytes.",
 				maxParamNameBytes)
 		case twice:
-			return f, errMalformed("The form has the parameter %s twice.", kms.Printable(name))
+			return f, errMalformed("The form contains the parameter %s twice.", kms.Printable(name))
 		case len(f) == maxFormParams:
 			return f, errMalformed("The form has more than %d parameters.", maxFormParams)
 		}
@@ -79,7 +79,8 @@ func decode(f form, into any, members []validate.Field) error {
 	if d.numConsumed < len(f) {
 		for _, name := range sortedKeys(f) {
 			if !d.consumed[name] {
-				return kms.Errorf(kms.CodeValidation, "The parameter %s is not one that is served for this action.", kms.Printable(name))
+				return kms.Errorf(kms.CodeValidation,
+					"The parameter %s is not supported for this action.", kms.Printable(name))
 			}
 		}
 	}
@@ -133,7 +134,7 @@ func (d *decoder) decodeList(name, at string, v reflect.Value, m *validate.Field
 	if value, ok := d.take(name); ok {
 		given = true
 		if value != "" && d.err == nil {
-			d.err = errMalformed("The parameter %s is a list.", kms.Printable(name))
+			d.err = errMalformed("The parameter %s must be a list.", kms.Printable(name))
 		}
 	}
 	for n := 1; n <= maxFormParams; n++ {
@@ -175,7 +176,7 @@ func (d *decoder) decodeScalar(name, at string, v reflect.Value, s *validate.Sha
 	}
 	bad := func(what string) {
 		if d.err == nil {
-			d.err = errMalformed("The parameter %s is not %s.", kms.Printable(name), what)
+			d.err = errMalformed("The parameter %s must be %s.", kms.Printable(name), what)
 		}
 	}
 	switch v.Kind() {

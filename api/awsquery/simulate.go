@@ -76,7 +76,7 @@ func simulateOperation() *operation {
 			err := decode(f, s, members)
 			if err == nil && len(s.ActionNames)*len(s.resources()) > maxSimulatedPairs {
 				err = kms.Errorf(kms.CodeValidation,
-					"A simulation asks about at most %d pairs of an action and a resource.", maxSimulatedPairs)
+					"A simulation can have at most %d action-resource pairs.", maxSimulatedPairs)
 			}
 			return s, err
 		},

@@ -82,12 +82,13 @@ func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, o
 	if err != nil {
 		return err
 	}
-	return c.tryNodes(ctx, t, o, func(ctx context.Context, n *node) error {
+	ask := func(ctx context.Context, n *node) error {
 		if o.wait == "all" && c.cfg.OnLongWait != nil {
 			defer c.watchWait(ctx, n)()
 		}
 		return c.attempt(ctx, n, send, o, answer)
-	})
+	}
+	return c.withSession(ctx, send, o, func() error { return c.tryNodes(ctx, t, o, ask) })
 }
 
 // preparedRequest is an encoded request that can be sent to any address.
@@ -95,10 +96,12 @@ type preparedRequest struct {
 	method, path string
 	body         []byte
 	header       http.Header
+	open         bool // The route needs no identity.
 }
 
 func (c *Client) prepare(rt wire.Route, request any, o *options) (*preparedRequest, error) {
 	p := &preparedRequest{method: rt.Method, path: rt.Path, header: http.Header{"User-Agent": {c.cfg.UserAgent}}}
+	p.open = rt.Open
 	query := url.Values{}
 	if request != nil {
 		if err := encodeRequest(rt, request, p, query); err != nil {
@@ -160,7 +163,7 @@ func queryText(name string, v reflect.Value) (string, error) {
 	}
 	for _, s := range list {
 		if s == "" || strings.Contains(s, ",") {
-			return "", kms.Errorf(kms.CodeValidation, "%s holds an element that is empty or has a comma.", name)
+			return "", kms.Errorf(kms.CodeValidation, "%s contains an element that is empty or has a comma.", name)
 		}
 	}
 	return strings.Join(list, ","), nil
@@ -200,7 +203,7 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
-		return kms.Errorf(kms.CodeInvalidRequest, "The request cannot be written as JSON.")
+		return kms.Errorf(kms.CodeInvalidRequest, "The request cannot be encoded as JSON.")
 	}
 	p.body = body
 	return nil
@@ -387,10 +390,10 @@ func (c *Client) stream(ctx context.Context, n *node, p *preparedRequest, o *opt
 func readResponseBody(n *node, r *http.Response) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxResponseBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("reading the answer of %s: %w", n.baseURL, err)
+		return nil, fmt.Errorf("reading the response from %s: %w", n.baseURL, err)
 	}
 	if len(body) > maxResponseBytes {
-		return nil, fmt.Errorf("the answer of %s is larger than %d bytes", n.baseURL, maxResponseBytes)
+		return nil, fmt.Errorf("the response from %s is larger than %d bytes", n.baseURL, maxResponseBytes)
 	}
 	return body, nil
 }
@@ -417,6 +420,10 @@ func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *optio
 	}
 	defer r.Body.Close()
 	o.meta.Index, o.meta.RequestID = r.Header.Get(wire.HeaderIndex), r.Header.Get(wire.HeaderRequestID)
+	o.meta.Unconfirmed = nil
+	if names := r.Header.Get(wire.HeaderUnconfirmed); names != "" {
+		o.meta.Unconfirmed = strings.Split(names, ",")
+	}
 	return take(r)
 }
 
@@ -432,7 +439,7 @@ func decodeResponse(n *node, status int, body []byte, o *options, answer any) er
 	}
 	for _, target := range targets {
 		if err := json.Unmarshal(body, target); err != nil {
-			return fmt.Errorf("the answer of %s is not what this client understands", n.baseURL)
+			return fmt.Errorf("cannot parse the response from %s", n.baseURL)
 		}
 	}
 	o.meta.Awaiting, o.meta.AwaitingSites = waiting.Awaiting, waiting.Sites
@@ -446,12 +453,12 @@ func responseError(n *node, r *http.Response, body []byte) error {
 	var in wire.ErrorBody
 	if err := json.Unmarshal(body, &in); err != nil || in.Error.Code == "" {
 		in.Error = wire.ErrorDetail{Code: kms.CodeUnavailable, Reason: "not_a_node",
-			Message: fmt.Sprintf("%s answered %s, which is not an answer of a Lockstep node.", n.baseURL, r.Status)}
+			Message: fmt.Sprintf("%s returned %s, which is not a Lockstep response.", n.baseURL, r.Status)}
 		if r.StatusCode < 500 {
 			in.Error.Code = kms.CodeInvalidRequest
 		}
 		if r.StatusCode == http.StatusBadRequest && strings.HasPrefix(n.baseURL, "http://") {
-			in.Error.Message += " It may serve https://."
+			in.Error.Message += " The server may require https://."
 		}
 	}
 	e := kms.Errorf(in.Error.Code, "%s", in.Error.Message)

@@ -20,6 +20,7 @@
 package client
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -75,6 +76,10 @@ type Config struct {
 	// OnLeftBehind, if set, is told the addresses that the client stops using because another site has taken over. It
 	// is called by the call that finds them.
 	OnLeftBehind func(addrs []string)
+	// Session, if set, returns the session token for each call that needs an identity. It may log in with
+	// c.AssumeRoleWithWebIdentity, and should cache the token. If a node rejects a token, Session is called once more,
+	// with that token in rejected. It must be safe for concurrent use.
+	Session func(ctx context.Context, c *Client, rejected string) (string, error)
 }
 
 // Client calls one cluster. It is safe for concurrent use.
@@ -125,7 +130,7 @@ type NodeError struct {
 // Error lists each node's error on its own line.
 func (u *Unanswered) Error() string {
 	var b strings.Builder
-	b.WriteString("no node could do this")
+	b.WriteString("no node could serve the request")
 	for _, n := range u.Nodes {
 		err := n.Err
 		if e, ok := errors.AsType[*url.Error](err); ok { // A url.Error would repeat the address.
@@ -213,6 +218,8 @@ type Meta struct {
 	AwaitingSites []kms.AwaitedSite
 	// SkippedVersions lists the versions of a secret that a delete, undelete or destroy named but that do not exist.
 	SkippedVersions []int
+	// Unconfirmed lists the members that may still serve without a revocation that was made without WaitAll.
+	Unconfirmed []string
 }
 
 // options holds the options of one call.

@@ -463,6 +463,8 @@ func fill(v reflect.Value) {
 				*p = "" // A pointer to "" must stay distinct from nil.
 			case *kms.SensitiveString:
 				*p = ""
+			case *map[string]string:
+				*p = map[string]string{} // An empty map must stay distinct from nil.
 			case *time.Time:
 				*p = time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
 			default:

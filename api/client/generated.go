@@ -149,7 +149,7 @@ func (c *Client) DestroySecret(ctx context.Context, r *kms.SecretRequest, opts .
 	return c.call(ctx, c.routes["DestroySecret"][0], r, new(kms.Empty), opts)
 }
 
-// CreateMount enables a transit or KV mount for Vault's clients.
+// CreateMount enables a transit or KV mount for Vault clients.
 func (c *Client) CreateMount(ctx context.Context, r *kms.CreateMountRequest, opts ...Option) (*kms.MountAnswer, error) {
 	return do[kms.MountAnswer](ctx, c, c.routes["CreateMount"][0], r, opts)
 }
@@ -324,7 +324,7 @@ func (c *Client) RevokeGrant(ctx context.Context, r *kms.RevokeGrantRequest, opt
 	return c.call(ctx, c.routes["RevokeGrant"][0], r, new(kms.Empty), opts)
 }
 
-// RetireGrant retires a grant, which is identified by its token or by its key and id.
+// RetireGrant retires a grant, which is identified by its token or by its key and ID.
 func (c *Client) RetireGrant(ctx context.Context, r *kms.RetireGrantRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["RetireGrant"][0], r, new(kms.Empty), opts)
 }
@@ -389,12 +389,22 @@ func (c *Client) ListObjects(ctx context.Context, r *kms.ListObjectsRequest, opt
 	return do[kms.ListObjectsAnswer](ctx, c, c.routes["ListObjects"][0], r, opts)
 }
 
-// RestoreObject brings back a KMIP object that a client has destroyed.
+// GenerateObject creates an AES-256 key for KMIP clients.
+func (c *Client) GenerateObject(ctx context.Context, r *kms.GenerateObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
+	return do[kms.ObjectEntry](ctx, c, c.routes["GenerateObject"][0], r, opts)
+}
+
+// DeactivateObject revokes a KMIP object.
+func (c *Client) DeactivateObject(ctx context.Context, r *kms.DeactivateObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
+	return do[kms.ObjectEntry](ctx, c, c.routes["DeactivateObject"][0], r, opts)
+}
+
+// RestoreObject restores a KMIP object that a client has destroyed.
 func (c *Client) RestoreObject(ctx context.Context, r *kms.RestoreObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
 	return do[kms.ObjectEntry](ctx, c, c.routes["RestoreObject"][0], r, opts)
 }
 
-// RenameObject gives a KMIP object another name.
+// RenameObject renames a KMIP object.
 func (c *Client) RenameObject(ctx context.Context, r *kms.RenameObjectRequest, opts ...Option) (*kms.ObjectEntry, error) {
 	return do[kms.ObjectEntry](ctx, c, c.routes["RenameObject"][0], r, opts)
 }
@@ -409,12 +419,12 @@ func (c *Client) ListKMIPClients(ctx context.Context, opts ...Option) (*kms.List
 	return do[kms.ListKMIPClientsAnswer](ctx, c, c.routes["ListKMIPClients"][0], nil, opts)
 }
 
-// RenewKMIPClient gives a KMIP client another certificate.
+// RenewKMIPClient issues another certificate for a KMIP client.
 func (c *Client) RenewKMIPClient(ctx context.Context, r *kms.RenewKMIPClientRequest, opts ...Option) (*kms.KMIPClientEntry, error) {
 	return do[kms.KMIPClientEntry](ctx, c, c.routes["RenewKMIPClient"][0], r, opts)
 }
 
-// RevokeKMIPClient ends a KMIP client's certificates.
+// RevokeKMIPClient revokes a KMIP client's certificates.
 func (c *Client) RevokeKMIPClient(ctx context.Context, r *kms.RevokeKMIPClientRequest, opts ...Option) (*kms.KMIPClientEntry, error) {
 	return do[kms.KMIPClientEntry](ctx, c, c.routes["RevokeKMIPClient"][0], r, opts)
 }
@@ -439,7 +449,17 @@ func (c *Client) DisableAccount(ctx context.Context, r *kms.AccountRequest, opts
 	return do[kms.AccountAnswer](ctx, c, c.routes["DisableAccount"][0], r, opts)
 }
 
-// PutAuthMount says which account and issuer the logins of Vault's clients at a path mean.
+// SuspendAccount stops all access by an account until it is resumed.
+func (c *Client) SuspendAccount(ctx context.Context, r *kms.AccountRequest, opts ...Option) (*kms.AccountAnswer, error) {
+	return do[kms.AccountAnswer](ctx, c, c.routes["SuspendAccount"][0], r, opts)
+}
+
+// ResumeAccount ends the suspension of an account.
+func (c *Client) ResumeAccount(ctx context.Context, r *kms.AccountRequest, opts ...Option) (*kms.AccountAnswer, error) {
+	return do[kms.AccountAnswer](ctx, c, c.routes["ResumeAccount"][0], r, opts)
+}
+
+// PutAuthMount configures the account and issuer for Vault logins at an auth mount.
 func (c *Client) PutAuthMount(ctx context.Context, r *kms.PutAuthMountRequest, opts ...Option) (*kms.AuthMountAnswer, error) {
 	return do[kms.AuthMountAnswer](ctx, c, c.routes["PutAuthMount"][0], r, opts)
 }
@@ -449,7 +469,7 @@ func (c *Client) ListAuthMounts(ctx context.Context, opts ...Option) (*kms.ListA
 	return do[kms.ListAuthMountsAnswer](ctx, c, c.routes["ListAuthMounts"][0], nil, opts)
 }
 
-// DeleteAuthMount deletes an auth mount. Logins at its path then mean the operator account.
+// DeleteAuthMount deletes an auth mount. Logins at its path then use the operator account.
 func (c *Client) DeleteAuthMount(ctx context.Context, r *kms.AuthMountRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteAuthMount"][0], r, new(kms.Empty), opts)
 }
@@ -464,17 +484,17 @@ func (c *Client) PutSetting(ctx context.Context, r *kms.PutSettingRequest, opts 
 	return do[kms.SettingAnswer](ctx, c, c.routes["PutSetting"][0], r, opts)
 }
 
-// LookupEvents returns one page of the records of the audit trail of all nodes, newest first.
+// LookupEvents returns one page of the records of the audit log of all nodes, newest first.
 func (c *Client) LookupEvents(ctx context.Context, r *kms.LookupEventsRequest, opts ...Option) (*kms.LookupEventsAnswer, error) {
 	return do[kms.LookupEventsAnswer](ctx, c, c.routes["LookupEvents"][0], r, opts)
 }
 
-// GetAuditCheckpoint returns the latest signed head of each node's audit trail, for verifying its files.
+// GetAuditCheckpoint returns the latest signed head of each node's audit log, for verifying its files.
 func (c *Client) GetAuditCheckpoint(ctx context.Context, opts ...Option) (*kms.AuditCheckpointAnswer, error) {
 	return do[kms.AuditCheckpointAnswer](ctx, c, c.routes["GetAuditCheckpoint"][0], nil, opts)
 }
 
-// AllowMember allows a node to join whose name was removed or is not expected.
+// AllowMember allows a removed or unexpected node to join.
 func (c *Client) AllowMember(ctx context.Context, r *kms.AllowMemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["AllowMember"][0], r, new(kms.Empty), opts)
 }
@@ -499,7 +519,7 @@ func (c *Client) TransferLeadership(ctx context.Context, r *kms.TransferLeadersh
 	return do[kms.TransferLeadershipAnswer](ctx, c, c.routes["TransferLeadership"][0], r, opts)
 }
 
-// ListSites lists the sites, and how far each is behind.
+// ListSites lists the sites and their replication lag.
 func (c *Client) ListSites(ctx context.Context, opts ...Option) (*kms.SitesAnswer, error) {
 	return do[kms.SitesAnswer](ctx, c, c.routes["ListSites"][0], nil, opts)
 }
@@ -514,7 +534,7 @@ func (c *Client) SwitchoverSite(ctx context.Context, r *kms.SwitchoverSiteReques
 	return do[kms.SitesAnswer](ctx, c, c.routes["SwitchoverSite"][0], r, opts)
 }
 
-// RejoinSite merges what only the nodes have that a failover left behind at a site, and lets them join.
+// RejoinSite merges the data of the nodes that a failover left behind at a site, and lets them rejoin.
 func (c *Client) RejoinSite(ctx context.Context, r *ceremony.RejoinSiteRequest, opts ...Option) (*ceremony.RejoinSiteAnswer, error) {
 	return do[ceremony.RejoinSiteAnswer](ctx, c, c.routes["RejoinSite"][0], r, opts)
 }
@@ -634,6 +654,36 @@ func (c *Client) DismissOpenItems(ctx context.Context, r *ceremony.OpenItemsRequ
 	return do[ceremony.OpenItemsAnswer](ctx, c, c.routes["DismissOpenItems"][0], r, opts)
 }
 
+// EnableApprovals turns approvals on, or replaces the approvers. Requires a threshold of the key shares.
+func (c *Client) EnableApprovals(ctx context.Context, r *ceremony.EnableApprovalsRequest, opts ...Option) (*ceremony.ApprovalsAnswer, error) {
+	return do[ceremony.ApprovalsAnswer](ctx, c, c.routes["EnableApprovals"][0], r, opts)
+}
+
+// DisableApprovals turns approvals off. Requires a threshold of the key shares.
+func (c *Client) DisableApprovals(ctx context.Context, r *ceremony.KeySharesRequest, opts ...Option) (*ceremony.ApprovalsAnswer, error) {
+	return do[ceremony.ApprovalsAnswer](ctx, c, c.routes["DisableApprovals"][0], r, opts)
+}
+
+// ListApprovals returns the approvers and one page of the pending requests.
+func (c *Client) ListApprovals(ctx context.Context, r *ceremony.ListApprovalsRequest, opts ...Option) (*ceremony.ApprovalsAnswer, error) {
+	return do[ceremony.ApprovalsAnswer](ctx, c, c.routes["ListApprovals"][0], r, opts)
+}
+
+// DescribeApproval describes a pending request.
+func (c *Client) DescribeApproval(ctx context.Context, r *ceremony.DescribeApprovalRequest, opts ...Option) (*ceremony.ApprovalsAnswer, error) {
+	return do[ceremony.ApprovalsAnswer](ctx, c, c.routes["DescribeApproval"][0], r, opts)
+}
+
+// ApproveRequests approves pending requests with an approver's signature.
+func (c *Client) ApproveRequests(ctx context.Context, r *ceremony.SignApprovalsRequest, opts ...Option) (*ceremony.ApprovalsAnswer, error) {
+	return do[ceremony.ApprovalsAnswer](ctx, c, c.routes["ApproveRequests"][0], r, opts)
+}
+
+// RejectRequests rejects pending requests with an approver's signature.
+func (c *Client) RejectRequests(ctx context.Context, r *ceremony.SignApprovalsRequest, opts ...Option) (*ceremony.ApprovalsAnswer, error) {
+	return do[ceremony.ApprovalsAnswer](ctx, c, c.routes["RejectRequests"][0], r, opts)
+}
+
 // Seal seals the first address's node, or every node of the cluster.
 func (c *Client) Seal(ctx context.Context, r *kms.SealRequest, opts ...Option) (*kms.SealAnswer, error) {
 	return do[kms.SealAnswer](ctx, c, c.routes["Seal"][0], r, opts)
@@ -652,6 +702,26 @@ func (c *Client) AssumeRoleWithWebIdentity(ctx context.Context, r *kms.AssumeRol
 // RedeemLogin exchanges the code of a login at the console for temporary credentials of a role.
 func (c *Client) RedeemLogin(ctx context.Context, r *kms.RedeemLoginRequest, opts ...Option) (*kms.SessionAnswer, error) {
 	return do[kms.SessionAnswer](ctx, c, c.routes["RedeemLogin"][0], r, opts)
+}
+
+// DescribeAccess describes an identity, its credentials, and the credentials that it created for others.
+func (c *Client) DescribeAccess(ctx context.Context, r *kms.AccessRequest, opts ...Option) (*kms.AccessAnswer, error) {
+	return do[kms.AccessAnswer](ctx, c, c.routes["DescribeAccess"][0], r, opts)
+}
+
+// SuspendAccess suspends an identity and revokes every session and token derived from it.
+func (c *Client) SuspendAccess(ctx context.Context, r *kms.AccessRequest, opts ...Option) (*kms.AccessAnswer, error) {
+	return do[kms.AccessAnswer](ctx, c, c.routes["SuspendAccess"][0], r, opts)
+}
+
+// ResumeAccess resumes a suspended identity. Its earlier sessions and tokens remain revoked.
+func (c *Client) ResumeAccess(ctx context.Context, r *kms.AccessRequest, opts ...Option) (*kms.AccessAnswer, error) {
+	return do[kms.AccessAnswer](ctx, c, c.routes["ResumeAccess"][0], r, opts)
+}
+
+// ListSuspensions lists the suspended identities of the account.
+func (c *Client) ListSuspensions(ctx context.Context, r *kms.ListRequest, opts ...Option) (*kms.ListSuspensionsAnswer, error) {
+	return do[kms.ListSuspensionsAnswer](ctx, c, c.routes["ListSuspensions"][0], r, opts)
 }
 
 // RevokeOwnSession ends the session that makes the request. It needs no permission.
@@ -714,7 +784,7 @@ func (c *Client) ListGroupsForUser(ctx context.Context, r *kms.IdentityRequest, 
 	return do[kms.ListGroupsAnswer](ctx, c, c.routes["ListGroupsForUser"][0], r, opts)
 }
 
-// CreateAccessKey creates an access key for a user, or for the root if the name is kms.RootName.
+// CreateAccessKey creates an access key for a user, or for the root user if the name is kms.RootName.
 func (c *Client) CreateAccessKey(ctx context.Context, r *kms.IdentityRequest, opts ...Option) (*kms.AccessKeyAnswer, error) {
 	return do[kms.AccessKeyAnswer](ctx, c, c.routes["CreateAccessKey"][0], r, opts)
 }
@@ -894,22 +964,22 @@ func (c *Client) RevokeSessions(ctx context.Context, r *kms.RevokeSessionsReques
 	return do[kms.RoleAnswer](ctx, c, c.routes["RevokeSessions"][0], r, opts)
 }
 
-// CreateSecretID issues a secret id for AppRole logins.
+// CreateSecretID issues a secret ID for AppRole logins.
 func (c *Client) CreateSecretID(ctx context.Context, r *kms.CreateSecretIDRequest, opts ...Option) (*kms.SecretIDAnswer, error) {
 	return do[kms.SecretIDAnswer](ctx, c, c.routes["CreateSecretID"][0], r, opts)
 }
 
-// ImportSecretID registers a secret id that programs have already.
+// ImportSecretID registers an existing secret ID.
 func (c *Client) ImportSecretID(ctx context.Context, r *kms.ImportSecretIDRequest, opts ...Option) (*kms.SecretIDAnswer, error) {
 	return do[kms.SecretIDAnswer](ctx, c, c.routes["ImportSecretID"][0], r, opts)
 }
 
-// ListSecretIDs lists a role's secret ids by accessor.
+// ListSecretIDs lists a role's secret IDs by accessor.
 func (c *Client) ListSecretIDs(ctx context.Context, r *kms.ListSecretIDsRequest, opts ...Option) (*kms.ListSecretIDsAnswer, error) {
 	return do[kms.ListSecretIDsAnswer](ctx, c, c.routes["ListSecretIDs"][0], r, opts)
 }
 
-// DeleteSecretID deletes a secret id.
+// DeleteSecretID deletes a secret ID.
 func (c *Client) DeleteSecretID(ctx context.Context, r *kms.DeleteSecretIDRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteSecretID"][0], r, new(kms.Empty), opts)
 }
@@ -1027,6 +1097,16 @@ func (c *Client) SimulatePrincipalPolicy(ctx context.Context, r *kms.SimulateReq
 // WhoCan returns one page of the principals that may perform an action on a key.
 func (c *Client) WhoCan(ctx context.Context, r *kms.WhoCanRequest, opts ...Option) (*kms.WhoCanAnswer, error) {
 	return do[kms.WhoCanAnswer](ctx, c, c.routes["WhoCan"][0], r, opts)
+}
+
+// WhoCanAccess returns one page of the principals that may use a secret, a folder or a KMIP scope.
+func (c *Client) WhoCanAccess(ctx context.Context, r *kms.WhoCanAccessRequest, opts ...Option) (*kms.WhoCanAnswer, error) {
+	return do[kms.WhoCanAnswer](ctx, c, c.routes["WhoCanAccess"][0], r, opts)
+}
+
+// ListAccess returns one page of the keys, secrets, KMIP scopes and roles that an identity may use.
+func (c *Client) ListAccess(ctx context.Context, r *kms.ListAccessRequest, opts ...Option) (*kms.ListAccessAnswer, error) {
+	return do[kms.ListAccessAnswer](ctx, c, c.routes["ListAccess"][0], r, opts)
 }
 
 // CreateOpenIDConnectProvider makes the account trust an OpenID Connect issuer.

@@ -63,16 +63,18 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 	// Setting o.wait turns off the timeout in withTimeout. The node does not see this option, because the request is
 	// already encoded.
 	o.wait = "all"
-	return c.tryNodes(ctx, target{retry: retryAlways, bySite: true}, o, func(ctx context.Context, n *node) error {
+	ask := func(ctx context.Context, n *node) error {
 		if begun {
-			return errors.New("the node went away while it wrote the backup; save again")
+			return errors.New("the connection to the node was lost during the backup; save again")
 		}
 		return c.stream(ctx, n, send, o, func(r *http.Response) error {
 			begun = true
 			_, err := io.Copy(w, r.Body)
 			return err
 		})
-	})
+	}
+	t := target{retry: retryAlways, bySite: true}
+	return c.withSession(ctx, send, o, func() error { return c.tryNodes(ctx, t, o, ask) })
 }
 
 // getSystem sends an unauthenticated GET for a system route to a node, and passes the response to the callback.
@@ -226,7 +228,7 @@ func (c *Client) waitForUnseal(ctx context.Context, n *node, status *SealStatus)
 	return false
 }
 
-// CreateRootAccessKey creates a new access key for the root user of the operator account. It requires a threshold of
+// CreateRootAccessKey creates a new access key for the root user of an account. It requires a threshold of
 // the key shares, and deletes all earlier access keys of the root user.
 func (c *Client) CreateRootAccessKey(ctx context.Context, r RootAccessKeyRequest) (*RootAccessKeyAnswer, error) {
 	return do[RootAccessKeyAnswer](ctx, c, wire.SystemRoute(wire.NewRootKey), &r, nil)

@@ -44,8 +44,10 @@ func showAccess(v *visit) error {
 	switch answer, _ := v.loadPart("List", op, &kms.ListRequest{Marker: v.Field("marker")}); a := answer.(type) {
 	case *kms.ListUsersAnswer:
 		v.Data["Identities"] = a.Users
+		loadSuspensions(v)
 	case *kms.ListRolesAnswer:
 		v.Data["Identities"] = a.Roles
+		loadSuspensions(v)
 	case *kms.ListGroupsAnswer:
 		v.Data["Identities"] = a.Groups
 	}
@@ -55,9 +57,11 @@ func showAccess(v *visit) error {
 func createIdentity(v *visit) error {
 	name := v.Field("name")
 	if v.Field("kind") == "group" {
-		return v.change(kms.OpCreateGroup, &kms.CreateGroupRequest{Name: name}, identityPage("group", name), "The group is created.")
+		return v.change(kms.OpCreateGroup, &kms.CreateGroupRequest{Name: name}, identityPage("group", name),
+			"The group was created.")
 	}
-	return v.change(kms.OpCreateUser, &kms.CreateUserRequest{Name: name}, identityPage("user", name), "The user is created, and may do nothing until a policy allows it.")
+	return v.change(kms.OpCreateUser, &kms.CreateUserRequest{Name: name}, identityPage("user", name),
+		"The user was created. It has no permissions until you add a policy.")
 }
 
 // getIdentityRequest returns the operation and the request that describe a user, role or group.
@@ -91,6 +95,9 @@ func showIdentity(v *visit) error {
 	default:
 		return err
 	}
+	if v.Field("kind") != "group" {
+		v.loadPart("Status", kms.OpDescribeAccess, &kms.AccessRequest{Name: v.Field("kind") + "/" + who.Name})
+	}
 	v.loadPart("Attached", kind.listAttached, who)
 	v.loadPart("Inline", kind.listInline, who)
 	v.loadPart("Policies", kms.OpListPolicies, &kms.ListRequest{})
@@ -115,21 +122,23 @@ func changeIdentity(v *visit) error {
 	}
 	switch do := v.Field("do"); do {
 	case "attach":
-		return v.change(kind.attach, attachment, page, "The policy is attached.")
+		return v.change(kind.attach, attachment, page, "The policy was attached.")
 	case "detach":
-		return v.change(kind.detach, attachment, page, arnResource(what)+" is detached.")
+		return v.change(kind.detach, attachment, page, arnResource(what)+" was detached.")
 	case "delete":
-		return v.change(kind.deleteInline, &kms.DeleteInlinePolicyRequest{Name: name, PolicyName: what}, page, "The policy "+what+" is deleted.")
+		return v.change(kind.deleteInline, &kms.DeleteInlinePolicyRequest{Name: name, PolicyName: what}, page,
+			"The policy "+what+" was deleted.")
 	case "join":
-		return v.change(kms.OpAddUserToGroup, member, page, "The user "+member.UserName+" is in "+member.Name+".")
+		return v.change(kms.OpAddUserToGroup, member, page,
+			"The user "+member.UserName+" was added to "+member.Name+".")
 	case "leave":
 		return v.change(kms.OpRemoveUserFromGroup, member, page,
-			"The user "+member.UserName+" has left "+member.Name+".")
+			"The user "+member.UserName+" was removed from "+member.Name+".")
 	case "create-key":
 		return createAccessKey(v, name)
 	case "delete-key":
 		return v.change(kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: name, AccessKeyID: what}, page,
-			"The access key is deleted.")
+			"The access key was deleted.")
 	case string(kms.AccessKeyActive), string(kms.AccessKeyInactive):
 		return v.change(kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: name, AccessKeyID: what, Status: kms.AccessKeyStatus(do)}, page, "The access key is "+strings.ToLower(do)+".")
 	}
@@ -174,9 +183,10 @@ func changePolicy(v *visit) error {
 	r := &kms.PolicyVersionRequest{PolicyARN: v.Field("arn"), VersionID: v.Field("what")}
 	switch v.Field("do") {
 	case "use":
-		return v.change(kms.OpSetDefaultPolicyVersion, r, policyPage(r.PolicyARN), r.VersionID+" is in force.")
+		return v.change(kms.OpSetDefaultPolicyVersion, r, policyPage(r.PolicyARN),
+			r.VersionID+" is now the default version.")
 	case "delete":
-		return v.change(kms.OpDeletePolicyVersion, r, policyPage(r.PolicyARN), r.VersionID+" is deleted.")
+		return v.change(kms.OpDeletePolicyVersion, r, policyPage(r.PolicyARN), r.VersionID+" was deleted.")
 	}
 	return errUnknownForm()
 }

@@ -10,10 +10,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// offerRights loads the form that allows the use of a key or a folder.
+// offerRights loads the form that allows the use of a key, a secret or a folder.
 func offerRights(v *visit, rights []string) {
 	v.Data["Rights"] = rights
 	loadPrincipals(v)
+	a, err := call[kms.ListGroupsAnswer](v, kms.OpListGroups, &kms.ListRequest{Limit: principalsOffered})
+	if err == nil {
+		v.Data["OfferedGroups"] = a.Groups
+	}
 }
 
 func allowKey(v *visit, id, page string) error {
@@ -24,13 +28,14 @@ func allowKey(v *visit, id, page string) error {
 	return changeRights(v, target, "key", id, page)
 }
 
-func allowFolder(v *visit) error {
-	folder := v.Field("prefix")
-	target, err := allow.Folder(v.names(), folder)
+func allowFolder(v *visit) error { return allowSecrets(v, v.Field("prefix")) }
+
+func allowSecrets(v *visit, name string) error {
+	target, err := allow.Secrets(v.names(), name)
 	if err != nil {
 		return err
 	}
-	return changeRights(v, target, "secret", folder, v.SecretPage(folder))
+	return changeRights(v, target, "secret", name, v.SecretPage(name))
 }
 
 func changeRights(v *visit, target *allow.Target, group, argument, page string) error {
@@ -44,8 +49,8 @@ func changeRights(v *visit, target *allow.Target, group, argument, page string) 
 	}
 	noun, _, _ := strings.Cut(splitARN(arn).resource, "/")
 	c := allow.Change{Target: target, Noun: noun, Name: arn, Rights: v.Fields("to"), Remove: do == "disallow"}
-	if noun != "user" && noun != "role" || len(c.Rights) == 0 {
-		return kms.Errorf(kms.CodeValidation, "Name a user or a role, and tick at least one right.")
+	if _, known := identityKinds[noun]; !known || len(c.Rights) == 0 {
+		return kms.Errorf(kms.CodeValidation, "Enter a user, group or role, and select at least one permission.")
 	}
 	result, err := c.Apply(v.names())
 	if err != nil {
@@ -53,7 +58,7 @@ func changeRights(v *visit, target *allow.Target, group, argument, page string) 
 	}
 	done := "The " + noun + " " + path.Base(arn) + " may now " + strings.Join(result.Rights, " and ") + "."
 	if len(result.Rights) == 0 {
-		done = "The " + noun + " " + path.Base(arn) + " has none of the rights that this form gives."
+		done = "This form now gives the " + noun + " " + path.Base(arn) + " no permissions."
 	}
 	done = strings.TrimSpace(done + " " + result.Warning)
 	command := fmt.Sprintf("lockstep %s %s %s --%s %s --to %s", group, do, text.ShellWord(argument), noun,
@@ -61,6 +66,7 @@ func changeRights(v *visit, target *allow.Target, group, argument, page string) 
 	if v.Region() != v.door.Regions[0] {
 		command += " --region " + text.ShellWord(v.Region())
 	}
-	v.redirect(page, flashMessage{Text: done, Same: []equivalentCommand{{Name: group + " " + do, Command: command}}})
+	v.redirect(page, flashMessage{Text: done, Bad: c.Remove && result.Warning != "",
+		Same: []equivalentCommand{{Name: group + " " + do, Command: command}}})
 	return nil
 }

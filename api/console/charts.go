@@ -67,12 +67,13 @@ func hourCharts(minutes []kms.Minute) []chart {
 	}
 	rate.Figure, errs.Figure, errs.Caption = formatCount(all), formatCount(failed),
 		"failed, "+formatCount(refused)+" refused"
-	perMinute := func(n float64) string { return formatCount(int64(n)) + " a minute" }
+	perMinute := func(n float64) string { return formatCount(int64(n)) + " per minute" }
 	return []chart{rate.scaled(perMinute), took.scaled(formatSeconds), errs.scaled(perMinute)}
 }
 
 func usesChart(days []kms.DayUses, now time.Time) chart {
-	c := chart{Title: "Uses by day", Caption: fmt.Sprintf("counted in the last %d days", kms.CountedDays), To: "today (UTC)"}
+	c := chart{Title: "Daily usage",
+		Caption: fmt.Sprintf("counted in the last %d days", kms.CountedDays), To: "today (UTC)"}
 	var all int64
 	for ago := kms.CountedDays - 1; ago >= 0; ago-- {
 		day, uses := now.UTC().AddDate(0, 0, -ago), int64(0)
@@ -83,7 +84,7 @@ func usesChart(days []kms.DayUses, now time.Time) chart {
 		c.Bars = append(c.Bars, bar{float64(uses), float64(uses), day.Format("Jan 2: ") + formatCount(uses)})
 	}
 	c.Figure = formatCount(all)
-	return c.scaled(func(n float64) string { return formatCount(int64(n)) + " a day" })
+	return c.scaled(func(n float64) string { return formatCount(int64(n)) + " per day" })
 }
 
 // keyEvent is a point on a key's timeline.
@@ -105,7 +106,7 @@ func keyTimeline(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rota
 	if rotations != nil {
 		shown := rotations.Rotations
 		if earlier := len(shown) - 2; earlier > 1 {
-			add(fmt.Sprintf("Rotated %d times", earlier), "up to then", shown[earlier-1].RotationDate, "past")
+			add(fmt.Sprintf("Rotated %d times", earlier), "up to this date", shown[earlier-1].RotationDate, "past")
 			shown = shown[earlier:]
 		}
 		for _, r := range shown {
@@ -122,11 +123,15 @@ func keyTimeline(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rota
 	if rotation != nil {
 		add("Next rotation", fmt.Sprintf("every %d days", rotation.RotationPeriodInDays), rotation.NextRotationDate, "due")
 	}
-	add("Material expires", "import it again before", k.ValidTo, "end")
-	add("Deletion", "for good", k.DeletionDate, "end")
+	add("Material expires", "reimport it before this date", k.ValidTo, "end")
+	if k.NeedsApproval {
+		add("Earliest deletion", "held until approved", k.DeletionDate, "end")
+	} else {
+		add("Deletion", "permanent", k.DeletionDate, "end")
+	}
 	slices.SortStableFunc(all, func(a, b keyEvent) int { return a.At.Compare(b.At) })
 	if all[len(all)-1].Kind == "past" && rotation != nil {
-		all = append(all, keyEvent{What: "Nothing is due", Kind: "due"})
+		all = append(all, keyEvent{What: "Nothing scheduled", Kind: "due"})
 	}
 	return all
 }

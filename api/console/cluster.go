@@ -43,6 +43,11 @@ func showOpenItems(v *visit) error {
 	return err
 }
 
+func showApprovals(v *visit) error {
+	_, err := v.loadPart("Approvals", kms.OpListApprovals, &ceremony.ListApprovalsRequest{Marker: v.Field("marker")})
+	return err
+}
+
 // newShare is one key share of a pending rekey.
 type newShare struct {
 	Number int

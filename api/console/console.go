@@ -45,6 +45,7 @@ var pages = []page{
 	{"/ui/cluster/backups", "backups", "Cluster", showBackups, nil},
 	{"/ui/cluster/shares", "shares", "Cluster", showShares, nil},
 	{"/ui/cluster/open-items", "open-items", "Cluster", showOpenItems, nil},
+	{"/ui/cluster/approvals", "approvals", "Cluster", showApprovals, nil},
 	{"/ui/keys", "keys", "Keys", showKeys, nil},
 	{"/ui/keys/new", "key-new", "Keys", showNewKey, createKey},
 	{storesPath, "key-stores", "Keys", showStores, changeStore},
@@ -64,6 +65,7 @@ var pages = []page{
 	{"/ui/access/policy", "policy", "Access", showPolicy, changePolicy},
 	{"/ui/access/edit", "editor", "Access", showEditor, savePolicy},
 	{"/ui/access/check", "check", "Access", showCheck, nil},
+	{reviewPath, "review", "Access", showReview, nil},
 	{"/ui/trail", "trail", "Trail", showTrail, nil},
 	{"/ui/trail/{event}", "record", "Trail", showRecord, nil},
 	{homePath, "problem", "", showNotFound, nil},
@@ -184,7 +186,8 @@ func (v *visit) run(p page) error {
 // a link.
 func (v *visit) parseRequest(p page) error {
 	if v.door.origins.Check(v.q) != nil || v.isCrossOrigin() && v.q.Header.Get("Sec-Fetch-Dest") != "document" {
-		return kms.Errorf(kms.CodeAccessDenied, "This request comes from another site, so nothing was done. Open the console and do it there.")
+		return kms.Errorf(kms.CodeAccessDenied,
+			"This request was rejected because it comes from another site. Open the console and repeat the action.")
 	}
 	allowed := []string{http.MethodGet, http.MethodHead}
 	if p.handlePost != nil {
@@ -192,7 +195,7 @@ func (v *visit) parseRequest(p page) error {
 	}
 	if !slices.Contains(allowed, v.q.Method) {
 		v.w.Header().Set("Allow", strings.Join(allowed, ", "))
-		return kms.Errorf(kms.CodeMethodNotAllowed, "This page takes %s.", strings.Join(allowed, ", "))
+		return kms.Errorf(kms.CodeMethodNotAllowed, "This page accepts only %s.", strings.Join(allowed, ", "))
 	}
 	if err := v.admission.Refusal(); err != nil {
 		return err

@@ -250,8 +250,19 @@ func TestRevocationNamesTheSitesThatLackIt(t *testing.T) {
 	}
 	s.send(key+"/retire", "do=disable")
 	w := s.send(key, "")
-	if !has(w, "site b are away, and may honour the old state until 1970-01-02") || !has(w, "site c were left") ||
+	if !has(w, "site b are unreachable, and may serve the old state until 1970-01-02") || !has(w, "site c were left") ||
 		has(w, "site a ") {
+		t.Error(w.Body)
+	}
+}
+
+func TestRevocationNamesTheNodesThatLackIt(t *testing.T) {
+	s := newSite(t).signIn()
+	key := s.send("/ui/keys/new", "do=create").Header().Get("Location")
+	s.SetFaults(servicetest.Faults{
+		AwaitAll: func(context.Context, uint64) ([]string, error) { return []string{"n3"}, nil }})
+	s.send(key+"/retire", "do=disable")
+	if w := s.send(key, ""); !has(w, "Not confirmed by n3.") {
 		t.Error(w.Body)
 	}
 }

@@ -19,6 +19,8 @@ type cookie struct {
 
 var (
 	sessionCookie = cookie{"__Host-lockstep-session", time.Hour, http.SameSiteStrictMode}
+	// overflowCookie holds the rest of a token that fills sessionCookie.
+	overflowCookie = cookie{"__Host-lockstep-session-2", time.Hour, http.SameSiteStrictMode}
 	// loginCookie holds the state of a sign-in at an identity provider. It is SameSite=Lax, so that the browser sends
 	// it when the provider redirects back.
 	loginCookie = cookie{"__Host-lockstep-login", 10 * time.Minute, http.SameSiteLaxMode}
@@ -50,6 +52,22 @@ func (c cookie) get(v *visit) string {
 	return ""
 }
 
+func (v *visit) storeSessionToken(token string) {
+	n := min(len(token), maxCookieBytes)
+	sessionCookie.set(v, token[:n])
+	if n == maxCookieBytes || overflowCookie.get(v) != "" {
+		overflowCookie.set(v, token[n:])
+	}
+}
+
+func (v *visit) sessionToken() string {
+	token := sessionCookie.get(v)
+	if len(token) == maxCookieBytes {
+		token += overflowCookie.get(v)
+	}
+	return token
+}
+
 // pack encodes a value for a cookie or a hidden form field. The function unpack decodes it.
 func pack(value any) string {
 	raw, _ := json.Marshal(value) // Marshalling strings, bytes and numbers cannot fail.
@@ -70,10 +88,12 @@ type flashMessage struct {
 }
 
 func (v *visit) redirect(next string, n flashMessage) {
-	if late := v.describeLateSites(); late != "" {
+	if late := v.describeLateNodes(); late != "" {
 		n.Text, n.Bad = n.Text+late, true
 	}
-	n.Text = fmt.Sprintf("%.450s", n.Text)
+	if short := fmt.Sprintf("%.450s", n.Text); short != n.Text {
+		n.Text = short + "…"
+	}
 	// The commands for a long policy do not fit. The policy editor shows them anyway.
 	if len(pack(n)) > maxCookieBytes {
 		n.Same = nil

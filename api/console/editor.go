@@ -38,12 +38,12 @@ func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
 	name, called, document := v.Field("name"), cmp.Or(v.Field("called"), "NAME"), kms.PolicyDocument(text)
 	switch of := v.Field("of"); of {
 	case "key":
-		return editedPolicy{Title: "Key policy of " + name, Back: keyPageIn(v.Region(), name) + "/policy",
+		return editedPolicy{Title: "Key policy for " + name, Back: keyPageIn(v.Region(), name) + "/policy",
 			kind: policy.KeyPolicy,
 			read: kms.OpGetKeyPolicy, readRequest: &kms.KeyRequest{KeyID: name},
 			save: kms.OpPutKeyPolicy, saveRequest: &kms.PutKeyPolicyRequest{KeyID: name, Policy: document}}, nil
 	case "trust":
-		return editedPolicy{Title: "Trust policy of " + name, Back: identityPage("role", name),
+		return editedPolicy{Title: "Trust policy for " + name, Back: identityPage("role", name),
 			kind: policy.TrustPolicy,
 			read: kms.OpGetRole, readRequest: &kms.IdentityRequest{Name: name},
 			save: kms.OpUpdateAssumeRolePolicy, saveRequest: &kms.UpdateAssumeRolePolicyRequest{Name: name,
@@ -59,7 +59,7 @@ func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
 			save:    kms.OpCreatePolicy, saveRequest: &kms.CreatePolicyRequest{Name: called, PolicyDocument: document},
 			next: policyPage(v.arn(v.Who.Account, "policy/", called))}, nil
 	case "new-role":
-		return editedPolicy{Title: "New role, and who may assume it", Back: "/ui/access?kind=role",
+		return editedPolicy{Title: "New role and trust policy", Back: "/ui/access?kind=role",
 			kind: policy.TrustPolicy, example: fmt.Sprintf(trustExample, v.arn(v.Who.Account, "", "root")),
 			save: kms.OpCreateRole, saveRequest: &kms.CreateRoleRequest{Name: called,
 				AssumeRolePolicyDocument: document}, next: identityPage("role", called)}, nil
@@ -71,7 +71,7 @@ func editedPolicyOf(v *visit, text string) (editedPolicy, error) {
 			save: identityKinds[of].putInline, saveRequest: &kms.PutInlinePolicyRequest{Name: name, PolicyName: called,
 				PolicyDocument: document}}
 		if v.Field("policy") == "" {
-			s.Title, s.example, s.next = "New policy of "+name, identityExample, v.With("policy", called)
+			s.Title, s.example, s.next = "New policy for "+name, identityExample, v.With("policy", called)
 		}
 		return s, nil
 	}
@@ -130,7 +130,7 @@ func savePolicy(v *visit) error {
 		return err
 	}
 	if s.example != "" && v.Field("called") == "" {
-		return kms.Errorf(kms.CodeValidation, "Give it a name.")
+		return kms.Errorf(kms.CodeValidation, "Enter a name.")
 	}
 	if s.read != nil {
 		now, err := s.loadDocument(v)
@@ -152,5 +152,5 @@ func savePolicy(v *visit) error {
 		}
 	}
 	next.RawQuery = query.Encode()
-	return v.change(s.save, s.saveRequest, next.String(), "The policy is saved and in force.")
+	return v.change(s.save, s.saveRequest, next.String(), "The policy was saved and is in effect.")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lockstep-kms/lockstep/api/allow"
 	"github.com/lockstep-kms/lockstep/api/names"
 	"github.com/lockstep-kms/lockstep/auth/vocabulary"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -58,24 +59,14 @@ func checkAction(action string) error {
 	return nil
 }
 
-// loadWhoCan loads the page part that lists the principals that may perform an action on key. The action comes from the
-// form, and defaults to the given operation's action.
-func loadWhoCan(v *visit, key string, usual *kms.Operation) {
-	v.Data["Action"] = v.action(usual)
-	if err := checkAction(v.action(usual)); err != nil {
-		v.Data["WhoCan"] = pagePart{Problem: kms.AsError(err)}
-		return
-	}
-	v.loadPart("WhoCan", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: v.action(usual),
-		Marker: v.Field("marker")})
-}
-
 func showCheck(v *visit) error {
 	v.Data["Kind"] = "check"
 	simulatePolicy(v)
 	key := names.Key(v.Field("with"))
 	if _, err := kms.ParseKeyRef(key); err == nil && strings.HasPrefix(v.action(kms.OpDecrypt), "kms:") {
 		loadWhoCan(v, key, kms.OpDecrypt)
+	} else if v.Field("with") != "" && !allow.IsKeyAction(v.action(kms.OpDecrypt)) {
+		loadWhoCan(v, v.Field("with"), kms.OpDecrypt)
 	}
 	if len(v.Same) == 0 {
 		v.showEquivalent(kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{

@@ -65,7 +65,7 @@ func (v *visit) parseFields() (err error) {
 // parseForm parses application/x-www-form-urlencoded and checks the limits.
 func parseForm(encoded string) (url.Values, error) {
 	if strings.Count(encoded, "&") >= maxFields {
-		return nil, kms.Errorf(kms.CodeTooLarge, "The address or the form has more than %d fields.", maxFields)
+		return nil, kms.Errorf(kms.CodeTooLarge, "The URL or the form has more than %d fields.", maxFields)
 	}
 	form, err := url.ParseQuery(encoded)
 	if err != nil {
@@ -87,7 +87,7 @@ func parseForm(encoded string) (url.Values, error) {
 }
 
 func errUnreadableForm() error {
-	return kms.Errorf(kms.CodeInvalidRequest, "The address or the form cannot be read. Go back and try again.")
+	return kms.Errorf(kms.CodeInvalidRequest, "The URL or the form data is malformed. Go back and try again.")
 }
 
 // Field returns a form field or query parameter without surrounding whitespace.
@@ -135,10 +135,10 @@ func parsePairs(text string) (map[string]string, error) {
 		name, value, ok := strings.Cut(line, "=")
 		if _, twice := all[name]; !ok || twice {
 			return nil, kms.Errorf(kms.CodeValidation,
-				"Write one NAME=VALUE on each line, and each name once; %.60q is not that.", line)
+				"Invalid line %.60q. Enter one NAME=VALUE per line, and use each name only once.", line)
 		}
 		if len(all) == maxPairs {
-			return nil, kms.Errorf(kms.CodeValidation, "A field takes at most %d lines of NAME=VALUE.", maxPairs)
+			return nil, kms.Errorf(kms.CodeValidation, "A field can have at most %d lines of NAME=VALUE.", maxPairs)
 		}
 		all[name] = value
 	}

@@ -16,6 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-kms/lockstep/api/allow"
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -33,8 +34,10 @@ var templateFuncs = template.FuncMap{
 	"size":   formatSize,
 	"behind": status.Behind, "siteNodes": status.SiteNodes, "siteState": status.SiteState,
 	"siteTolerance": status.SiteTolerance, "siteUp": status.SiteUp, "span": status.Span,
-	"list": func(items ...any) []any { return items },
-	"next": func(n int) int { return n + 1 },
+	"actionNames": allow.ActionNames, "chain": allow.Chain, "resourceName": allow.ResourceName,
+	"source": allow.Source,
+	"list":   func(items ...any) []any { return items },
+	"next":   func(n int) int { return n + 1 },
 }
 
 // link adds a query string to an address. The parameters are alternating names and values. A name with an empty value
@@ -134,9 +137,10 @@ func formatRelative(t time.Time) string {
 var (
 	camelCaseBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
 	displayNames      = map[string]string{"ENCRYPT_DECRYPT": "Encrypt and decrypt", "SIGN_VERIFY": "Sign and verify",
-		"GENERATE_VERIFY_MAC": "Make and verify MACs",
-		"KEY_AGREEMENT":       "Agree on secrets", "ENCAPSULATE_DECAPSULATE": "Encapsulate secrets",
-		"AWS_KMS": "Made in the cluster", "EXTERNAL": "Imported", "GenerateMac": "Make the MAC", "VerifyMac": "Verify",
+		"GENERATE_VERIFY_MAC": "Generate and verify MACs",
+		"KEY_AGREEMENT":       "Key agreement", "ENCAPSULATE_DECAPSULATE": "Key encapsulation",
+		"AWS_KMS": "Generated in the cluster", "EXTERNAL": "Imported",
+		"GenerateMac": "Generate MAC", "VerifyMac": "Verify",
 		kms.EventRotateKey: "Rotation", kms.EventDeleteKey: "Deletion", kms.EventDeleteExpiredKeyMaterial: "Expiry"}
 )
 

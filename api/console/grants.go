@@ -33,7 +33,7 @@ func createGrant(v *visit, key, next string) (err error) {
 		r.Operations = append(r.Operations, kms.GrantOperation(name))
 	}
 	if len(r.Operations) == 0 {
-		return kms.Errorf(kms.CodeValidation, "Tick at least one operation that the grant allows.")
+		return kms.Errorf(kms.CodeValidation, "Select at least one operation for the grant.")
 	}
 	context, err := parsePairs(v.Text("context"))
 	if err != nil {
@@ -50,5 +50,5 @@ func createGrant(v *visit, key, next string) (err error) {
 			return err
 		}
 	}
-	return v.change(kms.OpCreateGrant, r, next, "The grant to "+v.Name(r.GranteePrincipal)+" is made.")
+	return v.change(kms.OpCreateGrant, r, next, "The grant to "+v.Name(r.GranteePrincipal)+" was created.")
 }

@@ -23,8 +23,9 @@ func createAccessKey(v *visit, user string) error {
 	}
 	id, shown := a.AccessKey.AccessKeyID, strings.FieldsFunc(shownCookie.get(v), func(r rune) bool { return r == '.' })
 	if slices.Contains(shown, id) {
-		v.redirect(identityPage("user", user), flashMessage{Bad: true, Text: "This form has made " + id + " already, " +
-			"and its secret is not shown again. If the secret is lost, delete the access key and create another."})
+		v.redirect(identityPage("user", user), flashMessage{Bad: true,
+			Text: "This form has created " + id + " already, " +
+				"and its secret is not shown again. If the secret is lost, delete the access key and create another."})
 		return nil
 	}
 	shownCookie.set(v, strings.Join(append(shown[max(0, len(shown)-maxShown+1):], id), "."))
@@ -81,11 +82,12 @@ func planDeletion(v *visit) (*deletion, error) {
 	case *kms.UserAnswer:
 		d.Identity, lists = a.User, append([]*kms.Operation{kms.OpListAccessKeys, kms.OpListGroupsForUser}, lists...)
 		if a.User.ARN == v.Who.ARN {
-			d.Obstacle = "You are signed in as this user, and your session would end halfway. Sign in as somebody else."
+			d.Obstacle = "You are signed in as this user, so your session would end before the deletion completes. " +
+				"Sign in as another identity."
 		}
 	case *kms.GetGroupAnswer:
 		if d.Identity = a.Group; len(a.Users) > 0 {
-			d.Obstacle = "The group has members, whose rights would change. Remove them on the group's page first."
+			d.Obstacle = "The group has members, whose permissions would change. Remove them on the group's page first."
 		}
 	default:
 		return nil, err
@@ -109,7 +111,7 @@ func planDeletion(v *visit) (*deletion, error) {
 			}
 		case *kms.ListInlinePoliciesAnswer:
 			for _, name := range a.PolicyNames {
-				add("Delete the own policy", name, kind.deleteInline,
+				add("Delete the inline policy", name, kind.deleteInline,
 					&kms.DeleteInlinePolicyRequest{Name: who.Name, PolicyName: name})
 			}
 		default:
@@ -146,12 +148,12 @@ func deleteIdentity(v *visit) error {
 	case v.Field("sure") != d.Identity.Name:
 		return kms.Errorf(kms.CodeValidation, "Nothing was deleted: type %s to confirm.", d.Identity.Name)
 	case v.Field("was") != d.Identity.ID:
-		return kms.Errorf(kms.CodeInvalidState, "Nothing was deleted: this is another %s of the same name.", noun)
+		return kms.Errorf(kms.CodeInvalidState, "Nothing was deleted: the name now belongs to another %s.", noun)
 	}
 	if err := d.carryOut(v); err != nil {
 		return err
 	}
-	v.redirect(link("/ui/access", "kind", noun), flashMessage{Text: "The " + noun + " " + name + " is deleted.",
+	v.redirect(link("/ui/access", "kind", noun), flashMessage{Text: "The " + noun + " " + name + " was deleted.",
 		Same: v.Same})
 	return nil
 }

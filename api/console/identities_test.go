@@ -90,5 +90,5 @@ func TestDeletingAUser(t *testing.T) {
 		}
 	}
 	s.newUser("u", "")
-	refused("another user of the same name", page("user", "u"), confirmed)
+	refused("the name now belongs to another user", page("user", "u"), confirmed)
 }

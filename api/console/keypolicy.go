@@ -59,7 +59,8 @@ func namedPrincipals(v *visit, ticked []string, typed string) (all []string, err
 		}
 	}
 	if len(names) > maxNamed {
-		return nil, kms.Errorf(kms.CodeValidation, "Name at most %d here. For more, use a role or a group's policy.",
+		return nil, kms.Errorf(kms.CodeValidation,
+			"Enter at most %d principals. For more, use a role or a group policy.",
 			maxNamed)
 	}
 	for _, name := range names {

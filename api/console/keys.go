@@ -84,7 +84,7 @@ func createKey(v *visit) error {
 	}
 	a, err := call[kms.KeyAnswer](v, kms.OpCreateKey, r)
 	if err == nil {
-		v.redirect(keyPage(a.Key.ARN), flashMessage{Text: "The key is created."})
+		v.redirect(keyPage(a.Key.ARN), flashMessage{Text: "The key was created."})
 	}
 	return err
 }
@@ -168,34 +168,43 @@ func changeKey(v *visit) error {
 		return v.change(kms.OpDisableKey, key, page, "The key is disabled.")
 	case "delete":
 		if v.Field("sure") == "" {
-			return kms.Errorf(kms.CodeValidation, "Tick the box to confirm that nothing needs this key any more.")
+			return kms.Errorf(kms.CodeValidation, "Select the checkbox to confirm that this key is no longer needed.")
 		}
-		return v.change(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: id, PendingWindowInDays: &days}, page, "The deletion is scheduled. Until then you can cancel it.")
+		return v.change(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: id,
+			PendingWindowInDays: &days}, page,
+			"The deletion is scheduled. You can cancel it during the waiting period.")
 	case "keep":
-		return v.change(kms.OpCancelKeyDeletion, key, page, "The deletion is canceled. The key stays disabled until you enable it.")
+		return v.change(kms.OpCancelKeyDeletion, key, page,
+			"The deletion was canceled. The key stays disabled until you enable it.")
 	case "rotate":
-		return v.change(kms.OpRotateKeyOnDemand, key, page, "The key is rotated. What it encrypted before still decrypts.")
+		return v.change(kms.OpRotateKeyOnDemand, key, page,
+			"The key was rotated. Existing ciphertexts can still be decrypted.")
 	case "schedule":
 		return v.change(kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: id, RotationPeriodInDays: &days}, page, "Automatic rotation is on.")
 	case "unschedule":
 		return v.change(kms.OpDisableKeyRotation, key, page, "Automatic rotation is off.")
 	case "describe":
-		return v.change(kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: id, Description: v.Field("description")}, page, "The description is saved.")
+		return v.change(kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: id,
+			Description: v.Field("description")}, page,
+			"The description was saved.")
 	case "alias":
-		return v.change(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: aliasName(v.Field("alias")), TargetKeyID: id}, page, "The alias is added.")
+		return v.change(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: aliasName(v.Field("alias")),
+			TargetKeyID: id}, page,
+			"The alias was added.")
 	case "unalias":
-		return v.change(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: name}, page, name+" is removed.")
+		return v.change(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: name}, page, name+" was removed.")
 	case "tag":
 		return v.change(kms.OpTagResource, &kms.TagResourceRequest{KeyID: id, Tags: map[string]string{v.Field("tag"): v.Field("value")}}, page, "The tag is set.")
 	case "untag":
-		return v.change(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: id, TagKeys: []string{v.Text("name")}}, page, "The tag "+name+" is removed.")
+		return v.change(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: id, TagKeys: []string{v.Text("name")}},
+			page, "The tag "+name+" was removed.")
 	case "allow", "disallow":
 		return allowKey(v, id, page+"/access")
 	case "grant":
 		return createGrant(v, id, page+"/grants")
 	case "revoke":
 		return v.change(kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: id, GrantID: name}, page+"/grants",
-			"The grant is revoked.")
+			"The grant was revoked.")
 	}
 	return errUnknownForm()
 }

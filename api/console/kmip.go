@@ -35,5 +35,5 @@ func restoreObject(v *visit) error {
 		return errUnknownForm()
 	}
 	return v.change(kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: v.Field("object")},
-		link(kmipPath, "scope", v.Field("scope"), "marker", v.Field("marker")), "The object is restored.")
+		link(kmipPath, "scope", v.Field("scope"), "marker", v.Field("marker")), "The object was restored.")
 }

@@ -41,7 +41,7 @@ func readCommand(v *visit) (*waitingCommand, error) {
 	wayBack := c.Port == 0 || c.Port >= 1024 && statePattern().MatchString(c.State)
 	if portErr != nil || secondsErr != nil || !wayBack || !challengePattern().MatchString(c.Challenge) {
 		return nil, kms.Errorf(kms.CodeInvalidRequest,
-			"This page belongs to 'lockstep login'. Run that command, and open the whole address that it prints.")
+			"To use this page, run 'lockstep login' and open the complete URL that it prints.")
 	}
 	return c, nil
 }

@@ -30,10 +30,11 @@ type loginSite struct {
 	*site
 	issuer   *oidctest.Issuer
 	provider string
+	email    string
 }
 
 func newLoginSite(t *testing.T) *loginSite {
-	s := &loginSite{site: newSite(t), issuer: oidctest.New(t)}
+	s := &loginSite{site: newSite(t), issuer: oidctest.New(t), email: "ann@example.com"}
 	s.provider = s.must(kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: s.issuer.URL(),
 		CACertificate: s.issuer.CA(), ClientIDList: []string{"ui"},
 		Tags: map[string]string{kms.ConsoleTag: "ui"}}).(*kms.OIDCProviderAnswer).Provider.ARN
@@ -59,7 +60,7 @@ func leadsTo(w *httptest.ResponseRecorder) *url.URL {
 func (s *loginSite) comeBack(address string, parameters ...string) *httptest.ResponseRecorder {
 	asked := leadsTo(s.send(address, "")).Query()
 	token := s.issuer.Token(map[string]any{"sub": "17", "aud": "ui", "nonce": asked.Get("nonce"),
-		"email": "ann@example.com"})
+		"email": s.email})
 	return s.send(link(signInPath+"/"+s.account, append(parameters, "state", asked.Get("state"), "code", token)...), "")
 }
 
@@ -239,6 +240,41 @@ func TestAProvidersWordsGoToTheLogOnly(t *testing.T) {
 		}
 		if log := s.log.String(); !strings.Contains(log, "Invalid scopes") || len(log) > 600 {
 			t.Errorf("%s: the log has %q", code, log)
+		}
+	}
+}
+
+func TestLoginOfAPersonWhoIsThenSuspended(t *testing.T) {
+	s := newLoginSite(t)
+	for s.cluster.State().Level() < 5 {
+		s.cluster.TakeLevel()
+	}
+	s.email = "O'Neil@example.com" // The session is named after the subject instead.
+	s.code()
+	records := s.Records()
+	if last := fmt.Sprint(records[len(records)-1]); !strings.Contains(last, "name:o=27neil@example.com") {
+		t.Errorf("the origin lacks the address: %s", last)
+	}
+	s.must(kms.OpSuspendAccess, &kms.AccessRequest{Name: "17", Issuer: s.provider})
+	if w := s.comeBack(listening); !has(w, "is suspended") || hiddenFields(w).Has("code") {
+		t.Errorf("after the suspension: %s", w.Body)
+	}
+}
+
+func TestSessionLargerThanOneCookie(t *testing.T) {
+	jar := map[string]*http.Cookie{}
+	for _, size := range []int{maxCookieBytes + 600, 100, maxCookieBytes} {
+		w, token := httptest.NewRecorder(), strings.Repeat("x", size)
+		v := &visit{w: w, q: httptest.NewRequest("GET", homePath, nil)}
+		err := v.setSessionCookie(kms.SensitiveString(token))
+		for _, c := range w.Result().Cookies() {
+			jar[c.Name] = c
+		}
+		for _, c := range jar {
+			v.q.AddCookie(c)
+		}
+		if got := v.sessionToken(); err != nil || got != token {
+			t.Errorf("stored %d bytes, read %d: %v", size, len(got), err)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (v *visit) names() *names.Resolver { return &names.Resolver{Do: v.do, Who: 
 func (v *visit) principalARN(typed string) (string, error) {
 	switch {
 	case len(typed) > 700 || !principalName.MatchString(typed):
-		return "", kms.Errorf(kms.CodeValidation, "Write user/NAME, role/NAME or an ARN; %.60q is not that.", typed)
+		return "", kms.Errorf(kms.CodeValidation, "Invalid principal %.60q. Use user/NAME, role/NAME or an ARN.", typed)
 	case names.IsAccount(typed):
 		return v.arn(typed, "", "root"), nil
 	}

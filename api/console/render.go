@@ -64,20 +64,23 @@ func (v *visit) render() {
 // Remedy returns advice for an error whose message does not say what to do.
 func (v *visit) Remedy(e *kms.Error) string {
 	switch class := e.Code.Class(); {
+	case e.Code == kms.CodeApprovalRequired:
+		return "Nothing was changed. Once the request is approved, repeat the change on this page as the same identity."
 	case class == kms.ClassDenied && v.Who != nil:
-		return "Ask an administrator of your account for this right, or sign in with a role that has it."
+		return "Ask an administrator of your account for this permission, or sign in with a role that has it."
 	case class == kms.ClassNotFound && v.Who != nil:
 		return "Check the name, the region, and the account that you are signed in to."
 	case e.Code == kms.CodeInvalidCiphertext:
-		return "Check that the ciphertext is whole, and that the context is the one that it was encrypted with."
+		return "Check that the ciphertext is complete and that the encryption context matches the one used " +
+			"to encrypt it."
 	case class == kms.ClassUnknown:
-		return "Look whether the change was made before you try again."
+		return "Check whether the change was made before you try again."
 	case class == kms.ClassInternal:
-		return "Give the operator this request id for the node's log: " + v.RequestID()
+		return "Ask the operator to look up this request ID in the node's log: " + v.RequestID()
 	case class == kms.ClassUnavailable && status.Advice[v.Health.Reason] != "":
 		return "Try another node. For the operator: " + status.Advice[v.Health.Reason] + "."
 	case class == kms.ClassUnavailable:
-		return "Try again in a moment, or at another node."
+		return "Try again in a moment, or use another node."
 	}
 	return ""
 }

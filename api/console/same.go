@@ -29,6 +29,7 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpGetSessionToken:   "get-session-token --duration 1h",
 		kms.OpGetClusterStatus:  "operator report",
 		kms.OpListOpenItems:     "operator open-item list",
+		kms.OpListApprovals:     "approval list",
 		kms.OpRekeyStatus:       "operator rekey status",
 		kms.OpDestructionStatus: "operator destruction status",
 		kms.OpLookupEvents: "audit search --event {EventName} --principal {Principal} --key {KeyID} --error {ErrorCode} --source {SourceIPAddress} " +
@@ -94,6 +95,8 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpVerifyMac:   "verify-mac {KeyID} {Mac} --algorithm {MacAlgorithm} <{Message}",
 
 		kms.OpWhoCan:                  "who-can {KeyID} {Action}",
+		kms.OpWhoCanAccess:            "who-can {Resource} {Action}",
+		kms.OpDescribeAccess:          "access show {Name} --issuer {Issuer}",
 		kms.OpSimulatePrincipalPolicy: "policy explain --principal {PrincipalARN} --action {Action} --resource {Resource} --context {Context}",
 		kms.OpListAccessKeys:          "access-key list {Name}",
 		kms.OpListGroupsForUser:       "user groups {Name}",

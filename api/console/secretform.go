@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/names"
+	"github.com/lockstep-kms/lockstep/internal/envfile"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -134,58 +135,49 @@ func saveSecret(v *visit) (err error) {
 		s, _ = call[kms.SecretAnswer](v, kms.OpDescribeSecret, &kms.SecretRequest{Name: r.Name})
 	}
 	if doomed := doomedVersions(s); doomed != "" && newestVersion(s) == *r.CAS && v.Field("sure") == "" {
-		return kms.Errorf(kms.CodeValidation, "Nothing was written: tick the box to confirm that %s may go.", doomed)
+		return kms.Errorf(kms.CodeValidation, "Nothing was written: select the checkbox to confirm destroying %s.",
+			doomed)
 	}
 	a, err := call[kms.PutSecretAnswer](v, kms.OpPutSecret, r)
 	if errors.Is(err, kms.ErrCheckAndSet) {
 		s, _ = call[kms.SecretAnswer](v, kms.OpDescribeSecret, &kms.SecretRequest{Name: r.Name})
 		acceptNewestVersion(v, s)
 		return kms.Errorf(kms.CodeInvalidState, "Nothing was written: %s has a version that you may not have seen. "+
-			"Save again to make yours the newest.", r.Name)
+			"Save again to write your value as the newest version.", r.Name)
 	}
 	if err != nil {
 		return err
 	}
-	done := fmt.Sprintf("Version %d is written.", a.Version.Version)
+	done := fmt.Sprintf("Version %d was saved.", a.Version.Version)
 	if len(a.Destroyed) > 0 {
-		done += " That destroyed " + formatVersions(a.Destroyed) + "."
+		done += " This write destroyed " + formatVersions(a.Destroyed) + "."
 	}
 	v.showEquivalent(kms.OpPutSecret, r)
 	v.redirect(v.SecretPage(r.Name), flashMessage{Text: done, Same: v.Same})
 	return nil
 }
 
-// parseSecretValue returns the JSON object for a text that is either JSON or lines of FIELD=VALUE. Its errors name only
+// parseSecretValue returns the JSON object for a text that is either JSON or a .env file. Its errors name only
 // a line's number, because errors are logged.
 func parseSecretValue(text string) (kms.Sensitive, error) {
 	var value bytes.Buffer
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
 		if wrong, is := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &struct{}{})); is {
-			return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is not JSON, at line %d.",
+			return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is not valid JSON at line %d.",
 				1+strings.Count(text[:max(0, wrong.Offset-1)], "\n"))
 		}
 		err := json.Compact(&value, []byte(text))
 		return value.Bytes(), err
 	}
-	fields, number := map[string]string{}, 0
-	for line := range strings.Lines(text) {
-		if number++; strings.TrimSpace(line) == "" {
-			continue
-		}
-		name, content, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
-		name = strings.TrimSpace(name)
-		// Bare base64 ends in "=", and would otherwise become the name of a field.
-		if name == "" || strings.Trim(content, "= ") == "" || fields[name] != "" || len(fields) == maxPairs {
-			return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: line %d is not FIELD=VALUE, or repeats "+
-				"a field. For an empty value, or one of several lines, write a JSON object.", number)
-		}
-		fields[name] = content
+	fields, err := envfile.Parse([]byte(text))
+	if err != nil {
+		return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: %s.", err)
 	}
 	if len(fields) == 0 {
 		return nil, kms.Errorf(kms.CodeValidation, "Nothing was written: the value is empty.")
 	}
 	e := json.NewEncoder(&value)
 	e.SetEscapeHTML(false)
-	err := e.Encode(fields)
+	err = e.Encode(fields)
 	return bytes.TrimSpace(value.Bytes()), err
 }

@@ -89,6 +89,7 @@ func showSecret(v *visit) error {
 	if err != nil {
 		return err
 	}
+	offerRights(v, allow.FolderRights())
 	versions := slices.Clone(partResponse[kms.SecretAnswer](v, "Described").Versions)
 	slices.Reverse(versions)
 	if len(versions) > 0 {
@@ -107,6 +108,9 @@ func showSecret(v *visit) error {
 
 func changeSecret(v *visit) error {
 	name := v.SecretName()
+	if do := v.Field("do"); do == "allow" || do == "disallow" {
+		return allowSecrets(v, name)
+	}
 	number, err := strconv.Atoi(v.Field("version"))
 	if v.Field("do") == "show" {
 		return revealSecret(v, &kms.GetSecretRequest{Name: name, Version: number})
@@ -117,7 +121,7 @@ func changeSecret(v *visit) error {
 	r, version := &kms.SecretVersionsRequest{Name: name, Versions: []int{number}}, "Version "+strconv.Itoa(number)
 	switch v.Field("do") {
 	case "delete":
-		return v.change(kms.OpDeleteSecretVersions, r, v.SecretPage(name), version+" is deleted. You can undelete it.")
+		return v.change(kms.OpDeleteSecretVersions, r, v.SecretPage(name), version+" was deleted. You can undelete it.")
 	case "undelete":
 		return v.change(kms.OpUndeleteSecretVersions, r, v.SecretPage(name), version+" can be read again.")
 	}

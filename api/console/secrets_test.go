@@ -78,7 +78,7 @@ func TestASecretsValueGoesNowhereElse(t *testing.T) {
 
 func TestSecretValuesAreReadAsTyped(t *testing.T) {
 	for text, want := range map[string]string{
-		"b = <x> \n\na=1=2":                `{"a":"1=2","b":" <x> "}`,
+		"export b = ' <x> '\n#c=d\na=1=2":  `{"a":"1=2","b":" <x> "}`,
 		" {\n\"n\": 12345678901234567890}": `{"n":12345678901234567890}`,
 		"c2VjcmV0Cg==":                     "line 1", "a=1\nb": "line 2", "{\n\n]": "line 3", " \n": "empty",
 	} {
@@ -114,7 +114,7 @@ func TestWritingASecretLosesNothing(t *testing.T) {
 	if value, n := s.secret("kv/db"); value != `{"p":"second"}` || n != 2 {
 		t.Errorf("version %d is %s", n, value)
 	}
-	if s.send(dbForm, third+"&sure=on"); !has(s.send(dbSecret, ""), "That destroyed versions 1 to 2") {
+	if s.send(dbForm, third+"&sure=on"); !has(s.send(dbSecret, ""), "This write destroyed versions 1 to 2") {
 		t.Error("a confirmed write does not say what it destroyed")
 	}
 }
@@ -165,5 +165,12 @@ func TestAReaderOfOneSecretFindsIt(t *testing.T) {
 	}
 	if w := s.send(dbForm, "do=save&content=p=mine"); w.Code != 403 || !has(w, "kv:PutSecret") || !has(w, "p=mine") {
 		t.Error(w.Body)
+	}
+}
+
+func TestTheEditFormKeepsEveryValue(t *testing.T) {
+	const value = `{"#a":" \"x\" # y\r\n","export b":"'$c\\\u0000","e":"","n":[1.10,null]}`
+	if got, err := parseSecretValue(indentJSON(value)); string(got) != value {
+		t.Errorf("%s, %v", string(got), err)
 	}
 }

@@ -6,11 +6,13 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
+	"errors"
 	"maps"
 	"net/url"
 	"path"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -34,7 +36,7 @@ func (v *visit) authenticate() (err error) {
 	if !v.requireUnsealed() {
 		return nil
 	}
-	here, token := v.q.URL.RequestURI(), sessionCookie.get(v)
+	here, token := v.q.URL.RequestURI(), v.sessionToken()
 	// The browser does not send the SameSite=Strict session cookie when the visitor follows a link from another site.
 	// Load the page again from within the console, so that the cookie is sent if there is one.
 	if token == "" && v.q.Header.Get("Sec-Fetch-Site") == "cross-site" {
@@ -51,7 +53,7 @@ func (v *visit) authenticate() (err error) {
 		if err == nil || kms.CodeOf(err).Class() != kms.ClassUnauthenticated {
 			return err
 		}
-		sessionCookie.set(v, "")
+		v.storeSessionToken("")
 		v.Note = flashMessage{Text: "Your session has ended. Sign in again.", Bad: true}
 	}
 	if v.isPost() {
@@ -84,7 +86,11 @@ func showHome(v *visit) error {
 	if v.Operator() {
 		if _, err := v.do(kms.OpGetClusterStatus, &kms.Empty{}); kms.CodeOf(err) != kms.CodeAccessDenied {
 			v.redirectURL = "/ui/cluster"
+			return nil
 		}
+	}
+	if _, err := v.do(kms.OpSearchKeys, &kms.SearchKeysRequest{Limit: 1}); kms.CodeOf(err) == kms.CodeAccessDenied {
+		v.redirectURL = reviewPath
 	}
 	return nil
 }
@@ -106,7 +112,7 @@ func sessionTokenRequest() *kms.GetSessionTokenRequest {
 func signIn(v *visit) (err error) {
 	switch v.Field("do") {
 	case "out":
-		sessionCookie.set(v, "")
+		v.storeSessionToken("")
 		v.redirect(signInPath, flashMessage{Text: "You are signed out."})
 	case "provider":
 		err = beginProviderSignIn(v, nil)
@@ -124,7 +130,8 @@ func signInWithAccessKey(v *visit) error {
 	v.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(v.Field("id")+":"+v.Field("secret")))
 	token, err := createSession(v, v.Field("role"))
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
-		return kms.Errorf(kms.CodeUnauthenticated, "This access key and secret are not accepted. Check both, and that the key is active.")
+		return kms.Errorf(kms.CodeUnauthenticated,
+			"The credentials were not accepted. Check the access key ID and secret, and that the access key is active.")
 	}
 	if err != nil {
 		return err
@@ -158,12 +165,12 @@ func createSession(v *visit, role string) (kms.SensitiveString, error) {
 }
 
 // setSessionCookie stores a session token in the browser. The token contains the whole session in encrypted form, so it
-// can be too large for a cookie.
+// can be too large for its two cookies.
 func (v *visit) setSessionCookie(token kms.SensitiveString) error {
-	if len(token) > maxCookieBytes {
+	if len(token) > 2*maxCookieBytes {
 		return kms.Errorf(kms.CodeLimitExceeded, "This session is too large for a browser's cookie. Have the identity provider send fewer session tags.")
 	}
-	sessionCookie.set(v, string(token))
+	v.storeSessionToken(string(token))
 	return nil
 }
 
@@ -212,7 +219,8 @@ func beginProviderSignIn(v *visit, command *waitingCommand) error {
 func finishProviderSignIn(v *visit) error {
 	var l providerLogin
 	if !unpack(loginCookie.get(v), &l) || subtle.ConstantTimeCompare([]byte(l.State), []byte(v.Field("state"))) != 1 || splitARN(l.Role).account != v.q.PathValue("account") {
-		return kms.Errorf(kms.CodeInvalidRequest, "This sign-in was not begun in this browser, or more than ten minutes ago. Sign in again.")
+		return kms.Errorf(kms.CodeInvalidRequest,
+			"This sign-in was started in another browser or more than ten minutes ago. Sign in again.")
 	}
 	loginCookie.set(v, "")
 	q := &kms.FinishSignInRequest{RoleARN: l.Role, Code: kms.SensitiveString(v.Field("code")), Verifier: l.Verifier,
@@ -235,9 +243,9 @@ func explainDenial(err error, role string) error {
 	if kms.CodeOf(err) == kms.CodeInvalidIdentityToken {
 		return kms.Errorf(kms.CodeAccessDenied, "%s", kms.AsError(err).Message)
 	}
-	if kms.CodeOf(err) != kms.CodeAccessDenied {
-		return err
+	if _, withheld := errors.AsType[*auth.Failure](err); !withheld || kms.CodeOf(err) != kms.CodeAccessDenied {
+		return err // It states its own reason, such as a suspension.
 	}
-	return kms.Errorf(kms.CodeAccessDenied, "Your identity provider knows you, but %s does not exist or does not "+
-		"trust you. Check the name, or ask an administrator of the account.", arnResource(role))
+	return kms.Errorf(kms.CodeAccessDenied, "Your identity provider authenticated you, but %s does not exist or does "+
+		"not trust you. Check the name, or ask an administrator of the account.", arnResource(role))
 }

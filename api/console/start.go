@@ -75,7 +75,8 @@ func makeShares(v *visit) error {
 	r.Shares, _ = strconv.Atoi(v.Field("shares")) // A parse error gives 0, which the node rejects.
 	r.Threshold, _ = strconv.Atoi(v.Field("threshold"))
 	if ticket := ticketCookie.get(v); ticket == "" || ticket != v.Field("ticket") {
-		v.Problem = kms.Errorf(kms.CodeInvalidRequest, "Nothing was made: this form was sent before, or this browser does not keep cookies, without which it cannot show the shares.")
+		v.Problem = kms.Errorf(kms.CodeInvalidRequest, "No shares were created. Either this form was already "+
+			"submitted, or this browser blocks the cookies that are required to show the shares.")
 		return nil // Do not redirect, because the message would travel in a cookie, and cookies may be off.
 	}
 	a, err := callSystem(v, func(ctx context.Context, who sys.Caller) (*sys.InitAnswer, error) {
@@ -107,7 +108,7 @@ func makeShares(v *visit) error {
 func showNextSecret(v *visit) error {
 	var c initProgress
 	var handouts [][]byte
-	lost := kms.Errorf(kms.CodeInvalidRequest, "This browser can no longer open the shares that were made.")
+	lost := kms.Errorf(kms.CodeInvalidRequest, "This browser can no longer decrypt the generated shares.")
 	if !unpack(startCookie.get(v), &c) || !unpack(v.Field("handouts"), &handouts) || c.Next < 0 {
 		return v.redirectWithError(startPath+"?again=1", lost)
 	}
@@ -161,10 +162,10 @@ func verifySavedShare(v *visit) error {
 	switch {
 	case i < 0:
 		return v.redirectWithError(provePath, kms.Errorf(kms.CodeInvalidShare,
-			"This is none of the shares that were just made. Look for a missing or mistyped character."))
+			"This is not one of the shares that were just created. Check for a missing or mistyped character."))
 	case c.Shares[i].Proven:
 		return v.redirectWithError(provePath,
-			kms.Errorf(kms.CodeShareDuplicate, "Share %d is proven already. Ask the next holder.", i+1))
+			kms.Errorf(kms.CodeShareDuplicate, "Share %d is already proven. Ask the next holder.", i+1))
 	case missing <= c.Threshold:
 		a, err := v.submitShare()
 		if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
@@ -173,8 +174,8 @@ func verifySavedShare(v *visit) error {
 		if missing == 1 && (a == nil || a.Sealed && !a.Opening) {
 			startCookie.set(v, "")
 			return v.redirectWithError(unsealPath, kms.Errorf(kms.CodeSealed, "Every share is proven, but the "+
-				"cluster is still sealed: it forgets shares after 15 minutes, and at a restart. Keep the holders "+
-				"here, and give them again."))
+				"cluster is still sealed, because submitted shares expire after 15 minutes or a restart. Ask the "+
+				"holders to submit their shares again."))
 		}
 	}
 	if missing == 1 {

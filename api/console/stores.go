@@ -31,7 +31,7 @@ func changeStore(v *visit) error {
 	case "disconnect":
 		return v.change(kms.OpDisconnectCustomKeyStore, store, page, "The key store is disconnected.")
 	case "delete":
-		return v.change(kms.OpDeleteCustomKeyStore, store, page, "The key store is deleted.")
+		return v.change(kms.OpDeleteCustomKeyStore, store, page, "The key store was deleted.")
 	}
 	return errUnknownForm()
 }
@@ -42,12 +42,12 @@ func saveStore(v *visit, page string) error {
 		credential = &kms.XksProxyAuthenticationCredential{AccessKeyID: kms.SensitiveString(id),
 			RawSecretAccessKey: kms.SensitiveString(secret)}
 	}
-	op, done := kms.OpUpdateCustomKeyStore, "The key store is changed."
+	op, done := kms.OpUpdateCustomKeyStore, "The key store was updated."
 	var request any = &kms.UpdateCustomKeyStoreRequest{CustomKeyStoreID: v.Field("store"),
 		NewCustomKeyStoreName: v.Field("called"), XksProxyUriEndpoint: v.Field("endpoint"),
 		XksProxyUriPath: v.Field("path"), XksProxyAuthenticationCredential: credential}
 	if v.Field("do") == "create" {
-		op, done = kms.OpCreateCustomKeyStore, "The key store is created. Connect it to create keys in it."
+		op, done = kms.OpCreateCustomKeyStore, "The key store was created. Connect it to create keys in it."
 		request = &kms.CreateCustomKeyStoreRequest{CustomKeyStoreName: v.Field("called"),
 			CustomKeyStoreType: kms.ExternalKeyStore, XksProxyConnectivity: kms.PublicEndpoint,
 			XksProxyUriEndpoint: v.Field("endpoint"), XksProxyUriPath: v.Field("path"),

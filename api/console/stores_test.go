@@ -26,7 +26,7 @@ func TestKeyStorePages(t *testing.T) {
 	create := "do=create&called=hsm&endpoint=https://xks.example&path=/kms/xks/v1&access=" + servicetest.XKSAccessKey +
 		"&content=" + url.QueryEscape(servicetest.XKSSecret)
 	store := "store=" + regexp.MustCompile(`cks-\w+`).FindString(post(storesPath, create, "--xks-secret-file"))
-	post(storesPath, create, "has this name already")
+	post(storesPath, create, "already has this name")
 	s.cluster.Proxy.SetFault(keystoretest.Fail(401, "AuthenticationFailedException"))
 	post(storesPath, store+"&do=connect", "could not be connected")
 	s.cluster.Proxy.SetFault(nil)

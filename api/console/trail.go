@@ -103,6 +103,7 @@ func showTrail(v *visit) error {
 		resource, err = v.names().AuditResource(r)
 	}
 	if err == nil {
+		v.Data["Namesakes"] = v.names().Namesakes(r.Principal)
 		err = v.names().Trail(r)
 	}
 	v.showEquivalent(kms.OpLookupEvents, r)
@@ -144,7 +145,7 @@ func readTimeRange(v *visit, r *kms.LookupEventsRequest) error {
 	if !until.IsZero() {
 		v.Data["Until"], r.EndTime = until, until.Format(time.RFC3339Nano)
 		if until.Before(since) {
-			return kms.Errorf(kms.CodeValidation, "The range of time ends before it begins.")
+			return kms.Errorf(kms.CodeValidation, "The time range ends before it begins.")
 		}
 	}
 	return cmp.Or(sinceErr, untilErr)
@@ -165,7 +166,7 @@ func parseMoment(text string) (first, last time.Time, err error) {
 			return t, t.Add(length - time.Millisecond), nil
 		}
 	}
-	return first, last, kms.Errorf(kms.CodeValidation, "Write a time as 2026-12-31T23:59:00; %q is not that.", text)
+	return first, last, kms.Errorf(kms.CodeValidation, "Invalid time %q. Use the format 2026-12-31T23:59:00.", text)
 }
 
 // SinceHours returns the URL of the trail from so many hours ago.
@@ -224,7 +225,8 @@ func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, er
 }
 
 func errUnknownRecordFormat() error {
-	return kms.Errorf(kms.CodeInvalidState, "A record has a form that the console does not know. 'lockstep audit search -o json' shows it as it is.")
+	return kms.Errorf(kms.CodeInvalidState, "The console does not recognize the format of a record. To see the raw "+
+		"record, run 'lockstep audit search -o json'.")
 }
 
 func showRecord(v *visit) error {
@@ -234,7 +236,8 @@ func showRecord(v *visit) error {
 	}
 	a, e := partResponse[kms.LookupEventsAnswer](v, "Found"), new(record)
 	if len(a.Events) == 0 {
-		return kms.Errorf(kms.CodeNotFound, "No node that answers has this record for you. The node that wrote it may be down, or have removed it by age.")
+		return kms.Errorf(kms.CodeNotFound, "The record was not found, or you cannot view it. The node that wrote it "+
+			"may be down, or its retention period may have passed.")
 	}
 	if json.Unmarshal(a.Events[0], e) != nil {
 		return errUnknownRecordFormat()

@@ -18,7 +18,7 @@ func TestTheTrailTakesARangeOfTime(t *testing.T) {
 		"since=" + ago(-time.Hour):                              "No record matches",
 		"until=" + ago(time.Hour):                               "No record matches",
 		"since=" + ago(0) + "&until=" + ago(time.Hour):          "ends before it begins",
-		"since=yesterday":                                       "Write a time as",
+		"since=yesterday":                                       "Invalid time",
 		"day=2020-02-03":                                        "03T00:00:00Z --until 2020-02-03T23:59:59.999Z",
 		"until=2020-02-03T04:05":                                "--until 2020-02-03T04:05:00.999Z",
 		"until=2020-02-03T04:05:06.007%2B01:00":                 "--until 2020-02-03T03:05:06.007Z",

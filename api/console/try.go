@@ -53,7 +53,8 @@ func trialRequests(v *visit, algorithm, typed string) (map[*kms.Operation]any, e
 	key, text := v.q.PathValue("key"), kms.Sensitive(typed)
 	made, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(v.Field("made")), ""))
 	if err != nil {
-		return nil, kms.Errorf(kms.CodeValidation, "The second box does not hold base64. Paste all of it again, or empty the box.")
+		return nil, kms.Errorf(kms.CodeValidation,
+			"The second field is not valid base64. Paste the complete value again, or clear the field.")
 	}
 	context, err := parsePairs(v.Text("context"))
 	return map[*kms.Operation]any{
@@ -92,11 +93,11 @@ func showTrialResult(v *visit, answer any) {
 	case *kms.GenerateMacAnswer:
 		v.form.Set("made", encode(a.Mac))
 	case *kms.VerifyAnswer, *kms.VerifyMacAnswer: // An invalid signature or MAC is reported as an error.
-		v.Data["Outcome"] = "Valid: it was made with this key, for this text."
+		v.Data["Outcome"] = "Valid for this key and this text."
 	case *kms.DecryptAnswer:
-		v.Data["Outcome"], v.Data["Plaintext"] = "It decrypts to:", string(a.Plaintext)
+		v.Data["Outcome"], v.Data["Plaintext"] = "Decrypted text:", string(a.Plaintext)
 		if !utf8.Valid(a.Plaintext) || slices.Contains(a.Plaintext, 0) {
-			v.Data["Outcome"], v.Data["Plaintext"] = "It decrypts to bytes that are no text. In base64:", encode(a.Plaintext)
+			v.Data["Outcome"], v.Data["Plaintext"] = "The decrypted data is not text. In base64:", encode(a.Plaintext)
 		}
 	}
 }

@@ -71,10 +71,10 @@ func unseal(v *visit) error {
 	case err != nil:
 		return v.redirectWithError(unsealPath, err)
 	case v.Health.Sealed && !a.Sealed:
-		v.redirect(homePath, flashMessage{Text: "That was the last share: this node is unsealed, and passes the " +
-			"shares on to the others."})
+		v.redirect(homePath, flashMessage{Text: "The threshold was reached. This node is unsealed and is forwarding " +
+			"the shares to the other nodes."})
 	default:
-		v.redirect(unsealPath, flashMessage{Text: "The share is right, and goes to every sealed node."})
+		v.redirect(unsealPath, flashMessage{Text: "The share is valid and is being sent to every sealed node."})
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/door"
@@ -39,6 +40,7 @@ type visit struct {
 	redirectURL   string    // URL to redirect to instead of rendering the page
 	download      *download // file to send instead of the page
 	revoked       bool      // whether the visit has made a revocation
+	unconfirmed   []string  // nodes that may serve without the visit's changes
 }
 
 // download is a file for the browser to save.
@@ -107,6 +109,7 @@ func (v *visit) do(op *kms.Operation, request any) (any, error) {
 		return nil, err
 	}
 	v.revoked = v.revoked || op.Revokes
+	v.unconfirmed = append(v.unconfirmed, result.Unconfirmed...)
 	return result.Answer, nil
 }
 
@@ -156,16 +159,21 @@ func (v *visit) change(op *kms.Operation, request any, next, done string) error 
 	return nil
 }
 
-// describeLateSites returns a sentence for each site that the visit's revocation has not reached.
-func (v *visit) describeLateSites() (said string) {
+// describeLateNodes describes the nodes and sites that the visit's revocation has not reached.
+func (v *visit) describeLateNodes() (said string) {
+	if len(v.unconfirmed) > 0 {
+		slices.Sort(v.unconfirmed)
+		said = " Not confirmed by " + strings.Join(slices.Compact(v.unconfirmed), ", ") +
+			". A node that is still running may serve without this change until its lease expires."
+	}
 	if !v.revoked || v.door.Sites == nil {
-		return ""
+		return said
 	}
 	for _, s := range v.door.Sites(v.q.Context()).Sites {
 		if len(s.Unfenced) > 0 {
-			said += " Nodes" + sitename.At(s.Name) + " were left behind, and may honour the old state while they run."
+			said += " Nodes" + sitename.At(s.Name) + " were left behind, and may serve the old state while they run."
 		} else if s.ServesUntil != nil {
-			said += " Nodes" + sitename.At(s.Name) + " are away, and may honour the old state until " +
+			said += " Nodes" + sitename.At(s.Name) + " are unreachable, and may serve the old state until " +
 				s.ServesUntil.Format("2006-01-02 15:04 MST") + "."
 		}
 	}
@@ -173,7 +181,7 @@ func (v *visit) describeLateSites() (said string) {
 }
 
 func errUnknownForm() error {
-	return kms.Errorf(kms.CodeInvalidRequest, "The page does not know this form. Load it again.")
+	return kms.Errorf(kms.CodeInvalidRequest, "The form was not recognized. Reload the page.")
 }
 
 // digest returns a short hash, so that texts can be compared without storing them.

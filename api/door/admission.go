@@ -3,8 +3,11 @@ package door
 import (
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
@@ -28,16 +31,18 @@ type Admission struct {
 	// Body is the request's body. Release wipes it, so no reference to it may be used afterwards.
 	Body []byte
 
-	door    *Door
-	request *http.Request
-	began   time.Time
-	refusal error
+	door     *Door
+	request  *http.Request
+	response http.ResponseWriter // nil unless the protocol is HTTP
+	began    time.Time
+	refusal  error
 
 	slot          Slot
 	largeBodySlot Slot // nil for a small body
 	memory        reservation
 
 	calls, auditBytes int
+	unconfirmed       []string // gate.Result.Unconfirmed of all calls
 }
 
 // Admit reads the body of a request, and then takes a slot of Serving and reserves memory for the request. The door
@@ -48,7 +53,7 @@ func (d *Door) Admit(w http.ResponseWriter, q *http.Request) *Admission {
 
 // AdmitTo is like Admit, but takes a slot of g.
 func (d *Door) AdmitTo(g *Limiter, w http.ResponseWriter, q *http.Request) *Admission {
-	a := &Admission{door: d, request: q, began: time.Now()}
+	a := &Admission{door: d, request: q, response: w, began: time.Now()}
 	if a.refusal = a.readBody(w); a.refusal == nil {
 		a.takeCapacity(g)
 	}
@@ -117,6 +122,12 @@ func (a *Admission) Do(ctx context.Context, s Service, c *gate.Call) (*gate.Resu
 	}
 	result, err := s.Do(ctx, c)
 	a.auditBytes += c.AuditBytes
+	if result != nil && len(result.Unconfirmed) > 0 && a.response != nil {
+		a.unconfirmed = append(a.unconfirmed, result.Unconfirmed...)
+		slices.Sort(a.unconfirmed)
+		a.unconfirmed = slices.Compact(a.unconfirmed)
+		a.response.Header().Set(wire.HeaderUnconfirmed, strings.Join(a.unconfirmed, ","))
+	}
 	return result, err
 }
 
@@ -125,7 +136,7 @@ func (a *Admission) checkMayContinue(ctx context.Context) error {
 	case a.refusal != nil:
 		return a.refusal
 	case ctx.Err() != nil:
-		return kms.Errorf(kms.CodeUnavailable, "The request ended before it was answered.").WithCause(ctx.Err())
+		return kms.Errorf(kms.CodeUnavailable, "The request ended before a response was sent.").WithCause(ctx.Err())
 	case time.Since(a.began) > writeTimeout:
 		return kms.Errorf(kms.CodeUnavailable,
 			"The request has taken more than %s. Try again, or split it into smaller requests.", writeTimeout)

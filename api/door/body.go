@@ -40,7 +40,8 @@ func checkEncoding(w http.ResponseWriter, value string) error {
 	for coding := range strings.SplitSeq(value, ",") {
 		if coding = strings.ToLower(strings.TrimSpace(coding)); slices.Contains(compressionCodings, coding) {
 			w.Header().Set("Accept-Encoding", "identity") // RFC 9110, 15.5.16
-			return kms.Errorf(kms.CodeUnsupportedEncoding, "The body is compressed (Content-Encoding: %s). Send it as it is, without that header.", coding)
+			return kms.Errorf(kms.CodeUnsupportedEncoding,
+				"The body is compressed (Content-Encoding: %s). Send it uncompressed, without that header.", coding)
 		}
 	}
 	return nil
@@ -144,6 +145,6 @@ func (d *Door) bodyError(w http.ResponseWriter, err error) error {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return kms.Errorf(kms.CodeInvalidRequest, "The body did not arrive within %s.", d.bodyTimeout)
 	default:
-		return kms.Errorf(kms.CodeInvalidRequest, "The body could not be read to its end.")
+		return kms.Errorf(kms.CodeInvalidRequest, "The body could not be read completely.")
 	}
 }

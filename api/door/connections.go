@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -27,12 +28,16 @@ type Conn struct {
 	door *Door
 	// request has what the limits need to know of each message: its sender, its bytes and their number.
 	request http.Request
+
+	from       netip.Prefix
+	known      atomic.Pointer[func() bool]
+	knownUntil time.Time // guarded by slots.mu
 }
 
 // Serve calls serve for each connection, until ctx ends. It then closes l, and returns once the requests under way are
 // answered. The function serve must check ctx after it has set a deadline for reading.
 func (d *Door) Serve(ctx context.Context, l net.Listener, serve func(*Conn)) {
-	open := &connCounter{limit: connLimit, perSourceLimit: perSourceConnLimit, bySource: map[netip.Prefix]int{}}
+	open := &slots{bySource: map[netip.Prefix]int{}}
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -46,12 +51,18 @@ func (d *Door) Serve(ctx context.Context, l net.Listener, serve func(*Conn)) {
 			time.Sleep(time.Second)
 			continue
 		}
+		c := &Conn{Conn: conn, door: d, from: connSource(conn)}
+		c.request.RemoteAddr = conn.RemoteAddr().String()
+		c.Source = Host(&c.request)
+		if !open.take(c) {
+			c.LogRefusal("a connection was refused", "too many connections are open")
+			conn.Close()
+			continue
+		}
 		all.Go(func() {
 			defer conn.Close()
-			defer open.remove(connSource(conn))
-			if open.add(connSource(conn)) {
-				d.serveConn(ctx, conn, serve)
-			}
+			defer open.release(c)
+			d.serveConn(ctx, c, serve)
 		})
 	}
 }
@@ -59,7 +70,7 @@ func (d *Door) Serve(ctx context.Context, l net.Listener, serve func(*Conn)) {
 // stopGrace is how long a client has to take its response from a node that stops.
 const stopGrace = 5 * time.Second
 
-func (d *Door) serveConn(ctx context.Context, conn net.Conn, serve func(*Conn)) {
+func (d *Door) serveConn(ctx context.Context, conn *Conn, serve func(*Conn)) {
 	served := make(chan struct{})
 	defer close(served)
 	defer context.AfterFunc(ctx, func() {
@@ -75,9 +86,7 @@ func (d *Door) serveConn(ctx context.Context, conn net.Conn, serve func(*Conn)) 
 			d.log.Error("panic in a handler", "stack", string(debug.Stack()))
 		}
 	}()
-	c := &Conn{Conn: conn, door: d, request: http.Request{RemoteAddr: conn.RemoteAddr().String()}}
-	c.Source = Host(&c.request)
-	serve(c)
+	serve(conn)
 }
 
 // AdmitMessage is like Door.Admit for the next bytes of the connection. After a refusal, the door closes that.
@@ -104,13 +113,38 @@ func (c *Conn) Send(message []byte) error {
 	}
 	if len(message) > maxSmallBody {
 		cut := func() { _ = c.SetWriteDeadline(time.Unix(1, 0)) }
-		defer c.door.unsentBudget.Admit(connSource(c), len(message), cut)()
+		defer c.door.unsentBudget.Admit(c.from, len(message), cut)()
 	}
 	_, err := c.Write(message)
 	return err
 }
 
-// HandshakeFailed logs why a client's TLS handshake failed, as the HTTP doors do.
-func (d *Door) HandshakeFailed(c *Conn, err error) {
-	d.log.Debug("a TLS handshake failed", "source", c.Source, "error", err)
+const refusalsPerMinute = 20
+
+// refusalLog holds what LogRefusal has logged in the current minute.
+type refusalLog struct {
+	sync.Mutex
+	began   time.Time
+	logged  map[[2]string]bool // by source and reason
+	omitted int
+}
+
+// LogRefusal logs why a connection failed before its first request. Anyone can cause that, so each source and reason
+// appears once a minute, and there are at most refusalsPerMinute lines. Each counts those omitted before it.
+func (c *Conn) LogRefusal(message, reason string) {
+	reason = reason[:min(len(reason), 300)] // It can quote the client.
+	l, key := &c.door.refusals, [2]string{c.Source, reason}
+	l.Lock()
+	defer l.Unlock()
+	if time.Since(l.began) >= time.Minute {
+		l.began = time.Now()
+		l.logged = map[[2]string]bool{}
+	}
+	if l.logged[key] || len(l.logged) >= refusalsPerMinute {
+		l.omitted++
+		return
+	}
+	c.door.log.Warn(message, "source", c.Source, "error", reason, "omitted", l.omitted)
+	l.logged[key] = true
+	l.omitted = 0
 }

@@ -38,7 +38,7 @@ func DecodeExtensible(body []byte, v any) error { return decode(body, v, maxDept
 func DecodeWithSecrets(body []byte, v any, depth int) error {
 	return decode(body, v, depth, func(err error) error {
 		if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
-			return kms.Errorf(kms.CodeInvalidRequest, "The body holds a member twice, at byte %d.", e.ByteOffset)
+			return kms.Errorf(kms.CodeInvalidRequest, "The body has the same field twice, at byte %d.", e.ByteOffset)
 		}
 		return decodeError(err)
 	})
@@ -78,7 +78,7 @@ func checkDepthAndCount(body []byte, limit int) error {
 		case quoted:
 		case c == '{' || c == '[':
 			if depth++; depth > limit {
-				return kms.Errorf(kms.CodeInvalidRequest, "The body nests deeper than %d levels.", limit)
+				return kms.Errorf(kms.CodeInvalidRequest, "The body is nested deeper than %d levels.", limit)
 			}
 		case c == ',':
 			if values++; values > maxValues {
@@ -127,7 +127,7 @@ func decodeError(err error) error {
 		name := quoteField(semantic.JSONPointer)
 		switch {
 		case errors.Is(err, json.ErrUnknownName):
-			return refuse("The body holds the unknown member %s.", name)
+			return refuse("The body contains the unknown member %s.", name)
 		case errors.As(err, &corrupt), isBytes(semantic):
 			return refuse("The member %s is not standard base64 with padding.", name)
 		default:
@@ -137,7 +137,7 @@ func decodeError(err error) error {
 	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		switch {
 		case errors.Is(err, jsontext.ErrDuplicateName):
-			return refuse("The body holds the member %s twice.", quoteField(syntactic.JSONPointer))
+			return refuse("The body contains the member %s twice.", quoteField(syntactic.JSONPointer))
 		case strings.Contains(syntactic.Err.Error(), "UTF-8"):
 			return refuse("The body is not valid UTF-8 at byte %d.", syntactic.ByteOffset)
 		default:

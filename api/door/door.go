@@ -75,6 +75,7 @@ type Door struct {
 	unsentBudget    *connlimit.Budget // limits large responses that are being written
 	memory          *memoryBudget
 	buffers         buffers
+	refusals        refusalLog
 	jsonContentType []string // Content-Type header value; shared and never modified
 	noStore         []string // Cache-Control header value; shared and never modified
 	newline         []byte
@@ -155,7 +156,7 @@ func (d *Door) Methods(byMethod map[string]http.HandlerFunc) http.Handler {
 		}
 		if serve == nil {
 			w.Header().Set("Allow", allow)
-			d.Refuse(w, q, NoDoor, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes %s.", allow))
+			d.Refuse(w, q, NoDoor, kms.Errorf(kms.CodeMethodNotAllowed, "This path accepts only %s.", allow))
 			return
 		}
 		serve(w, q)
@@ -191,7 +192,8 @@ func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *ht
 
 // errCompareEpochs is no 503, because load balancers would count that against a node that serves.
 func errCompareEpochs() error {
-	e := kms.Errorf(kms.CodeConflict, "Another site is out of contact, and may have taken over. Nothing was done.")
+	e := kms.Errorf(kms.CodeConflict,
+		"Another site is unreachable and may have taken over. The request was not processed.")
 	e.Reason = wire.ReasonCompareEpochs
 	return e
 }
@@ -253,17 +255,18 @@ func checkPath(q *http.Request) error {
 	} else if q.URL.EscapedPath() != sent {
 		// EscapedPath has encoded the path anew, which turns an escaped slash into a real slash. The router would then
 		// match a different path than the client sent.
-		return kms.Errorf(kms.CodeInvalidRequest, "The path holds characters that must be percent-encoded.")
+		return kms.Errorf(kms.CodeInvalidRequest, "The path contains characters that must be percent-encoded.")
 	}
 	if !utf8.ValidString(q.URL.Path) || strings.ContainsFunc(q.URL.Path, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '\\' }) {
-		return kms.Errorf(kms.CodeInvalidRequest, "The path holds invalid UTF-8, a control character or a backslash.")
+		return kms.Errorf(kms.CodeInvalidRequest,
+			"The path contains invalid UTF-8, a control character or a backslash.")
 	}
 	if !strings.Contains(sent, "/.") && !strings.Contains(sent, "%") {
 		return nil
 	}
 	for segment := range strings.SplitSeq(sent, "/") {
 		if s := strings.ReplaceAll(strings.ToLower(segment), "%2e", "."); s == "." || s == ".." {
-			return kms.Errorf(kms.CodeInvalidRequest, "The path holds a dot segment.")
+			return kms.Errorf(kms.CodeInvalidRequest, "The path contains a dot segment.")
 		}
 	}
 	return nil

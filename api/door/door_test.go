@@ -130,15 +130,15 @@ func TestPaths(t *testing.T) {
 func TestPathHints(t *testing.T) {
 	_, s := start(t, Config{})
 	for path, hint := range map[string]string{
-		"/v1/panic/":                          "without the slash at its end: /v1/panic",
-		"/v1/echo/a//":                        "without the slash at its end: /v1/echo/a",
-		"/v1/echo/alias/team/app":             "written %2F: /v1/echo/alias%2Fteam%2Fapp",
-		"/v1/echo/a%2Fb/c/":                   "written %2F: /v1/echo/a%2Fb%2Fc",
-		"/v1//echo/a":                         "A name in it is empty",
-		"/v1/echo/":                           "lists what there is",
-		"/v1/nothing/a/b":                     "lists what there is",
-		"/" + strings.Repeat("a/", 15000):     "lists what there is",
-		"/v1/echo" + strings.Repeat("/a", 30): "lists what there is",
+		"/v1/panic/":                          "Remove the trailing slash: /v1/panic",
+		"/v1/echo/a//":                        "Remove the trailing slash: /v1/echo/a",
+		"/v1/echo/alias/team/app":             "encoded as %2F: /v1/echo/alias%2Fteam%2Fapp",
+		"/v1/echo/a%2Fb/c/":                   "encoded as %2F: /v1/echo/a%2Fb%2Fc",
+		"/v1//echo/a":                         "contains an empty name",
+		"/v1/echo/":                           "lists all paths",
+		"/v1/nothing/a/b":                     "lists all paths",
+		"/" + strings.Repeat("a/", 15000):     "lists all paths",
+		"/v1/echo" + strings.Repeat("/a", 30): "lists all paths",
 	} {
 		if got, e := sendRaw(t, s, get(path)); got.StatusCode != 404 ||
 			!strings.HasSuffix(strings.TrimSuffix(e.Message, "."), hint) {

@@ -20,14 +20,14 @@ func notFoundError(r *mux.Router, q *http.Request) error {
 	path, hint := q.URL.EscapedPath(), ""
 	there := strings.TrimRight(path, "/")
 	if strings.Contains(there, "//") {
-		hint = " A name in it is empty."
+		hint = " The path contains an empty name."
 	} else if there != path && isRouted(r, q, there) {
-		hint = " It is there without the slash at its end: " + there
+		hint = " Remove the trailing slash: " + there
 	} else if there = joinNameSegments(r, q, strings.Split(there, "/")); there != "" {
-		hint = " A slash in a name is written %2F: " + there
+		hint = " A slash in a name must be encoded as %2F: " + there
 	}
 	if hint == "" {
-		hint = " GET /v1/openapi.json lists what there is."
+		hint = " GET /v1/openapi.json lists all paths."
 	}
 	return kms.Errorf(kms.CodeNotFound, "There is nothing at this path.%s", kms.Printable(hint))
 }

@@ -71,7 +71,8 @@ func (g *Limiter) Refused() uint64 { return g.refusedCount.Load() }
 
 // errBusy returns the error for a request that got no slot.
 func errBusy() error {
-	return kms.Errorf(kms.CodeThrottled, "The node is busy: it serves as many requests as it may. Try again later, or another node.")
+	return kms.Errorf(kms.CodeThrottled,
+		"The node is busy: it has reached its concurrent request limit. Try again later, or use another node.")
 }
 
 // Limit returns the maximum number of concurrent requests.

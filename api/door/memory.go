@@ -19,7 +19,7 @@ const maxUsualRequest = 8 << 10
 
 // errShortOfMemory is the refusal of a request for which the node has no memory. It is never modified.
 var errShortOfMemory error = kms.Errorf(kms.CodeThrottled,
-	"The node is short of memory and serves fewer requests at a time. Try again later, or another node.")
+	"The node is short of memory and is limiting concurrent requests. Try again later, or use another node.")
 
 // memoryBudget shares the node's spare memory among the requests in progress.
 type memoryBudget struct {

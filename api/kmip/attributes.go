@@ -125,7 +125,7 @@ func millis(date ttlv.Item) int64 {
 func (r *request) set(to *kms.ObjectAttributes, a attribute) {
 	switch its := ruleOf(a.name); {
 	case its == rule{}:
-		r.refuse(invalidField, "The attribute %.64q is not supported here.", a.name)
+		r.refuse(invalidField, "The attribute %.64q is not supported for this operation.", a.name)
 	case its.kind != anyType && a.value.Type != its.kind:
 		r.refuse(invalidField, "The attribute %.64q has the wrong type.", a.name)
 	case a.name == attributeName:

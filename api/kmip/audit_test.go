@@ -25,7 +25,7 @@ func TestAuditSearchHasEveryCallOnAnObjectAndNoOther(t *testing.T) {
 	n.Must(t, n.Root, kms.OpRestoreObject, &kms.RestoreObjectRequest{ObjectID: id})
 	n.Must(t, n.Root, kms.OpRenameObject, &kms.RenameObjectRequest{ObjectID: id, Name: "last"})
 	const want = "Create Get Get! Get! Get GetAttributes GetAttributes SetAttribute SetAttribute Activate Rekey " +
-		"Revoke Destroy Restore Rename"
+		"EncryptWith DecryptWith Revoke Destroy Restore Rename"
 	for _, name := range []string{id, "prod/" + id, "prod/last",
 		kms.ObjectARN("aws", servicetest.Operator, "prod", id)} {
 		var got []string

@@ -29,7 +29,7 @@ func attributesOf(o *kms.Object, digest []byte, minor int) (all []attribute) {
 		return value.Of(ttlv.LinkType.Enum(kind), ttlv.LinkedObjectIdentifier.Text(id)).If(id != "")
 	}
 	a, why := &o.Attributes, &o.Revocation
-	add(attributeID, value.Text(o.ID))
+	add(attributeID, value.Text(o.KMIPID()))
 	add(attributeType, value.Enum(uint32(o.Type)))
 	add(attributeName, value.Of(ttlv.NameValue.Text(a.Name), ttlv.NameType.Enum(nameText).If(!a.NameIsURI),
 		ttlv.NameType.Enum(nameURI).If(a.NameIsURI)).If(a.Name != ""))
@@ -62,8 +62,8 @@ func describe(r *request, p fields) ([]ttlv.Item, []attribute, error) {
 		return nil, nil, err
 	}
 	r.secrets = append(r.secrets, a.Digest)
-	r.placeholder = a.Object.ID
-	return []ttlv.Item{ttlv.UniqueIdentifier.Text(a.Object.ID)}, attributesOf(a.Object, a.Digest, r.minor), nil
+	r.placeholder = a.Object.KMIPID()
+	return []ttlv.Item{ttlv.UniqueIdentifier.Text(r.placeholder)}, attributesOf(a.Object, a.Digest, r.minor), nil
 }
 
 func namesOf(all []attribute) (names []string) {

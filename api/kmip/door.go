@@ -5,8 +5,11 @@ package kmip
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/door"
@@ -30,6 +33,9 @@ type Config struct {
 	// Ready reports whether the node can serve. If not, the door hangs up before the handshake, because that is the
 	// only failure after which clients try their next address.
 	Ready func() bool
+	// Known reports whether a connection's certificate is valid now. It decides only which connections give way to
+	// new ones at a limit.
+	Known func(*tls.ConnectionState) bool
 }
 
 // TLS returns the configuration for the door's listener. The gate judges the client's certificate at every request.
@@ -69,12 +75,33 @@ func (s *session) begin(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn := s.conn.Conn.(*tls.Conn)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		s.Door.HandshakeFailed(s.conn, err)
+	err := conn.HandshakeContext(ctx)
+	s.tls = conn.ConnectionState()
+	if err != nil {
+		s.logHandshake(err)
 		return false
 	}
-	s.tls = conn.ConnectionState()
+	s.conn.KeepWhile(func() bool { return s.Known(&s.tls) })
 	return true
+}
+
+func (s *session) logHandshake(err error) {
+	why := err.Error()
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.Is(err, context.Canceled), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
+		return // The node has ended the connection.
+	case errors.Is(err, context.DeadlineExceeded):
+		why = "the client did not finish within " + handshakeTimeout.String()
+	case strings.HasSuffix(why, "bad record MAC"): // In TLS 1.3, OpenSSL sends its alert unencrypted.
+		why += "; the client may not accept the node's certificate"
+	case errors.Is(err, io.EOF), op != nil && op.Addr != nil:
+		if s.tls.Version == 0 {
+			return // A load balancer's health check connects and leaves.
+		}
+		why = "the client hung up; it may not accept the node's certificate"
+	}
+	s.conn.LogRefusal("a KMIP client's TLS handshake failed", why)
 }
 
 // serveNext answers one message, and reports whether another may follow.

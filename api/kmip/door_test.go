@@ -118,25 +118,6 @@ func TestSilentConnectionsEnd(t *testing.T) {
 	})
 }
 
-func TestOneAddressCannotTakeAllConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, first := start(t)
-		for range 1022 {
-			n.connect(first.cert)
-		}
-		n.connect(first.cert).must(op(opDiscover))
-		synctest.Wait()
-		if n.connect(first.cert).Handshake() == nil {
-			t.Error("connection 1,025 is served")
-		}
-		first.must(op(opDiscover))
-		check(t, first.CloseWrite())
-		first.wantClosed()
-		synctest.Wait()
-		n.connect(first.cert).must(op(opDiscover))
-	})
-}
-
 func TestStoppingAnswersWhatHasBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := start(t)

@@ -21,6 +21,7 @@ const (
 	missingData           reason = 0x06
 	invalidField          reason = 0x07
 	featureNotSupported   reason = 0x08
+	cryptographicFailure  reason = 0x0A
 	permissionDenied      reason = 0x0C
 	formatNotSupported    reason = 0x10
 	generalFailure        reason = 0x100
@@ -42,6 +43,10 @@ var reasons = map[kms.Code]reason{
 	kms.CodeAlreadyExists:   invalidField,
 	kms.CodeAccessDenied:    permissionDenied,
 	kms.CodeInvalidState:    permissionDenied,
+
+	kms.CodeApprovalRequired:  permissionDenied,
+	kms.CodeInvalidCiphertext: cryptographicFailure,
+	kms.CodeUnsupported:       featureNotSupported,
 }
 
 func reasonOf(err error) reason {
@@ -49,7 +54,7 @@ func reasonOf(err error) reason {
 	return cmp.Or(own, reasons[kms.CodeOf(err)], generalFailure)
 }
 
-// messageOf says why a certificate was refused, which is the same for all but an expired one of a real client.
+// messageOf says why a certificate was refused. Only the holder of a registered one learns the exact reason.
 func messageOf(err error) string {
 	if f, ok := errors.AsType[*auth.Failure](err); ok {
 		return f.Message

@@ -125,6 +125,7 @@ func usualRequests(id ttlv.Item) []ttlv.Item {
 		op(opLocate, named("created")), op(opLocate, ttlv.MaximumItems.Int(2), text("x-a", "b")), op(opGet, id),
 		op(opAttributes, id, ttlv.AttributeName.Text("State")), op(opList, id), op(opAdd, id, text("x-a", "b")),
 		op(opModify, id, named("modified")), op(opActivate, id), op(opRekey, id),
+		op(opEncrypt, id, gcm, data), op(opDecrypt, id, cbc, data, zeroIV),
 		op(opRevoke, id, with(because(1), ttlv.RevocationReason, ttlv.RevocationMessage.Text("why"))),
 		op(opDestroy, id), op(opQuery, ttlv.QueryFunction.Enum(1)), op(opDiscover, version(2))}
 }
@@ -169,7 +170,8 @@ func open(t testing.TB, c *servicetest.Cluster, service *servicetest.Node, d *do
 	l := tls.NewListener(n.network.Listen("10.0.0.1:5696"), TLS(cert))
 	go func() {
 		defer close(n.stopped)
-		Serve(ctx, l, Config{Service: service.Service, Door: d, Ready: func() bool { return !n.unready.Load() }})
+		Serve(ctx, l, Config{Service: service.Service, Door: d, Ready: func() bool { return !n.unready.Load() },
+			Known: n.knows})
 	}()
 	t.Cleanup(func() { <-n.stopped })
 	return n

@@ -34,10 +34,10 @@ func locate(r *request, p fields) ([]ttlv.Item, error) {
 	q := &kms.LocateObjectsRequest{Offset: int(offset.Number), Limit: int(limit.Number),
 		Count: r.minor >= 3 && (offset.Present() || limit.Present())}
 	if q.Offset < 0 || q.Limit < 0 {
-		r.refuse(invalidField, "A number of items cannot be negative.")
+		r.refuse(invalidField, "An item count cannot be negative.")
 	}
 	if mask := p.take(ttlv.StorageStatusMask, ttlv.Integer).Number; mask != 0 && mask&online == 0 {
-		r.refuse(featureNotSupported, "Objects are not archived.")
+		r.refuse(featureNotSupported, "Archived objects are not supported.")
 	}
 	// FortiGate puts its filter into a template.
 	for _, f := range []fields{p, r.open(p.take(ttlv.TemplateAttribute, ttlv.Structure))} {

@@ -96,7 +96,8 @@ func (m *message) decode() (header ttlv.Item, batch []ttlv.Item, err error) {
 	switch {
 	case len(batch) > maxBatch || header.Find(ttlv.BatchCount).Number != int64(len(batch)),
 		slices.ContainsFunc(batch, func(i ttlv.Item) bool { return i.Tag != ttlv.BatchItem }):
-		err = kms.Errorf(kms.CodeInvalidRequest, "A batch has as many items as it says, and at most %d.", maxBatch)
+		err = kms.Errorf(kms.CodeInvalidRequest,
+			"The batch count must match the number of items, and can be at most %d.", maxBatch)
 	case len(batch) > 1 && header.Find(ttlv.BatchErrorContinuationOption).Number == undoBatch:
 		err = featureNotSupported.errorf("A batch cannot be undone.")
 	}
@@ -110,7 +111,7 @@ func (m *message) serveItem(item ttlv.Item) (_ ttlv.Item, ok bool) {
 	parts.need(ttlv.Operation, ttlv.Enumeration)
 	id := parts.take(ttlv.UniqueBatchItemID, ttlv.ByteString)
 	if parts.take(ttlv.MessageExtension, ttlv.Structure).Find(ttlv.CriticalityIndicator).Number != 0 {
-		r.refuse(featureNotSupported, "No message extension is supported.")
+		r.refuse(featureNotSupported, "Message extensions are not supported.")
 	}
 	payload := parts.take(ttlv.RequestPayload, ttlv.Structure)
 	// A change is refused beforehand, because a client takes a response that is too large for a failure.

@@ -49,32 +49,49 @@ func create(r *request, p fields) ([]ttlv.Item, error) {
 
 func register(r *request, p fields) ([]ttlv.Item, error) {
 	q := &kms.RegisterObjectRequest{Type: kms.ObjectType(p.need(ttlv.ObjectType, ttlv.Enumeration).Number)}
-	q.Attributes = p.template()
+	template := r.open(p.take(ttlv.TemplateAttribute, ttlv.Structure))
+	q.ImportedID = template.importedID()
+	template.readAttributes(&q.Attributes)
 	switch q.Type {
 	case kms.SymmetricKeyObject:
 		r.readKeyBlock(q, p.enter(ttlv.SymmetricKey))
-		if r.aesBytes(&q.Attributes) != len(q.Value) {
-			r.refuse(invalidField, "The key does not have the length that the request states.")
+		if !stored(&q.Attributes, attributeAlgorithm).Present() || !stored(&q.Attributes, attributeLength).Present() {
+			r.refuse(invalidField, "A symmetric key needs an algorithm and a length.")
 		}
 	case kms.SecretDataObject:
 		object := p.enter(ttlv.SecretData)
 		q.SecretType = uint32(object.need(ttlv.SecretDataType, ttlv.Enumeration).Number)
 		r.readKeyBlock(q, object)
+	case kms.OpaqueObject:
+		object := p.enter(ttlv.OpaqueObject)
+		q.Format = formatOpaque
+		q.SecretType = uint32(object.need(ttlv.OpaqueDataType, ttlv.Enumeration).Number)
+		q.Value = object.need(ttlv.OpaqueDataValue, ttlv.ByteString).Bytes
 	default:
-		r.refuse(invalidField, "Only a symmetric key or secret data can be registered.")
+		r.refuse(invalidField, "Only a symmetric key, secret data or an opaque object can be registered.")
 	}
 	return change(r, q)
 }
 
-func hasFormat(t kms.ObjectType, format uint32) bool {
-	return format == formatRaw || format == formatOpaque && t == kms.SecretDataObject
+// importedID takes the id that an object from another server is to keep.
+func (f fields) importedID() (id string) {
+	for n, item := range f.items {
+		if item.Tag == ttlv.Attribute && string(item.Find(ttlv.AttributeName).Bytes) == attributeID &&
+			item.Find(ttlv.AttributeValue).Type == ttlv.TextString {
+			f.items[n] = ttlv.Item{}
+			setOnce(f.r, attributeID, &id, string(f.r.readAttribute(item).value.Bytes))
+		}
+	}
+	return id
 }
 
-const formats = "A symmetric key has the format Raw, and secret data Raw or Opaque."
+func hasFormat(format uint32) bool { return format == formatRaw || format == formatOpaque }
+
+const formats = "Only the formats Raw and Opaque are supported."
 
 func (r *request) readKeyBlock(q *kms.RegisterObjectRequest, object fields) {
 	block := object.enter(ttlv.KeyBlock)
-	if q.Format = uint32(block.need(ttlv.KeyFormatType, ttlv.Enumeration).Number); !hasFormat(q.Type, q.Format) {
+	if q.Format = uint32(block.need(ttlv.KeyFormatType, ttlv.Enumeration).Number); !hasFormat(q.Format) {
 		r.refuse(formatNotSupported, formats)
 	}
 	// This field is meant for elliptic curves, but Percona's library sent it with every AES key until March 2025.
@@ -110,8 +127,8 @@ func get(r *request, p fields) ([]ttlv.Item, error) {
 		return nil, err
 	}
 	r.secrets = append(r.secrets, o.Value)
-	r.placeholder = o.ID
-	if format = cmp.Or(format, o.Format); !hasFormat(o.Type, format) {
+	r.placeholder = o.KMIPID()
+	if format = cmp.Or(format, o.Format); !hasFormat(format) {
 		return nil, formatNotSupported.errorf(formats)
 	}
 	algorithm, length := stored(&o.Attributes, attributeAlgorithm), stored(&o.Attributes, attributeLength)
@@ -121,10 +138,13 @@ func get(r *request, p fields) ([]ttlv.Item, error) {
 	block := ttlv.KeyBlock.Of(ttlv.KeyFormatType.Enum(format), ttlv.KeyValue.Of(ttlv.KeyMaterial.Bytes(o.Value)),
 		algorithm, length)
 	object := ttlv.SymmetricKey.Of(block)
-	if o.Type == kms.SecretDataObject {
+	switch o.Type {
+	case kms.OpaqueObject:
+		object = ttlv.OpaqueObject.Of(ttlv.OpaqueDataType.Enum(o.SecretType), ttlv.OpaqueDataValue.Bytes(o.Value))
+	case kms.SecretDataObject:
 		object = ttlv.SecretData.Of(ttlv.SecretDataType.Enum(o.SecretType), block)
 	}
-	return []ttlv.Item{ttlv.ObjectType.Enum(uint32(o.Type)), ttlv.UniqueIdentifier.Text(o.ID), object}, nil
+	return []ttlv.Item{ttlv.ObjectType.Enum(uint32(o.Type)), ttlv.UniqueIdentifier.Text(o.KMIPID()), object}, nil
 }
 
 func changeState(r *request, p fields) ([]ttlv.Item, error) {

@@ -12,7 +12,10 @@ type operation struct {
 	serve func(r *request, payload fields) ([]ttlv.Item, error)
 }
 
-const codeDiscoverVersions = 0x1E
+const (
+	codeDiscoverVersions = 0x1E // the first operation of KMIP 1.1
+	codeEncrypt          = 0x1F // the first of 1.2
+)
 
 func operations() []operation {
 	return []operation{
@@ -30,6 +33,8 @@ func operations() []operation {
 		{0x14, kms.OpDestroyObject, changeState},
 		{0x18, kms.OpQueryKMIP, query},
 		{codeDiscoverVersions, kms.OpQueryKMIP, discoverVersions},
+		{codeEncrypt, kms.OpEncryptWithObject, encrypt},
+		{0x20, kms.OpDecryptWithObject, decrypt},
 	}
 }
 
@@ -59,13 +64,14 @@ func query(r *request, p fields) (answer []ttlv.Item, err error) {
 		asked[function.Number] = true
 	}
 	for _, o := range operations() {
-		known := o.code != codeDiscoverVersions || r.minor >= 1
+		known := o.code < codeDiscoverVersions || o.code < codeEncrypt && r.minor == 1 || r.minor >= 2
 		answer = append(answer, ttlv.Operation.Enum(uint32(o.code)).If(asked[queryOperations] && known))
 	}
 	_, err = call[kms.Empty](r, &kms.Empty{})
 	return append(answer,
 		ttlv.ObjectType.Enum(uint32(kms.SymmetricKeyObject)).If(asked[queryObjects]),
 		ttlv.ObjectType.Enum(uint32(kms.SecretDataObject)).If(asked[queryObjects]),
+		ttlv.ObjectType.Enum(uint32(kms.OpaqueObject)).If(asked[queryObjects]),
 		ttlv.VendorIdentification.Text("Lockstep").If(asked[queryServer]),
 		ttlv.ServerInformation.Of().If(asked[queryServer])), err
 }

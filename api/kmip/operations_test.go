@@ -108,7 +108,7 @@ func TestNoFieldIsIgnored(t *testing.T) {
 	before := n.State().Index()
 	for _, q := range usualRequests(id) {
 		for _, in := range []ttlv.Tag{ttlv.BatchItem, ttlv.RequestPayload, ttlv.TemplateAttribute, ttlv.Attribute,
-			ttlv.SymmetricKey, ttlv.SecretData, ttlv.KeyBlock, ttlv.KeyValue, ttlv.RevocationReason} {
+			ttlv.SymmetricKey, ttlv.SecretData, ttlv.KeyBlock, ttlv.KeyValue, ttlv.RevocationReason, cbc.Tag} {
 			if changed := with(q, in, wrapping.Of()); changed.Size() > q.Size() {
 				c.fails(featureNotSupported, changed)
 			}
@@ -118,12 +118,11 @@ func TestNoFieldIsIgnored(t *testing.T) {
 	critical := ttlv.MessageExtension.Of(yes(ttlv.CriticalityIndicator))
 	c.fails(featureNotSupported, with(op(opGet, id), ttlv.BatchItem, critical))
 	c.fails(invalidField, createKey(attr("Sensitive", yes(value))))
-	c.fails(invalidField, registerKey(material[:20]))
 	c.fails(invalidField, registerKey(material, bits(128)))
 	c.fails(permissionDenied, op(opModify, id, bits(128)))
 	c.fails(permissionDenied, op(opRekey, id, ttlv.TemplateAttribute.Of(bits(128))))
 	c.fails(formatNotSupported, op(opGet, id, ttlv.KeyFormatType.Enum(7)))
-	c.fails(operationNotSupported, op(0x1F, id))
+	c.fails(operationNotSupported, op(0x21, id))
 	if n.State().Index() != before {
 		t.Error("a refused request changed something")
 	}

@@ -86,7 +86,7 @@ func (f fields) id() string {
 		return string(item.Bytes)
 	}
 	if f.r.placeholder == "" {
-		f.r.refuse(missingData, "The request names no object.")
+		f.r.refuse(missingData, "The request does not specify an object.")
 	}
 	return f.r.placeholder
 }
@@ -95,7 +95,7 @@ func (f fields) id() string {
 func call[Answer any](r *request, q any) (*Answer, error) {
 	for _, f := range r.opened {
 		if at := slices.IndexFunc(f.items, ttlv.Item.Present); at >= 0 {
-			r.refuse(featureNotSupported, "The field %06X is not supported here.", f.items[at].Tag)
+			r.refuse(featureNotSupported, "The field %06X is not supported in this request.", f.items[at].Tag)
 		}
 	}
 	c := &gate.Call{Operation: r.op, Request: q, Malformed: r.invalid, AllowStale: r.leased, Door: kms.KMIPDoor,

@@ -35,7 +35,7 @@ func Alias(typed string) string {
 
 // Action returns the policy action for a spelling such as decrypt or generate-data-key, and whether there is one.
 func Action(typed string) (string, bool) {
-	typed = cmp.Or(map[string]string{"read": kms.OpGetSecret.Action, "write": kms.OpPutSecret.Action}[typed], typed)
+	typed = cmp.Or(secretActions[typed], typed)
 	for _, action := range vocabulary.Actions() {
 		if _, name, _ := strings.Cut(action, ":"); Alike(typed, action) || Alike(typed, name) {
 			return action, true
@@ -43,6 +43,9 @@ func Action(typed string) (string, bool) {
 	}
 	return typed, false
 }
+
+var secretActions = map[string]string{"read": kms.OpGetSecret.Action, "get": kms.OpGetSecret.Action,
+	"write": kms.OpPutSecret.Action, "put": kms.OpPutSecret.Action, "list": kms.OpListSecrets.Action}
 
 var separators = strings.NewReplacer("-", "", "_", "")
 
@@ -177,7 +180,7 @@ func (r *Resolver) Resource(action, typed string) (string, error) {
 func (r *Resolver) object(typed string) (string, error) {
 	scope, id, _ := strings.Cut(typed, "/")
 	if _, err := kms.ParseKeyRef(scope); err == nil && scope == typed {
-		return "", kms.Errorf(kms.CodeValidation, "Name a KMIP object with its scope, as SCOPE/%s.", typed)
+		return "", kms.Errorf(kms.CodeValidation, "Specify a KMIP object with its scope, as SCOPE/%s.", typed)
 	}
 	partition, account, err := r.Home()
 	return kms.ObjectARN(partition, account, scope, id), err

@@ -76,7 +76,7 @@ func (r *Resolver) Principal(typed string) (string, error) {
 	case qualified && (noun == "user" || noun == "role" || noun == "group"):
 		return r.Identity(noun, typed)
 	case !isName(typed):
-		return "", kms.Errorf(kms.CodeValidation, "Write user/NAME, role/NAME or an ARN; %.60q is not that.", typed)
+		return "", kms.Errorf(kms.CodeValidation, "Invalid principal %.60q. Use user/NAME, role/NAME or an ARN.", typed)
 	}
 	arns, hidden, err := r.existing(typed, "user", "role")
 	switch {

@@ -59,7 +59,8 @@ func (r *Resolver) AuditResource(q *kms.LookupEventsRequest) (*kms.AuditResource
 		case noAlias == nil:
 			useKey(key)
 			return &kms.AuditResource{ARN: key, Type: kms.AuditResourceKey, Notes: []string{fmt.Sprintf(
-				"The name was an alias of this key. It also matches a %s, which is not included. For that, use %s",
+				"The name was an alias of this key. It also matches a %s, which is not included. To search for that "+
+					"instead, use %s",
 				page.Resource.Type, page.Resource.ARN)}}, nil
 		case !isMissing(noAlias):
 			return nil, noAlias

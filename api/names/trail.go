@@ -39,6 +39,10 @@ func (r *Resolver) Trail(q *kms.LookupEventsRequest) (err error) {
 			return err
 		}
 	}
+	if subject, ok := strings.CutPrefix(q.Principal, "subject/"); ok && subject != "" {
+		q.Principal = subject
+		return nil
+	}
 	if q.Principal == "" || strings.Contains(q.Principal, ":") || IsAccount(q.Principal) || isID(q.Principal) {
 		return nil
 	}
@@ -57,13 +61,13 @@ func Doubts(q *kms.LookupEventsRequest) (all []string) {
 		all = append(all, fmt.Sprintf("%.60q is not an operation, so check the event's spelling.", q.EventName))
 	}
 	if who := cmp.Or(q.Principal, q.UserName); who != "" {
-		all = append(all, fmt.Sprintf("The caller was sought as %.200q.", who))
+		all = append(all, fmt.Sprintf("The search used the principal %.200q.", who))
 	}
 	if q.ErrorCode != "" && !slices.Contains(kms.Codes(), kms.Code(q.ErrorCode)) {
 		all = append(all, fmt.Sprintf("%.60q is not an error code, such as access_denied.", q.ErrorCode))
 	}
 	if _, err := netip.ParseAddr(q.SourceIPAddress); q.SourceIPAddress != "" && err != nil {
-		all = append(all, fmt.Sprintf("%.60q is not one IP address.", q.SourceIPAddress))
+		all = append(all, fmt.Sprintf("%.60q is not a single IP address.", q.SourceIPAddress))
 	}
 	return all
 }
@@ -103,7 +107,8 @@ func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
 	typed := q.Principal
 	nouns := []string{"user", "role"}
 	name := typed
-	if noun, rest, qualified := strings.Cut(typed, "/"); qualified && strings.Contains(rest, "/") {
+	if noun, rest, qualified := strings.Cut(typed, "/"); strings.Contains(rest, "/") &&
+		(noun == "assumed-role" || slices.Contains(nouns, noun)) {
 		q.Principal, err = r.arn(typed)
 		return err
 	} else if qualified && slices.Contains(nouns, noun) {
@@ -117,6 +122,10 @@ func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
 		return errAmbiguous(typed, arns)
 	case len(arns) == 1:
 		q.Principal = arns[0]
+		return nil
+	}
+	if people, _, _ := r.federatedNamed(typed); len(people) > 0 && isName(typed) {
+		q.Principal, q.UserName = "", typed // This filter also finds the records that predate origins.
 		return nil
 	}
 	if found, err := r.occurs(kms.LookupEventsRequest{Principal: typed}); found || err != nil {
@@ -134,8 +143,8 @@ func (r *Resolver) recordedPrincipal(q *kms.LookupEventsRequest) (err error) {
 	}
 	q.Principal = typed
 	q.UserName = ""
-	return UnknownCallerError{kms.Errorf(kms.CodeNotFound, "No user, role or caller %s was found. Name a user, a "+
-		"role, a person's mail address, an access key id or an ARN.", kms.Printable(typed))}
+	return UnknownCallerError{kms.Errorf(kms.CodeNotFound, "No user, role or caller %s was found. Specify a user, a "+
+		"role, an email address, an access key ID or an ARN.", kms.Printable(typed))}
 }
 
 // UnknownCallerError is returned by Trail for a principal that it cannot resolve. The search is still valid, and has

@@ -50,7 +50,7 @@ func openAPI(version string) []byte {
 			"schemas": g.schemas,
 			"securitySchemes": object{
 				"accessKey": object{"type": "http", "scheme": "basic",
-					"description": "The user name is an access key id, and the password is its secret access key."},
+					"description": "The user name is an access key ID, and the password is its secret access key."},
 				"sessionToken": object{"type": "http", "scheme": "bearer",
 					"description": "The session_token that was returned when the session was created."},
 				"metricsToken": object{"type": "http", "scheme": "bearer",
@@ -287,16 +287,17 @@ func (g *generator) parameters(rt wire.Route) (params []any) {
 
 // pathHelp describes the path variables, by their name followed by the route's NamePrefix.
 var pathHelp = map[string]string{
-	"key":        "A key id, key ARN, alias/NAME or alias ARN, percent-encoded.",
+	"key":        "A key ID, key ARN, alias/NAME or alias ARN, percent-encoded.",
 	"namealias/": "The alias, as NAME or alias/NAME, percent-encoded.",
 	"name":       "The name of the user, group, role, node, setting or account alias that the path refers to.",
+	"request":    "The ID of the approval request.",
 	"site":       "The name of the site.",
-	"account":    "The 12-digit id of the account.",
-	"id":         "The id of the access key.",
+	"account":    "The 12-digit ID of the account.",
+	"id":         "The ID of the access key.",
 	"policy":     "The ARN of the managed policy, percent-encoded.",
 	"auth":       "The path of the auth mount, between auth/ and /login, percent-encoded.",
-	"object":     "The id of the KMIP object.",
-	"store":      "The id of the key store.",
+	"object":     "The ID of the KMIP object.",
+	"store":      "The ID of the key store.",
 	"mount":      "The path of the mount, percent-encoded.",
 	"secret":     "The name of the secret, as MOUNT/PATH, percent-encoded.",
 	"provider":   "An ARN, a trust anchor's name or an issuer's URL without \"https://\", percent-encoded.",
@@ -309,15 +310,15 @@ var queryHelp = map[string]string{
 	"attempt": "The `attempt_id` that was returned when a key share was submitted.",
 
 	"grant_tokens":         "Grant tokens, separated by commas.",
-	"grant_id":             "Lists only the grant with this id.",
+	"grant_id":             "Lists only the grant with this ID.",
 	"grantee_principal":    "Lists only the grants to the principal with this ARN.",
 	"policy_name":          "The name of the inline policy.",
-	"version_id":           "The id of the version, such as v1. If omitted, the default version is returned.",
+	"version_id":           "The ID of the version, such as v1. If omitted, the default version is returned.",
 	"include_key_material": "ROTATIONS_ONLY (default), or ALL_KEY_MATERIAL to include first and imported material.",
 
 	"start_time": "Lists only records whose eventTime is at or after this RFC 3339 time.",
 	"end_time":   "Lists only records whose eventTime is at or before this RFC 3339 time.",
-	"principal":  "Lists only records of this caller: an ARN, principal id, access key id, or a session's role ARN.",
+	"principal":  "Lists only records of this caller: an ARN, principal ID, access key ID, or a session's role ARN.",
 	"event":      "Lists only records with this eventName.",
 	"source":     "Lists only records with this sourceIPAddress.",
 	"error":      "Lists only records with this errorCode.",
@@ -326,7 +327,7 @@ var queryHelp = map[string]string{
 	"account":    "Lists only records whose caller or resource belongs to this account.",
 	"read_only":  "Lists only records whose readOnly has this value, true or false.",
 
-	"custom_key_store_id":   "Lists only the key store with this id.",
+	"custom_key_store_id":   "Lists only the key store with this ID.",
 	"custom_key_store_name": "Lists only the key store with this name.",
 }
 

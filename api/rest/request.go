@@ -169,16 +169,22 @@ func (b *binding) fillQuery(c *gate.Call, raw string) error {
 		}
 	}
 	if c.Timeout != 0 && c.Wait != gate.WaitAll {
-		return kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"timeout\" goes with wait=all only.")
+		return kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"timeout\" requires wait=all.")
 	}
 	return nil
 }
 
-// setField parses value into a field that is a string, a comma-separated list of strings, or a number.
+// setField parses value into a field that is a string, a comma-separated list of strings, a boolean or a number.
 func setField(v reflect.Value, name, value string) error {
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(value)
+		return nil
+	case reflect.Bool:
+		if value != "true" && value != "false" {
+			return kms.Errorf(kms.CodeInvalidRequest, "The query parameter %q must be true or false.", name)
+		}
+		v.SetBool(value == "true")
 		return nil
 	case reflect.Slice:
 		if value != "" {
@@ -223,7 +229,8 @@ func (b *binding) setOption(c *gate.Call, name, value string) error {
 		}
 		c.AllowStale = stale
 	default:
-		return kms.Errorf(kms.CodeInvalidRequest, "This path takes no query parameter %q.", kms.Printable(name))
+		return kms.Errorf(kms.CodeInvalidRequest,
+			"This path accepts no query parameter %q.", kms.Printable(name))
 	}
 	return nil
 }
@@ -236,7 +243,8 @@ func fillHeaders(c *gate.Call, h http.Header) (err error) {
 		return err
 	}
 	if len(c.IdempotencyKey) > maxIdempotencyKey || kms.Printable(c.IdempotencyKey) != c.IdempotencyKey {
-		return kms.Errorf(kms.CodeInvalidRequest, "The header %s holds at most %d printable characters.", wire.HeaderIdempotencyKey, maxIdempotencyKey)
+		return kms.Errorf(kms.CodeInvalidRequest,
+			"The header %s can have at most %d printable characters.", wire.HeaderIdempotencyKey, maxIdempotencyKey)
 	}
 	minIndex, err := singleHeader(h, wire.HeaderMinIndex)
 	if err != nil || minIndex == "" {
@@ -247,7 +255,8 @@ func fillHeaders(c *gate.Call, h http.Header) (err error) {
 	c.MinEpoch, errEpoch = strconv.ParseUint(epoch, 10, 64)
 	c.MinIndex, errIndex = strconv.ParseUint(index, 10, 64)
 	if errEpoch != nil || errIndex != nil {
-		return kms.Errorf(kms.CodeInvalidRequest, "The header %s must be EPOCH.INDEX, as %s gives it.", wire.HeaderMinIndex, wire.HeaderIndex)
+		return kms.Errorf(kms.CodeInvalidRequest,
+			"The header %s must be EPOCH.INDEX, as returned in %s.", wire.HeaderMinIndex, wire.HeaderIndex)
 	}
 	return nil
 }

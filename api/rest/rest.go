@@ -149,6 +149,9 @@ func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, resul
 			return
 		}
 		status := b.route.Status
+		if result.Warning != "" {
+			w.Header().Set("Lockstep-Warning", result.Warning)
+		}
 		if result.Awaiting != nil {
 			status = http.StatusAccepted
 		}

@@ -99,6 +99,7 @@ func errorOf(t *testing.T, w *httptest.ResponseRecorder) wire.ErrorDetail {
 // samplePath returns the route's path with a sample value for every variable.
 func samplePath(rt wire.Route) string {
 	return strings.NewReplacer("{key}", "alias%2Fapp", "{name}", "thing", "{site}", "b", "{account}", "111122223333",
+		"{request}", "5d41402abc4b2a76",
 		"{mount}", "a%2Fb", "{auth}", "a%2Fb", "{object}", "id",
 		"{id}", "AKIATEST", "{store}", "cks-1", "{secret}", "kv%2Fa", "{policy}", "arn:aws:iam::111122223333:policy%2Fp", "{provider}", "issuer.example%2Frealm").Replace(rt.Path)
 }

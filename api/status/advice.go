@@ -21,57 +21,70 @@ func ForSite(advice, site string) string {
 // Advice maps the name of each check to what an operator should do if the check finds a problem. The Reason in a node's
 // health response is also used as a check name. A test verifies that every command in the advice exists.
 var Advice = map[string]string{
-	"unreachable":      "look whether the node runs and what its log says; if its machine is gone for good: 'lockstep operator remove NAME'",
-	"sealed":           "give a threshold of the key shares: 'lockstep operator unseal --cluster'",
-	"told":             "do what the node says; its log has the details",
-	"behind":           "give it time; if that does not help, look at its disk and its network",
-	"leaders":          "ask again in a moment: one of them has not noticed yet that another was elected",
-	"versions":         "finish the upgrade: one node after the other, the leader last",
-	"addresses":        "name every node in --addr or LOCKSTEP_ADDR; 'lockstep operator members' lists them",
-	"unheard":          "'lockstep operator members' says which node it is; start it, or bring its network back",
-	"audit_sink":       "repair the sink: while too few take records, the node answers nothing",
-	"audit_missed":     "its copy of the trail has a gap; the other sinks have the records",
-	"audit_files":      "look at the disk and the permissions of the audit directory; the log names the file",
-	"audit_unreadable": "the log of such a node names the file; keep it, and look what is damaged: 'lockstep audit verify FILE'",
-	"space":            "free space, or set audit.retain or audit.retain_size: a node whose disk is full answers nothing",
-	"certificate":      "renew it, also if it has expired, and replace the file: 'lockstep cert renew FILE --ca DIR'",
-	"overdue":          "look at the leader's log, and whether the nodes' clocks agree",
-	"deletion":         "if the key is still needed: 'lockstep key cancel-deletion {}'",
-	"unreadable":       "keep every data directory, and look for the records in the node's log",
+	OpenTrust: "restrict it with 'lockstep role trust {} FILE', then run 'lockstep role revoke-sessions {}'",
+
+	"unreachable": "check that the node is running, and read its log. If its machine is permanently lost, run " +
+		"'lockstep operator remove NAME'",
+	"sealed":    "submit the threshold number of key shares: 'lockstep operator unseal --cluster'",
+	"told":      "follow the advice in the node's message; its log has the details",
+	"behind":    "wait for the node to catch up; if it does not, check its disk and network",
+	"leaders":   "try again in a moment: the previous leader has not yet learned of the election",
+	"versions":  "finish the upgrade one node at a time, with the leader last",
+	"addresses": "name every node in --addr or LOCKSTEP_ADDR; 'lockstep operator members' lists them",
+	"unheard": "find the node with 'lockstep operator members', then start it or restore its " +
+		"network connection",
+	"audit_sink":   "repair the sink: the node refuses all requests while too few sinks accept records",
+	"audit_missed": "this sink's copy of the audit log has a gap; the other sinks have the records",
+	"audit_files":  "check the disk and the permissions of the audit directory; the log names the file",
+	"audit_unreadable": "find the file name in the node's log, keep the file, and check it: " +
+		"'lockstep audit verify FILE'",
+	"space": "free up space, or set audit.retain or audit.retain_size: a node whose disk is full refuses " +
+		"all requests",
+	"certificate": "renew the certificate, even if it has expired, and replace the file: " +
+		"'lockstep cert renew FILE --ca DIR'",
+	"approvals":  "run 'lockstep approval list'; approve or reject requests, and cancel unwanted deletions",
+	"overdue":    "check the leader's log, and check that the nodes' clocks agree",
+	"deletion":   "if the key is still needed: 'lockstep key cancel-deletion {}'",
+	"unreadable": "keep every data directory, and look for the records in the node's log",
 
 	"memory": "raise the memory limit of every node: MemoryMax=, --memory or GOMEMLIMIT",
 	"account_full": "raise that setting on every node (above the minimum in the node's log, if it gives one), " +
 		"or ask the account's owner to make room",
 
-	"no_leader": "bring the missing nodes or the network back. If most voters stay down, keep the others " +
-		"running, keep every data directory, and follow docs/operations/recovery.md, beginning with " +
-		"'lockstep operator failover --drill'",
-	"needed": "look whether the missing nodes run and what their logs say, and keep their data directories",
-	"unwell": "look whether {} runs and what its log says",
+	"region_missing": "add the regions that the node's log names to its regions setting, then restart and unseal it. " +
+		"Use the same list on every node",
 
-	"cut_off": "bring the link or the other site back; nothing else needs doing then. Do not restart these nodes: " +
-		"a restarted node does not serve until it hears a leader",
-	"site_no_leader": "if only the link is down, wait for it. If the site with the votes is lost, make sure that it " +
-		"stays off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
-	"site_leaders": "ask again in a moment. If it lasts, one site has taken over while the other still runs. " +
-		"Ask each leader alone: 'lockstep operator site status'. The one that took over lists the other's nodes as " +
-		"left behind: " + RejoinAdvice,
-	"site_away": "revocations do not reach it. Bring the link or its nodes back, and it catches up, unless it has " +
-		"taken over meanwhile: to rule that out, run 'lockstep doctor' with the addresses of all sites",
-	"site_behind": "look at the link to site {} and at its disks: a failover now would lack these changes",
-	"unfenced": "keep clients away from these nodes, because revocations do not bind there. They stop serving once " +
-		"the link is back. Only for a machine that is destroyed: 'lockstep operator remove NAME'",
+	"no_leader": "restore the missing nodes or the network. If most voters stay down, keep the others running, keep " +
+		"every data directory, and follow docs/operations/recovery.md, beginning with " +
+		"'lockstep operator failover --drill'",
+	"needed": "check that the missing nodes are running, read their logs, and keep their data directories",
+	"unwell": "check that {} is running, and read its log",
+
+	"cut_off": "restore the link or the other site; no other action is needed. Do not restart these nodes: a " +
+		"restarted node does not serve until it reaches a leader",
+	"site_no_leader": "if only the link is down, wait for it. If the voting site is lost, make sure that it stays " +
+		"off, and let the surviving site take over; begin with 'lockstep operator site failover SITE --drill'",
+	"site_leaders": "try again in a moment. If this persists, one site has taken over while the other still runs. " +
+		"Query each leader separately: 'lockstep operator site status'. The site that took over lists the other " +
+		"site's nodes as left behind: " + RejoinAdvice,
+	"site_away": "revocations do not reach the site. Restore the link or its nodes. The site then catches up, " +
+		"unless it has taken over in a failover. To rule that out, run 'lockstep doctor' with the addresses " +
+		"of all sites",
+	"site_behind": "check the link to site {} and its disks: a failover now would lose these changes",
+	"unfenced": "keep clients away from these nodes, because revocations do not reach them. They stop serving once " +
+		"the link is back. Only if a machine is destroyed, run 'lockstep operator remove NAME'",
 	"left_behind": RejoinAdvice,
 	"superseded": "keep clients away from the nodes left behind, but " + RejoinAdvice +
 		". After a restore into empty nodes, stop {} instead, keep the data directories, and run " +
 		"'lockstep operator snapshot merge DIR'",
-	"quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise do what the node says",
-	"site_empty": "bring up the other nodes and the link to them. If another site has the cluster's keys, this node " +
-		"then joins by itself: do not make new ones",
-	"site_alone": "if another site has the cluster's keys, add its nodes to the setting peers here, and start these " +
-		"nodes again with new data directories. Only if this is a new cluster: 'lockstep operator init'",
-	"unplaced":  "give each node the setting site; restart and unseal one at a time",
-	"switching": "wait; if it lasts, look for nodes that are down or sealed: 'lockstep operator members'",
+	"quarantined": "if a failover left nodes behind, " + RejoinAdvice + ". Otherwise follow the node's message",
+	"site_empty": "start the other nodes and restore the link to them. If another site has the cluster's keys, this " +
+		"node then joins automatically: do not initialize a new cluster",
+	"site_alone": "if another site has the cluster's keys, add its nodes to the peers setting at this site, and " +
+		"start these nodes again with new data directories. If all disks were lost, restore a backup. Only if this " +
+		"is a new cluster: 'lockstep operator init'",
+	"unplaced":  "set site in each node's configuration; restart and unseal one node at a time",
+	"switching": "wait; if this persists, look for nodes that are down or sealed: 'lockstep operator members'",
 
 	"unmerged": "run '" + rejoinAnySite + "'. Until then, keep the old data directories of these nodes, " +
 		"and the key shares that they had. For a disk that is lost permanently, add --give-up NAME",
@@ -79,58 +92,64 @@ var Advice = map[string]string{
 		"'lockstep operator open-item accept ID' or 'lockstep operator open-item dismiss ID'",
 	"not_compared": "do so within 30 days of the merge, to record the changes as open items. If you merged a " +
 		"directory, run 'lockstep operator snapshot merge DIR --repeat-revocations' instead",
-	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
-		"'lockstep operator reset-key-policy KEY'",
-	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +
+	"key_locked": "use the key shares to reset the key policy to the default: 'lockstep operator reset-key-policy KEY'",
+	"key_locking": "before that date, set a key policy whose permission to change the policy does not expire: " +
 		"'lockstep key policy put KEY FILE'",
 
-	"shares": "ask the holders whether they have their shares: 'lockstep operator unseal' says of a share whether it is right, and changes nothing on a node that is unsealed. " +
-		"While a threshold is there, 'lockstep operator rekey' replaces those that are lost",
-	"rekey":        "have the holders prove their shares: 'lockstep operator rekey prove'; or drop the new shares, and the present ones stay valid: 'lockstep operator rekey cancel'",
-	"config":       "mend what it names: 'lockstep server --config FILE --check' looks again",
-	"audit_damage": "keep the file, and copies of its records that went to other sinks; to look again: 'lockstep audit verify FILE'",
+	"shares": "ask the holders to verify their shares with 'lockstep operator unseal', which changes nothing on an " +
+		"unsealed node. If enough shares remain to meet the threshold, 'lockstep operator rekey' replaces lost shares",
+	"rekey": "ask the holders to run 'lockstep operator rekey prove'. To discard the new shares and keep the " +
+		"current ones, run 'lockstep operator rekey cancel'",
+	"config": "fix the reported problem, then run 'lockstep server --config FILE --check'",
+	"audit_damage": "keep the file and any copies of its records in other sinks; to check it again: " +
+		"'lockstep audit verify FILE'",
 
-	"backup": "look at the node's log, and at where its backups go (backup.to); until then: 'lockstep operator snapshot save FILE'",
+	"backup": "check the node's log and the backup destination (backup.to); meanwhile, back up manually: " +
+		"'lockstep operator snapshot save FILE'",
 
 	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
 		"'lockstep operator snapshot release'. Add --hold-deletions if you still have nodes or backups to merge",
 	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
-	"not_restored": "backup.to has backups. To get their keys back: 'lockstep operator snapshot restore FILE'. " +
-		"A new cluster needs a backup.to of its own",
+	"not_restored": "backup.to has backups. To restore their keys: 'lockstep operator snapshot restore FILE'. A new " +
+		"cluster needs its own backup.to",
 
-	"unseal_fails": "key shares unseal it at any time; look at the node's log, and at the provider that its configuration names (auto_unseal)",
-	"unseal_cycle": "have something else unseal one of the two clusters (auto_unseal), or keep the key shares at hand for a power cut",
-	"unseal_left": "'lockstep operator auto-unseal remove NAME'; " +
-		"docs/operations/key-shares.md says what the key still opens then",
-	"unseal_key": "with a threshold of the key shares, at that node: 'lockstep operator auto-unseal add'",
+	"unseal_fails": "check the node's log and its auto_unseal provider; you can still unseal the node with key shares",
+	"unseal_cycle": "use a different auto_unseal provider for one of the two clusters, or keep the key shares " +
+		"available for a power outage",
+	"unseal_left": "'lockstep operator auto-unseal remove NAME'; docs/operations/key-shares.md explains what a " +
+		"removed key can still decrypt",
+	"unseal_key": "use the key shares to add the node's provider: 'lockstep operator auto-unseal add'",
 
-	"unseal_stopped": "key shares unseal it at any time. The file auto-unseal.stopped in its data_dir says what " +
-		"happened. Make sure of the PIN, then remove that file, which allows one more try (docs/operations/hsm.md)",
+	"unseal_stopped": "you can still unseal the node with key shares. The file auto-unseal.stopped in its data_dir " +
+		"says what happened. Verify the PIN, then remove that file to allow one more attempt (docs/operations/hsm.md)",
 
-	"not_initialized": "make the cluster's keys: 'lockstep operator init'",
-	"seal_config":     "keep every data directory; the node's log says what is wrong with the seal configuration",
-	"no_lease":        "bring nodes or the network back: the node does not hear of a leader with a majority",
-	"no_quorum":       "bring nodes or the network back until a majority is up; an election takes about a second",
-	"digest_split":    "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
-	"disk":            "look at the disk; after an error restart the node",
-	"clock":           "repair the machine's time synchronization",
-	"audit_blocked":   "free space on the audit disk or repair it; the node goes on by itself",
-	"stopping":        "nothing, if somebody restarts it",
+	"not_initialized": "if these nodes lost their disks, do not initialize them: run " +
+		"'lockstep operator snapshot restore FILE' (docs/operations/recovery.md). Only if this is a new cluster: " +
+		"'lockstep operator init'",
+	"seal_config":   "keep every data directory; the node's log says what is wrong with the seal configuration",
+	"no_lease":      "restore the missing nodes or the network: the node cannot reach a leader that has a quorum",
+	"no_quorum":     "restore nodes or the network until a majority is up; an election takes about a second",
+	"digest_split":  "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
+	"disk":          "check the disk; after a disk error, restart the node",
+	"clock":         "repair the machine's time synchronization",
+	"audit_blocked": "free up space on the audit disk or repair it; the node resumes automatically",
+	"stopping":      "no action is needed if the node is being restarted",
 
-	"voting_replica": "it keeps its vote while the majority needs it: bring voters back or add some; or restart {} without the setting replica",
+	"voting_replica": "the node remains a voter while the quorum needs it: restore or add voters, or restart {} " +
+		"without the replica setting",
 
-	"key_store": "look at its proxy; the cause is in the node's log. For a store that failed to connect, it is in " +
-		"'lockstep custom-key-store list'",
-	"key_store_off": "if the keys are needed, their account runs 'lockstep custom-key-store connect STORE'",
+	"key_store": "check the key store's proxy; the cause is in the node's log. For a store that failed to connect, " +
+		"see 'lockstep custom-key-store list'",
+	"key_store_off": "if the keys are needed, their owner must run 'lockstep custom-key-store connect STORE'",
 
-	"kmip_client": "find it with 'lockstep kmip client list', and run 'lockstep kmip client renew NAME --out DIR'. " +
-		"Once the client uses the new files: 'lockstep kmip client revoke NAME --keep CERTIFICATE'",
+	"kmip_client": "find the certificate with 'lockstep kmip client list', and run 'lockstep kmip client renew NAME " +
+		"--out DIR'. Once the client uses the new files: 'lockstep kmip client revoke NAME --keep CERTIFICATE'",
 
-	"not_joined": "the node has not joined the cluster of the others yet; it says why, and so does its log",
+	"not_joined": "the node has not joined the cluster yet; its status and log give the reason",
 
-	"no_vote": "if the node is to count again: 'lockstep operator promote {}'",
-	"joining": "wait: it has a vote once it has caught up",
-	"level":   "if nobody wants to go back to the release before any more: 'lockstep operator level hold --off'",
-	"bearing": "bring the others back, or add nodes until three or five vote: 'lockstep operator allow NAME'. " +
-		"A standby gets a vote with 'lockstep operator promote NAME'",
+	"no_vote": "to make the node a voter again: 'lockstep operator promote {}'",
+	"joining": "wait: the node becomes a voter once it has caught up",
+	"level":   "if you no longer need to roll back to the previous release: 'lockstep operator level hold --off'",
+	"bearing": "restore the other nodes, or add nodes until there are three or five voters: " +
+		"'lockstep operator allow NAME'. To make a standby a voter, run 'lockstep operator promote NAME'",
 }

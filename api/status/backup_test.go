@@ -16,7 +16,10 @@ func TestWhatBackupsMean(t *testing.T) {
 		reason        string
 		says, without string
 	}{
-		{ceremony.BackupAnswer{}, "not_initialized", "operator init", "snapshot restore"},
+		{ceremony.BackupAnswer{}, "not_initialized", "new cluster: 'lockstep operator init'", "has backups"},
+		// The nodes cannot see manual backups, so finding none does not prove that the cluster is new.
+		{ceremony.BackupAnswer{}, "not_initialized",
+			"do not initialize them: run 'lockstep operator snapshot restore FILE'", "has backups"},
 		{ceremony.BackupAnswer{Found: 3}, "not_initialized", "snapshot restore", "operator init"},
 		{ceremony.BackupAnswer{AwaitsRelease: true, OverdueSeconds: 7200}, "", "snapshot release", "overdue"},
 		{ceremony.BackupAnswer{VersionsUnseen: true}, "", "s3:ListBucketVersions", "snapshot release"},

@@ -19,7 +19,8 @@ import (
 // Warn adds a warning for the operator. The parameter check selects the warning's entry in the map Advice. Any {} in
 // the advice is replaced by args[0], so at least one argument is required.
 func (r *Report) Warn(check, format string, args ...any) {
-	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: strings.ReplaceAll(Advice[check], "{}", fmt.Sprint(args[0]))}
+	advice := strings.ReplaceAll(cmp.Or(Advice[check], Advice["told"]), "{}", fmt.Sprint(args[0]))
+	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: advice}
 	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
 }
 
@@ -28,6 +29,7 @@ func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	initialized := false
 	r.MarkLeftBehind()
+	r.SkipNodes((*Reported).gap)
 	for _, n := range r.Nodes {
 		if n.Health != nil && !n.LeftBehind && !IsQuarantined(n.Health) {
 			newest = max(newest, n.Health.AppliedIndex)
@@ -88,9 +90,10 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeKMIP(n, now)
 	}
 	r.judgeClusterBackups()
+	r.JudgeApprovals(r.approvalsInMetrics())
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
 	if len(leaders) > 1 {
-		r.Warn("leaders", "more than one node says that it leads: %s", r.Leader)
+		r.Warn("leaders", "more than one node claims to be the leader: %s", r.Leader)
 		if r.HasSites() {
 			r.replaceLastAdvice("site_leaders")
 		}
@@ -100,7 +103,7 @@ func (r *Report) Judge(now time.Time) {
 	}
 	r.JudgeSites(now)
 	if r.Serves && !r.Writes {
-		r.Warn("no_quorum", "no node takes %s", "changes")
+		r.Warn("no_quorum", "no node accepts %s", "writes")
 	}
 	r.judgeLeaderless()
 	// The operators of one site often cannot reach the other, whose nodes the leader vouches for.
@@ -121,16 +124,16 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	}
 	if healthy, ok := s.Value("lockstep_members_healthy"); ok {
 		if members := s.Sum("lockstep_members"); healthy < members {
-			r.Warn("unheard", "%s hears of %.0f of %.0f members only", name, healthy, members)
+			r.Warn("unheard", "%s is in contact with only %.0f of %.0f members", name, healthy, members)
 		}
 	}
 	if lease, ok := s.Value("lockstep_lease_remaining_seconds"); ok && n.Health.CanServeCrypto &&
 		!n.Health.CutOff && lease < s.Sum("lockstep_revocation_bound_seconds")/2 {
-		r.Warn("no_lease", "%s stops serving cryptography in %.0f s: it does not hear of the leader", name, lease)
+		r.Warn("no_lease", "%s stops serving requests in %.0f s: it cannot reach the leader", name, lease)
 	}
 	s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
 		if Number(m) == 0 {
-			r.Warn("audit_sink", "%s: the audit sink %s takes no records", name, Label(m, "sink"))
+			r.Warn("audit_sink", "%s: the audit sink %s is not accepting records", name, Label(m, "sink"))
 		}
 	})
 	s.Each("lockstep_audit_missed_records_total", func(m *dto.Metric) {
@@ -152,14 +155,15 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	})
 	s.Each("lockstep_disk_remaining_seconds", func(m *dto.Metric) {
 		if days := Number(m) / day.Seconds(); days < 7 {
-			r.Warn("space", "%s: the disk of the %s directory is full in %.1f days at the present pace", name, Label(m, "directory"), days)
+			r.Warn("space", "%s: the disk of the %s directory will be full in %.1f days at the current rate",
+				name, Label(m, "directory"), days)
 		}
 	})
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
 		left := time.Unix(int64(Number(m)), 0).Sub(now)
 		// A node that warns of one expiring certificate warns of all of them.
 		if left < 30*day && !hasWarning(n.Health, wire.WarningCertificateExpiry) {
-			r.Warn("certificate", "%s: the %s certificate ends in %s", name, Label(m, "certificate"),
+			r.Warn("certificate", "%s: the %s certificate expires in %s", name, Label(m, "certificate"),
 				countOf(left.Hours()/24, "day"))
 		}
 	})
@@ -170,13 +174,12 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	})
 	s.Each("lockstep_key_pending_deletion_last_request_timestamp_seconds", func(m *dto.Metric) {
 		if ago := now.Sub(time.Unix(int64(Number(m)), 0)); ago < time.Hour {
-			r.Warn("deletion", "key %s is to be deleted and was asked for on %s %s ago", Label(m, "key_id"), name,
+			r.Warn("deletion", "key %s is pending deletion but was requested on %s %s ago", Label(m, "key_id"), name,
 				countOf(ago.Minutes(), "minute"))
 		}
 	})
 	if broken := s.Sum("lockstep_unreadable_records"); broken > 0 {
-		r.Warn("unreadable", "%s: %s %s not open", name, countOf(broken, "record"),
-			text.Plural(int(broken), "does", "do"))
+		r.Warn("unreadable", "%s: %s cannot be decrypted", name, countOf(broken, "record"))
 	}
 	r.OldKeys = max(r.OldKeys, int(s.Sum("lockstep_old_key_records")))
 	if r.Keys == nil {
@@ -201,10 +204,10 @@ func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	for _, m := range members {
 		switch {
 		case m.Voter && m.Replica && m.Site == "": // A switchover or failover gives votes to the replicas of a site.
-			r.Warn("voting_replica", "%s is set to be a replica, but still votes", m.Name)
+			r.Warn("voting_replica", "%s is configured as a replica, but still votes", m.Name)
 		case m.Voter, m.Replica, m.Standby:
 		case m.Demoted:
-			r.Warn("no_vote", "%s has no vote: an operator took it", m.Name)
+			r.Warn("no_vote", "%s has no vote: an operator demoted it", m.Name)
 		default:
 			r.Warn("joining", "%s has no vote yet", m.Name)
 		}

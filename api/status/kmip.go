@@ -12,9 +12,9 @@ import (
 func (r *Report) judgeKMIP(n *Reported, now time.Time) {
 	n.Sample.Each("lockstep_kmip_client_certificate_expiry_timestamp_seconds", func(m *dto.Metric) {
 		if end := time.Unix(int64(Number(m)), 0); end.Sub(now) < 30*day {
-			verb := " ends on "
+			verb := " expires on "
 			if now.After(end) {
-				verb = " has ended on "
+				verb = " expired on "
 			}
 			r.warnOnce("kmip_client", "a certificate of the KMIP client "+Label(m, "client")+" of account "+
 				Label(m, "account")+verb+end.UTC().Format(time.DateOnly))

@@ -13,7 +13,7 @@ func TestKMIPClientsAreReportedOnce(t *testing.T) {
 	const metric = "lockstep_kmip_client_certificate_expiry_timestamp_seconds"
 	now := time.Now()
 	// For 0 days, the node's metrics cannot be read.
-	for days, want := range map[int]string{-1: "db of account 1 has ended", 29: "ends on", 31: "", 0: toldKMIP} {
+	for days, want := range map[int]string{-1: "db of account 1 expired on", 29: "expires on", 31: "", 0: toldKMIP} {
 		n := &Reported{Node: Node{Health: &wire.HealthAnswer{Name: "a", Warning: toldKMIP, Leader: true}}}
 		if days != 0 {
 			n.Sample, _ = Parse(fmt.Appendf(nil, "# TYPE %s gauge\n%[1]s{account=\"1\",client=\"db\"} %d\n", metric,

@@ -61,7 +61,7 @@ func (r *Report) judgeLeaderless() {
 
 // WarnLeaderless warns that no leader is known.
 func (r *Report) WarnLeaderless() {
-	r.Warn("no_leader", "no node that answers knows of a leader: %s", "the majority may be lost")
+	r.Warn("no_leader", "no reachable node knows of a leader: %s", "the majority may be lost")
 	if r.HasSites() {
 		r.replaceLastAdvice("site_no_leader")
 	}
@@ -70,15 +70,19 @@ func (r *Report) WarnLeaderless() {
 // JudgeUnasked looks at the members whose addresses were not queried. It warns about those that are down or sealed.
 func (r *Report) JudgeUnasked(members []kms.Member) {
 	for _, m := range members {
-		asked := slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
-			return n.Addr == m.APIAddr || n.Health != nil && n.Health.Name == m.Name
-		})
 		switch {
-		case asked, r.isAway(m.Name):
+		case r.Asked(m), r.isAway(m.Name):
 		case !m.Healthy:
-			r.Warn("unwell", "%s is not well: %s", m.Name, cmp.Or(m.Reason, "no leader tells of it"))
+			r.Warn("unwell", "%s is unhealthy: %s", m.Name, cmp.Or(m.Reason, "no leader reports its status"))
 		case m.Sealed:
 			r.Warn("sealed", "%s is sealed", m.Name)
 		}
 	}
+}
+
+// Asked reports whether the member's address was queried.
+func (r *Report) Asked(m kms.Member) bool {
+	return slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
+		return n.Addr == m.APIAddr || n.Health != nil && n.Health.Name == m.Name
+	})
 }

@@ -30,12 +30,16 @@ type Report struct {
 	OldKeys  int           `json:"old_key_records,omitempty"`
 	Warnings []string      `json:"warnings"`
 	Findings []kms.Finding `json:"-"` // the warnings together with their advice
+	// Unchecked describes each check that could not be run, and why.
+	Unchecked []string `json:"unchecked,omitempty"`
 
 	// Level is the cluster's level as the leader reports it, or else as any other node does. It is nil if all nodes run
 	// release 1.
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest scheduled backup; nil if no node makes any
+
+	Approvals *ceremony.ApprovalStatus `json:"approvals,omitempty"` // from the metrics; nil while approvals are off
 
 	// Sites is nil without sites, or if they could not be listed. Set it before calling Judge.
 	Sites *kms.SitesAnswer `json:"sites,omitempty"`
@@ -77,7 +81,8 @@ type Reported struct {
 	Node
 	Metrics *MetricsSummary `json:"metrics,omitempty"` // nil if the caller may not read the metrics
 
-	Sample *Sample `json:"-"`
+	Sample      *Sample `json:"-"`
+	SampleError string  `json:"-"` // why Sample is nil
 }
 
 // MetricsSummary holds the parts of a node's metrics that the status command shows.

@@ -136,7 +136,8 @@ func (r *Report) judgeSite(s kms.Site, now time.Time) {
 	case s.Away:
 		r.Warn("site_away", "site %s is away (behind: %s)", s.Name, Behind(s))
 	case s.PastBound > 0:
-		r.Warn("site_behind", "site %s is behind for longer than its bound, so %s %s not serve", s.Name,
+		r.Warn("site_behind", "site %s has been behind for longer than its revocation bound, so %s %s not serve",
+			s.Name,
 			text.Count(s.PastBound, "node"), text.Plural(s.PastBound, "does", "do"))
 	case s.BehindEntries > maxLagEntries || s.BehindSeconds > maxSiteLagSeconds:
 		r.Warn("site_behind", "site %s is behind: %s", s.Name, Behind(s))

@@ -49,7 +49,7 @@ func TestFindingsAboutSites(t *testing.T) {
 		"the old site runs": {nodes{
 			{Name: "x", Site: "a", Initialized: true, Leader: true, Epoch: 1, AppliedIndex: 9999},
 			{Name: "y", Site: "b", Initialized: true, Leader: true, Epoch: 2}}, nil, "superseded", "x was left behind"},
-		"rebuilt": {nodes{{Site: "a", Reason: "not_initialized"}}, nil, "not_initialized", "joins by itself"},
+		"rebuilt": {nodes{{Site: "a", Reason: "not_initialized"}}, nil, "not_initialized", "joins automatically"},
 		"new": {nodes{{Site: "a", Reason: "not_initialized", LeaderName: "x"}}, nil,
 			"not_initialized", "operator init"},
 		"unfinished": {nodes{leader}, &kms.SitesAnswer{Unplaced: y, Switching: true},

@@ -29,7 +29,7 @@ func (r *Report) judgeSuperseded() {
 	if len(old) == 0 {
 		return
 	}
-	r.Warn("superseded", "%s %s left behind, and may serve an outdated copy; the cluster goes on with %s",
+	r.Warn("superseded", "%s %s left behind, and may serve an outdated copy; the cluster continues with %s",
 		strings.Join(old, ", "), text.Plural(len(old), "was", "were"), strings.Join(current, ", "))
 	r.adviseRejoin(r.anySite())
 }

@@ -42,7 +42,7 @@ func (b Tolerance) String() string {
 	}
 	switch {
 	case b.MayFail < 0:
-		return voters + ": no majority, so nobody takes changes."
+		return voters + ": no majority, so writes fail."
 	case b.MayFail == 0:
 		return voters + ": no node may fail."
 	case b.MayFail == 1:

@@ -16,15 +16,16 @@ func (r *Report) judgeUnseal(addr string, h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
 	case ceremony.AutoUnsealFailing:
 		if h.AutoUnsealStopped {
-			r.Warn("unseal_stopped", "%s cannot unseal by itself: a login to its HSM failed, and is not repeated",
+			r.Warn("unseal_stopped", "%s cannot unseal automatically: a login to its HSM failed, and is not retried",
 				h.Name)
 			return
 		}
-		r.Warn("unseal_fails", "%s cannot unseal by itself: its provider fails", h.Name)
+		r.Warn("unseal_fails", "%s cannot unseal automatically: its provider is failing", h.Name)
 	case ceremony.AutoUnsealCycle:
-		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)
+		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this cluster unseals in turn: when both are down, "+
+			"both stay sealed", h.Name)
 	case ceremony.AutoUnsealMissing:
-		r.Warn("unseal_key", "%s cannot unseal by itself: the cluster has no key of its provider", h.Name)
+		r.Warn("unseal_key", "%s cannot unseal automatically: the cluster has no key for its provider", h.Name)
 		if strings.Contains(addr, "://") { // The command acts on the first address only.
 			f := &r.Findings[len(r.Findings)-1]
 			f.Advice = strings.TrimSuffix(f.Advice, "'") + " --addr " + addr + "'"
@@ -39,9 +40,10 @@ func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Me
 		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
 		case scheme != "tpm" && scheme != "peer":
 		case !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == node }):
-			r.Warn("unseal_left", "the auto-unseal key %s belongs to a node that is no member", k.Name)
+			r.Warn("unseal_left", "the auto-unseal key %s belongs to a node that is not a member", k.Name)
 		case scheme == "tpm" && slices.ContainsFunc(keys, func(o ceremony.AutoUnsealKey) bool { return o.Name == "peer:"+node }):
-			r.Warn("unseal_left", "%s has peer unseal, but the key %s opens its disk without a peer", node, k.Name)
+			r.Warn("unseal_left", "%s uses peer unseal, but the auto-unseal key %s can decrypt its disk "+
+				"without a peer", node, k.Name)
 		}
 	}
 }

@@ -14,7 +14,8 @@ import (
 func TestKeysLeftBehind(t *testing.T) {
 	var r Report
 	r.JudgeUnsealKeys([]ceremony.AutoUnsealKey{{Name: "file:00"}, {Name: "tpm:a"}, {Name: "tpm:b"}, {Name: "peer:b"}, {Name: "tpm:gone"}}, []kms.Member{{Name: "a"}, {Name: "b"}})
-	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "tpm:b opens its disk") || !strings.Contains(r.Warnings[1], "tpm:gone belongs") {
+	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "tpm:b can decrypt its disk") ||
+		!strings.Contains(r.Warnings[1], "tpm:gone belongs") {
 		t.Errorf("%q", r.Warnings)
 	}
 }
@@ -22,7 +23,7 @@ func TestKeysLeftBehind(t *testing.T) {
 func TestStoppedProvider(t *testing.T) {
 	var r Report
 	r.judgeUnseal("", &wire.HealthAnswer{Name: "a", AutoUnseal: ceremony.AutoUnsealFailing, AutoUnsealStopped: true})
-	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "is not repeated") {
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "is not retried") {
 		t.Errorf("%q", r.Warnings)
 	}
 }

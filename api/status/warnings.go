@@ -13,11 +13,17 @@ var knownWarnings = []wire.WarningCode{
 	wire.WarningReceivingSnapshot, wire.WarningCutOff, wire.WarningScheduleHeld, wire.WarningTimeAhead,
 	wire.WarningPeersIncomplete, wire.WarningTLSReload, wire.WarningCertificateExpiry, wire.WarningRegionMissing,
 	wire.WarningMemoryLow, wire.WarningAccountFull, wire.WarningKMIPClientExpiry, wire.WarningAuditDegraded,
-	wire.WarningLeftBehind, wire.WarningOpenItems, wire.WarningNotCompared,
+	wire.WarningLeftBehind, wire.WarningOpenItems, wire.WarningNotCompared, wire.WarningLimitNear,
+	wire.WarningLimitReminder, wire.WarningLimitReached,
 }
 
+// OpenTrust is the check for roles that strangers can assume. It is a reminder, because that can be intended.
+const OpenTrust = "open_trust"
+
 // IsReminder reports whether a finding only asks for a review, and so must not change an exit status.
-func IsReminder(f kms.Finding) bool { return wire.WarningCode(f.Check).IsReminder() }
+func IsReminder(f kms.Finding) bool {
+	return f.Check == OpenTrust || wire.WarningCode(f.Check).IsReminder()
+}
 
 // warningsOf returns the warnings of a node of any release.
 func warningsOf(h *wire.HealthAnswer) []wire.NodeWarning {
@@ -58,6 +64,8 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 				r.Warn("left_behind", "%s", w.Text)
 				r.adviseRejoin(r.anySite())
 			}
+		case w.Code == wire.WarningLimitNear, w.Code == wire.WarningLimitReminder, w.Code == wire.WarningLimitReached:
+			r.judgeLimitWarning(w)
 		case w.Code.IsReminder(): // Every node reports it, and their counts may differ briefly.
 			if !slices.ContainsFunc(r.Findings, func(f kms.Finding) bool { return f.Check == string(w.Code) }) {
 				r.Warn(string(w.Code), "%s", w.Text)
@@ -66,6 +74,8 @@ func (r *Report) judgeWarnings(h *wire.HealthAnswer) {
 			r.Warn("told", "%s: %s", h.Name, w.Text)
 			if w.Code == wire.WarningCertificateExpiry {
 				r.replaceLastAdvice("certificate")
+			} else if w.Code == wire.WarningRegionMissing {
+				r.replaceLastAdvice("region_missing")
 			}
 		}
 	}

@@ -51,6 +51,7 @@ func TestEveryWarningCodeIsKnownAndDocumented(t *testing.T) {
 func TestCodeDecidesTheAdvice(t *testing.T) {
 	for code, advice := range map[wire.WarningCode]string{
 		wire.WarningMemoryLow: "memory", wire.WarningAccountFull: "account_full", wire.WarningTLSReload: "told",
+		wire.WarningRegionMissing:    "region_missing",
 		wire.WarningAuditDegraded:    "told",
 		wire.WarningKMIPClientExpiry: "kmip_client", wire.WarningCertificateExpiry: "certificate", "future": "told",
 	} {

@@ -18,6 +18,9 @@ import (
 // Watch collects one node's data for GetClusterStatus and evaluates the reports of all members. It is safe for
 // concurrent use.
 type Watch struct {
+	// Limits measures the limits on this node. It is optional, and must be set before the first use.
+	Limits func() []kms.LimitUsage
+
 	health func() wire.HealthAnswer
 	gather func() []*dto.MetricFamily
 	now    func() time.Time
@@ -85,18 +88,25 @@ func (w *Watch) Judge(members []kms.Member, sites *kms.SitesAnswer, reports [][]
 			// A sealed member, or a member with another version, cannot read the request for its report. The missing
 			// report therefore does not mean that the member is down.
 			n.Health = &wire.HealthAnswer{Name: m.Name, Initialized: true, Sealed: m.Sealed, Leader: m.Leader, Version: m.Version, AppliedIndex: m.AppliedIndex}
+			n.SampleError = "a node that is sealed or runs another version sends no report"
 		default:
-			m.Healthy, n.Error = false, cmp.Or(m.Reason, "it gave no report in time")
+			m.Healthy, n.Error = false, cmp.Or(m.Reason, "the node did not report in time")
 		}
 		r.Nodes, a.Nodes = append(r.Nodes, n), append(a.Nodes, n.status(m))
 	}
 	r.Judge(now)
+	if w.Limits != nil {
+		a.Limits = w.Limits()
+		r.JudgeLimits(a.Limits)
+	}
 	judged := make([]kms.Member, len(a.Nodes))
 	for i, n := range a.Nodes {
 		judged[i] = n.Member
 	}
 	a.MayFail = r.JudgeMembers(judged).MayFail
 	a.Serves, a.Writes, a.Findings, a.Keys, a.Level, a.Backup = r.Serves, r.Writes, r.Findings, r.Keys, r.Level, r.Backup
+	a.Approvals = r.Approvals
+	a.Unchecked = r.Unchecked
 	return a
 }
 

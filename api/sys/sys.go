@@ -30,7 +30,8 @@ type (
 	InitAnswer   = wire.InitAnswer
 	UnsealAnswer = wire.UnsealAnswer
 
-	RootAccessKeyAnswer = wire.RootAccessKeyAnswer
+	RootAccessKeyRequest = wire.RootAccessKeyRequest
+	RootAccessKeyAnswer  = wire.RootAccessKeyAnswer
 )
 
 // Names of the system routes whose malformed or rejected requests are reported to Node.Refuse.
@@ -69,9 +70,8 @@ type Node interface {
 	Unseal(ctx context.Context, who Caller, share string, cluster bool, attempt string) (*UnsealAnswer, error)
 	// CancelUnseal discards the shares of the given unseal attempt.
 	CancelUnseal(ctx context.Context, who Caller, attempt string) error
-	// RootAccessKey creates a new access key for the operator account's root, if the caller presents a threshold of key
-	// shares.
-	RootAccessKey(ctx context.Context, who Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error)
+	// RootAccessKey creates a new access key for an account's root, if the caller presents a threshold of key shares.
+	RootAccessKey(ctx context.Context, who Caller, q *RootAccessKeyRequest) (*RootAccessKeyAnswer, error)
 	// Failover makes the nodes of a site the voters, if the caller presents a threshold of key shares.
 	Failover(ctx context.Context, who Caller, q *ceremony.FailoverRequest) (*ceremony.FailoverAnswer, error)
 	// StageFirst uploads one part of a backup to an uninitialized cluster, and RestoreFirst restores the uploaded
@@ -292,7 +292,7 @@ func (d *Door) unseal(w http.ResponseWriter, q *http.Request) {
 func (d *Door) createRootAccessKey(w http.ResponseWriter, q *http.Request) {
 	var in wire.RootAccessKeyRequest
 	d.withBody(w, q, wire.NewRootKey, &in, func() (any, error) {
-		return d.node.RootAccessKey(door.Context(w, q), d.Caller(w, q), in.KeyShares)
+		return d.node.RootAccessKey(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 
@@ -315,7 +315,8 @@ func (d *Door) cancelUnseal(w http.ResponseWriter, q *http.Request) {
 	}
 	attempts := q.URL.Query()["attempt"]
 	if len(attempts) != 1 || attempts[0] == "" {
-		d.refuse(w, q, wire.CancelUnseal, kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"attempt\" must be given once; it is the attempt_id that the answer to a share gave."))
+		d.refuse(w, q, wire.CancelUnseal, kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"attempt\" must "+
+			"be given once. Use the attempt_id that was returned when a share was submitted."))
 		return
 	}
 	if err := d.node.CancelUnseal(door.Context(w, q), d.Caller(w, q), attempts[0]); err != nil {

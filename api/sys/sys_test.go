@@ -68,7 +68,8 @@ func (f *fake) Failover(_ context.Context, _ Caller, q *ceremony.FailoverRequest
 	return &ceremony.FailoverAnswer{Site: q.Site}, nil
 }
 
-func (f *fake) RootAccessKey(_ context.Context, _ Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error) {
+func (f *fake) RootAccessKey(_ context.Context, _ Caller, q *RootAccessKeyRequest) (*RootAccessKeyAnswer, error) {
+	shares := q.KeyShares
 	if len(shares) != 2 || shares[1] != "two" {
 		return nil, kms.Errorf(kms.CodeValidation, "Shares are missing.")
 	}

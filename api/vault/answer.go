@@ -42,6 +42,10 @@ const (
 func noContent() *response { return &response{status: http.StatusNoContent} }
 
 func (r *request) respond(a *response) {
+	if queryValue(r.http, "wait") != "" {
+		a = cmp.Or(a, &response{status: http.StatusNoContent})
+		a.warnings = append(a.warnings, "the parameter wait had no effect: only the REST API supports it")
+	}
 	if a == nil {
 		r.w.WriteHeader(http.StatusNoContent)
 		return
@@ -96,8 +100,15 @@ func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", strconv.Itoa(max(1, int((e.RetryAfter+time.Second-1)/time.Second))))
 	}
-	d.send(w, q, status, object{"errors": []string{message}}, nil)
+	messages := []string{message}
+	if e.Code == kms.CodeUnauthenticated && tokenOf(q.Header) != "" {
+		messages = append(messages, invalidToken)
+	}
+	d.send(w, q, status, object{"errors": messages}, nil)
 }
+
+// invalidToken makes Vault Agent and Vault Proxy log in again if it appears anywhere in a 403 response.
+const invalidToken = "invalid token"
 
 // renderError returns the HTTP status and message for an error. Clients recognize some errors by Vault's exact wording,
 // so the messages of those errors begin with that wording.
@@ -106,7 +117,8 @@ func renderError(e *kms.Error) (status int, message string) {
 	switch e.Code {
 	case kms.CodeUnauthenticated:
 		return http.StatusForbidden, "permission denied"
-	case kms.CodeAccessDenied:
+	case kms.CodeAccessDenied, kms.CodeApprovalRequired: // The message can quote a name from the request.
+		message = strings.ReplaceAll(message, invalidToken, "invalid%20token")
 		return http.StatusForbidden, "permission denied: " + message
 	case kms.CodeSealed:
 		return http.StatusServiceUnavailable, "Vault is sealed"

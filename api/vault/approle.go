@@ -42,7 +42,7 @@ func splitAppRole(path string) (mount, name string) {
 func (r *request) appRole() string {
 	mount, name := splitAppRole(r.vars["role"])
 	if mount == "" {
-		r.refuse("the paths of an AppRole begin with auth/MOUNT/role/NAME")
+		r.refuse("AppRole paths must begin with auth/MOUNT/role/NAME")
 	}
 	r.vars["auth"] = mount
 	return name
@@ -58,7 +58,7 @@ func readRoleID(r *request) (*response, error) {
 
 // newSecretID reads the parameters of a new secret id.
 func (r *request) newSecretID() *kms.CreateSecretIDRequest {
-	r.forbid("bind the whole role to addresses, with aws:SourceIp in its policies", "cidr_list", "token_bound_cidrs")
+	r.forbid("to restrict the role to IP addresses, use aws:SourceIp in its policies", "cidr_list", "token_bound_cidrs")
 	q := &kms.CreateSecretIDRequest{Name: r.appRole(), Metadata: r.secretIDMetadata()}
 	if r.text("ttl") != "" {
 		q.Lifetime = new(wholeSeconds(r.duration("ttl")))
@@ -74,6 +74,9 @@ const maxMetadataText = 8192
 
 // secretIDMetadata reads a text that is a JSON object or a list such as a=1,b=2. Either may be in base64.
 func (r *request) secretIDMetadata() (all map[string]string) {
+	if isEmptyCollection(r.raw("metadata")) {
+		return nil
+	}
 	text := strings.TrimSpace(r.text("metadata"))
 	if len(text) > maxMetadataText {
 		r.refuse("metadata is too long")

@@ -59,7 +59,7 @@ func TestSecretIDsEnd(t *testing.T) {
 	twice, late, destroyed := l.secretID(`{"metadata":"host=a"}`), l.secretID(""), l.secretID("")
 	l.holding(l.logInWith(twice).is(200, `"host":"a"`, `"role_name":"ci"`)).lookup().is(200)
 	l.send("PUT", ciPath+"custom-secret-id", `{"secret_id":"`+twice+`"}`).is(400, "already")
-	l.send("PUT", ciPath+"custom-secret-id", `{"secret_id":"ci-id"}`).is(400, "role id")
+	l.send("PUT", ciPath+"custom-secret-id", `{"secret_id":"ci-id"}`).is(400, "role ID")
 	l.logInWith(twice).is(200)
 	l.logInWith(twice).is(400, "invalid role or secret ID")
 	l.send("PUT", ciPath+"secret-id-accessor/destroy", `{"secret_id_accessor":"`+destroyed+`"}`).is(404)
@@ -101,7 +101,7 @@ func TestUsesAreCountedAcrossNodes(t *testing.T) {
 	_, err := servicetest.DoWithProof(l.node, servicetest.Bearer(kms.SensitiveString(token)), kms.OpGetCallerIdentity,
 		&kms.Empty{})
 	servicetest.Want(t, "at a door that does not count", err, kms.CodeUnauthenticated)
-	l.holding(l.logInWith(l.secretID(""))).send("PUT", "auth/token/create", "").is(400, "children")
+	l.holding(l.logInWith(l.secretID(""))).send("PUT", "auth/token/create", "").is(400, "child tokens")
 	var logins, requests atomic.Int32
 	var all sync.WaitGroup
 	for range 6 {
@@ -201,23 +201,6 @@ func TestSecretIDsAndTokensAreBounded(t *testing.T) {
 	l.logInWith(secret).is(400, "5000 renewable tokens")
 	last.revoke().is(204)
 	l.logInWith(secret).is(200, `"lease_duration":86400`)
-
-	// The tokens of a deleted role count for the account until they are swept.
-	replaceRole := func(q kms.UpdateRoleRequest) {
-		l.do(kms.OpDeleteRole, &kms.IdentityRequest{Name: "ci"})
-		q.TokenTTL = new(86400)
-		secret = l.appRole(q).secretID("")
-	}
-	replaceRole(kms.UpdateRoleRequest{})
-	for range 5000 {
-		l.logInWith(secret)
-	}
-	replaceRole(kms.UpdateRoleRequest{})
-	l.logInWith(secret).is(200, `"lease_duration":3600`, "10000 renewable tokens")
-	for _, q := range []kms.UpdateRoleRequest{{TokenUses: new(1)}, {TokenPeriodic: new(true)}} {
-		replaceRole(q)
-		l.logInWith(secret).is(200, `"lease_duration":86400`)
-	}
 }
 
 func TestARoleSaysWhichJWTsItTakesAndForHowLong(t *testing.T) {

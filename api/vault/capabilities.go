@@ -62,6 +62,13 @@ var capabilities = map[string]needs{
 	"auth/token/revoke-self":            {"update": ""},
 	"auth/token/create":                 {"update": ""},
 
+	"auth/token/lookup":          {"read": "vault:LookupToken", "update": "vault:LookupToken"},
+	"auth/token/renew":           {"update": "vault:RenewToken"},
+	"auth/token/revoke":          {"update": "vault:RevokeToken"},
+	"auth/token/lookup-accessor": {"update": "vault:LookupToken"},
+	"auth/token/renew-accessor":  {"update": "vault:RenewToken"},
+	"auth/token/revoke-accessor": {"update": "vault:RevokeToken"},
+
 	"auth/{role...}/role-id":                    {"read": "iam:GetRole"},
 	"auth/{role...}/secret-id":                  {"update": "iam:CreateSecretID", "list": "iam:ListSecretIDs"},
 	"auth/{role...}/custom-secret-id":           {"update": "iam:ImportSecretID"},
@@ -89,6 +96,7 @@ func (t target) question(path, capability, action string) iam.Question {
 	q := iam.Question{Action: action, Service: service, Vault: policyView(path, capability)}
 	q.Vault.KVVersion1 = t.path == version1Target(path).path
 	switch {
+	case strings.HasPrefix(t.path, "auth/token/"): // These actions are on the account.
 	case service == "iam":
 		q.AuthMount, q.Resource = splitAppRole(t.vars["role"])
 	case service == "vault" && t.mount == "":

@@ -18,6 +18,8 @@ type keyType struct {
 	spec  kms.KeySpec
 	curve string
 	size  int // key_size of an HMAC key
+	// labelOnly keeps the name from keys that another API created. Clients know those by the name of their spec.
+	labelOnly bool
 }
 
 // keyTypes lists the key types that the door can create. If several have the same name or spec, the first is the
@@ -34,6 +36,9 @@ var keyTypes = []keyType{
 	{name: "rsa-2048", spec: kms.RSA2048},
 	{name: "rsa-3072", spec: kms.RSA3072},
 	{name: "rsa-4096", spec: kms.RSA4096},
+	{name: "mldsa-44", spec: kms.MLDSA44, labelOnly: true},
+	{name: "mldsa-65", spec: kms.MLDSA65, labelOnly: true},
+	{name: "mldsa-87", spec: kms.MLDSA87, labelOnly: true},
 	{name: "hmac", spec: kms.HMAC256, size: 32},
 	{name: "hmac", spec: kms.HMAC224, size: 28},
 	{name: "hmac", spec: kms.HMAC384, size: 48},
@@ -51,7 +56,7 @@ func typeNamed(name string) keyType {
 // typeOfSpec returns the Vault type of a spec. Other doors can create keys with specs that Vault lacks; their type name
 // is made from the spec.
 func typeOfSpec(spec kms.KeySpec) keyType {
-	if i := slices.IndexFunc(keyTypes, func(t keyType) bool { return t.spec == spec }); i >= 0 {
+	if i := slices.IndexFunc(keyTypes, func(t keyType) bool { return t.spec == spec && !t.labelOnly }); i >= 0 {
 		return keyTypes[i]
 	}
 	return keyType{name: strings.ToLower(strings.ReplaceAll(string(spec), "_", "-")), spec: spec}
@@ -126,11 +131,12 @@ func (r *request) describe(k *keys.TransitKey) (*response, error) {
 		all, err := r.publicKeys(0)
 		switch {
 		case kms.IsRefusal(err):
-			a.warnings = append(a.warnings, "the public key is left out: "+kms.AsError(err).Message)
+			a.warnings = append(a.warnings, "the public key is omitted: "+kms.AsError(err).Message)
 		case err != nil:
 			return nil, err
 		case all.KeyARN != k.ARN:
-			return nil, kms.Errorf(kms.CodeConflict, "the name was given to another key meanwhile; try again")
+			return nil, kms.Errorf(kms.CodeConflict,
+				"the name was reassigned to another key during the request; try again")
 		default:
 			public = all.Versions
 		}
@@ -141,7 +147,7 @@ func (r *request) describe(k *keys.TransitKey) (*response, error) {
 		case int(m.Version) < oldest:
 		case asymmetric:
 			versions[fmt.Sprint(m.Version)] = object{"name": cmp.Or(t.curve, t.name), "creation_time": created,
-				"public_key": formatPublicKey(k.KeySpec, public[m.Version], ""), "certificate_chain": ""}
+				"public_key": formatPublicKey(t.name, public[m.Version], ""), "certificate_chain": ""}
 		default:
 			versions[fmt.Sprint(m.Version)] = created.Unix()
 		}
@@ -159,10 +165,10 @@ func differences(k *keys.TransitKey, t keyType) (all []string) {
 		add("%s is only the key's label: new ciphertexts use AES-256-GCM, with a key derived for each one", t.name)
 	}
 	if made := typeOfSpec(k.KeySpec).size; t.size != made && len(k.MovedVersions) < len(k.Materials) {
-		add("key_size is only the key's label: the versions that were made here have %d bytes", made)
+		add("key_size is only the key's label: versions created by Lockstep have %d bytes", made)
 	}
 	if n := len(k.WaitingVersions); n > 0 {
-		add("version %d is stored, and comes into use once the other sites have it", k.WaitingVersions[n-1])
+		add("version %d is stored, and will be used once the other sites have it", k.WaitingVersions[n-1])
 	}
 	if k.PinnedVersion != 0 {
 		add("the REST and AWS APIs use only version %d of this key", k.PinnedVersion)

@@ -185,7 +185,7 @@ func TestEveryErrorHasVaultsForm(t *testing.T) {
 		c.get("transit/encrypt/k").is(405),
 		c.send("PUT", "transit/random", "{").is(400),
 		c.send("PUT", "transit/random", strings.Repeat(" ", 2<<20)).is(413),
-		c.withToken("wrong").send("PUT", "transit/random", "{").is(403, `["permission denied"]`),
+		c.withToken("wrong").send("PUT", "transit/random", "{").is(403, deadToken),
 		c.with("X-Vault-Wrap-TTL", "5m").transit("random", "").is(400, "wrapping"),
 		c.with("X-Vault-Namespace", "team").transit("random", "").is(400, "namespaces"),
 		c.at(servicetest.Options{Sealed: true}).transit("random", "").is(503, "Vault is sealed"),

@@ -247,8 +247,15 @@ func (f *fields) forbid(why string, names ...string) {
 }
 
 func isEmpty(value []byte) bool {
-	return len(value) <= len("false") &&
-		slices.Contains([]string{"", "false", "0", "0s", "[]", "{}"}, strings.ToLower(string(value)))
+	return isEmptyCollection(value) || len(value) <= len("false") &&
+		slices.Contains([]string{"", "false", "0", "0s"}, strings.ToLower(string(value)))
+}
+
+// isEmptyCollection reports whether v is an empty JSON list or object. Some encoders put a space inside.
+func isEmptyCollection(v []byte) bool {
+	end := len(v) - 1
+	return end > 0 && (v[0] == '[' && v[end] == ']' || v[0] == '{' && v[end] == '}') &&
+		len(bytes.TrimSpace(v[1:end])) == 0
 }
 
 // unknownFieldWarnings returns a warning that lists the fields that no handler has read. They are not refused, because
@@ -257,7 +264,7 @@ func (f *fields) unknownFieldWarnings() []string {
 	const shown = 10
 	var names []string
 	for _, m := range f.members {
-		if !m.accessed {
+		if !m.accessed && !isEmptyCollection(m.value) {
 			names = append(names, kms.Printable(m.name))
 		}
 	}
@@ -265,5 +272,5 @@ func (f *fields) unknownFieldWarnings() []string {
 		return nil
 	}
 	slices.Sort(names)
-	return []string{"these parameters are unknown here and had no effect: " + strings.Join(names[:min(len(names), shown)], ", ")}
+	return []string{"these unknown parameters had no effect: " + strings.Join(names[:min(len(names), shown)], ", ")}
 }

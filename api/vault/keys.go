@@ -110,7 +110,7 @@ func withPartialProgress(err error, done ...string) error {
 		return err
 	}
 	e := *kms.AsError(err)
-	e.Message = strings.Join(done, ", ") + ", but the rest failed: " + e.Message
+	e.Message = strings.Join(done, ", ") + ", but the rest of the request failed: " + e.Message
 	return &e
 }
 
@@ -174,7 +174,7 @@ func (r *request) existingKeyResponse(k *keys.TransitKey, t keyType, derived boo
 	otherType := r.has("type") && has.spec != t.spec && (has.name != t.name || has.size != t.size)
 	if otherType || derived && !k.Derived || differs(s.rotationPeriod, 0) && k.RotationPeriod == 0 {
 		return nil, kms.Errorf(kms.CodeAlreadyExists, "the key exists with type=%s, derived=%t and "+
-			"auto_rotate_period=%ds; only the period can be changed, in its config",
+			"auto_rotate_period=%ds; only auto_rotate_period can be changed, through the key's config endpoint",
 			has.name, k.Derived, k.RotationPeriod/time.Second)
 	}
 	a, err := r.describe(k)
@@ -215,8 +215,8 @@ func resolveMinimum(k *keys.TransitKey, name string, wanted *int, present int) [
 		return nil
 	}
 	*wanted = minimum
-	return []string{fmt.Sprintf("%s %d is not a version of this key, whose numbers have a gap after a restore or "+
-		"failover. The minimum is now %d. To set it exactly, name an existing version", name, asked, minimum)}
+	return []string{fmt.Sprintf("%s %d is not a version of this key. A restore or failover left a gap in its "+
+		"version numbers. The minimum is now %d. To set it exactly, name an existing version", name, asked, minimum)}
 }
 
 // fromCeph reports whether a request to configure k appears to come from Ceph's gateway, which is about to delete the

@@ -126,7 +126,7 @@ func (r *request) putRequest() *kms.PutSecretRequest {
 		q.CAS = new(options.number("cas", 0))
 	}
 	if options.firstErr != nil {
-		r.refuse("options must be an object, and cas in it the number of a version")
+		r.refuse("options must be an object, and options.cas must be a version number")
 	}
 	return q
 }

@@ -134,7 +134,7 @@ func writeValueRequest(r *request) any {
 	if len(r.members) == 0 {
 		r.refuse("missing data fields")
 	} else {
-		q.Value = bytes.TrimSpace(r.admission.Body)
+		q.Value = bytes.TrimSpace(r.body)
 	}
 	return q
 }

@@ -113,5 +113,5 @@ func TestVersion1RequestTakesOneUse(t *testing.T) {
 		GET none/a => 404 unsupported path
 		GET old/a => 403 kv:GetSecret
 		GET old/config => 403 kv:GetSecret
-		GET old/config => 403 ["permission denied"]`)
+		GET old/config => 403 ["permission denied","invalid token"]`)
 }

@@ -33,6 +33,7 @@ func TestKV(t *testing.T) {
 		{"GET kv/data/a?version=3", "", 404, absent},
 		{"GET other/data/a", "", 404, absent},
 		{"PUT kv/data/dir/b+c=", `{"data":{}}`, 200, ""},
+		{"PUT kv/data/dir/b+c=?wait=all", `{"data":{}}`, 200, "wait had no effect"},
 		{"LIST kv/metadata", "", 200, `"keys":["a","dir/"]`},
 		{"GET kv/metadata/dir?list=true", "", 200, `"keys":["b+c="]`},
 

@@ -72,9 +72,10 @@ func loginCertificate(r *request) (*response, error) {
 	withoutToken := func(c *gate.Call) { c.Auth.Header = http.Header{} }
 	s, err := call[iam.Login](r, kms.OpAssumeRole, q, r.atMount, withoutToken)
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
-		why := "no trust anchor of the mount's account maps it to a role"
+		why := "no trust anchor in the mount's account maps the certificate to a role"
 		if r.http.TLS == nil || len(r.http.TLS.PeerCertificates) == 0 {
-			why = "a login needs jwt, or role_id and secret_id, or a certificate (the setting client_certificates)"
+			why = "a login needs jwt, or role_id and secret_id, or a certificate (which requires the node setting " +
+				"client_certificates)"
 		}
 		return nil, kms.Errorf(kms.CodeValidation, "invalid certificate or no client certificate supplied: %s", why)
 	}

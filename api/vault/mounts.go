@@ -93,8 +93,8 @@ func listMounts(r *request) (*response, error) {
 	}
 	a := mountResponse(all)
 	if listing.Incomplete {
-		a.warnings = []string{"the list is incomplete: callers with vault:ListMounts get a longer one, " +
-			"and 'lockstep mount list' prints all"}
+		a.warnings = []string{"the list is incomplete: callers with vault:ListMounts see more mounts, and 'lockstep " +
+			"mount list' prints all of them"}
 	}
 	return a, nil
 }

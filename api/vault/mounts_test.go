@@ -103,8 +103,8 @@ func TestKVMounts(t *testing.T) {
 		PUT old/data/a {"data":{}} => 200
 		PUT sys/mounts/old {"type":"transit"} => 400 in use at old/, by secrets
 		DELETE sys/mounts/old => 400 holds secrets
-		PUT sys/mounts/old/data {"type":"kv-v2"} => 400 is a route
-		PUT sys/mounts/transit/keys {"type":"transit"} => 400 is a route
+		PUT sys/mounts/old/data {"type":"kv-v2"} => 400 conflicts with an API route
+		PUT sys/mounts/transit/keys {"type":"transit"} => 400 conflicts with an API route
 		PUT sys/mounts/auth/x {"type":"transit"} => 400 reserved
 		PUT sys/mounts/kv {"type":"transit"} => 400 reserved
 		PUT sys/mounts/a:b {"type":"transit"} => 400 only letters

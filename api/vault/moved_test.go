@@ -72,9 +72,9 @@ func TestMovedSymmetricKey(t *testing.T) {
 	m.version(kms.CodeIncorrectKeyMaterial, material, material, v)
 	m.version("", material, nil, v) // A later run without the HMAC key leaves it in place.
 	c.transit("verify/k", "%s", vaultHMAC(3, hmacKey)).is(200, `"valid":true`)
-	c.get("transit/keys/k").is(200, `"min_encryption_version":3`, `"convergent_encryption":false`, "look-ups")
-	c.transit("encrypt/k", hello).is(200, "look-ups by ciphertext will miss")
-	c.transit("rewrap/k", `"batch_input":[{`+old+`}]`, 3).is(200, "look-ups by ciphertext will miss")
+	c.get("transit/keys/k").is(200, `"min_encryption_version":3`, `"convergent_encryption":false`, "lookups")
+	c.transit("encrypt/k", hello).is(200, "lookups by ciphertext will miss")
+	c.transit("rewrap/k", `"batch_input":[{`+old+`}]`, 3).is(200, "lookups by ciphertext will miss")
 	c.transit("decrypt/k", old, 3).is(200, hello, `"warnings":null`)
 	c.transit("decrypt/k", old, 2).is(400, "too old")
 

@@ -1,6 +1,7 @@
 package vault
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/pem"
@@ -43,30 +44,33 @@ func exportPublicKeys(r *request) (*response, error) {
 		return nil, errAbsent
 	case err != nil:
 		return nil, err
-	case format == "raw" && a.Spec != kms.ECCNISTEdwards25519:
-		return nil, kms.Errorf(kms.CodeValidation, "only an ed25519 key has the format raw")
 	}
-	t, versions := typeOfSpec(a.Spec), object{}
+	typeName, versions := cmp.Or(a.Type, typeOfSpec(a.Spec).name), object{}
+	if format == "raw" && rawKeySizes[typeName] == 0 {
+		return nil, kms.Errorf(kms.CodeValidation, "the raw format requires an ed25519 or mldsa key")
+	}
 	for n, der := range a.Versions {
-		text := formatPublicKey(a.Spec, der, format)
-		if !strings.HasPrefix(t.name, "rsa-") { // Vault's export ends only RSA keys with a line break.
+		text := formatPublicKey(typeName, der, format)
+		if !strings.HasPrefix(typeName, "rsa-") { // Vault's export ends only RSA keys with a line break.
 			text = strings.TrimSpace(text)
 		}
 		versions[fmt.Sprint(n)] = text
 	}
-	return &response{data: object{"name": r.vars["key"], "type": t.name, "keys": versions}}, nil
+	return &response{data: object{"name": r.vars["key"], "type": typeName, "keys": versions}}, nil
 }
 
-// formatPublicKey returns a DER public key in one of Vault's formats. The default is PEM or, for Ed25519, raw bytes in
-// base64.
-func formatPublicKey(spec kms.KeySpec, der []byte, format string) string {
-	switch {
+// rawKeySizes has the key types whose public keys default to raw bytes, which end the DER form, instead of PEM.
+var rawKeySizes = map[string]int{"ed25519": ed25519.PublicKeySize, "mldsa-44": 1312, "mldsa-65": 1952, "mldsa-87": 2592}
+
+// formatPublicKey returns a DER public key in one of Vault's formats.
+func formatPublicKey(typeName string, der []byte, format string) string {
+	switch size := rawKeySizes[typeName]; {
 	case der == nil:
 		return ""
 	case format == "der":
 		return base64.StdEncoding.EncodeToString(der)
-	case format != "pem" && spec == kms.ECCNISTEdwards25519:
-		return base64.StdEncoding.EncodeToString(rawEd25519(der))
+	case format != "pem" && size > 0:
+		return base64.StdEncoding.EncodeToString(der[max(0, len(der)-size):])
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 }

@@ -1,6 +1,7 @@
 package vault
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"net/http"
@@ -22,6 +23,7 @@ type request struct {
 	admission *door.Admission
 	w         http.ResponseWriter
 	http      *http.Request
+	body      []byte            // JSON, even if the client sent a form
 	vars      map[string]string // values of the route's path variables
 	token     kms.SensitiveString
 	refused   error // set if the body could not be read or the node is busy
@@ -43,8 +45,15 @@ func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, in *door.Admis
 	if refused != nil {
 		body = nil
 	}
-	r := &request{fields: parseFields(body), door: d, w: w, http: q, token: tokenOf(q.Header),
-		admission: in, refused: refused}
+	r := &request{door: d, w: w, http: q, body: body, token: tokenOf(q.Header), admission: in, refused: refused}
+	if isForm(q, body) {
+		converted, err := formToJSON(body)
+		r.body, r.fields = converted, parseFields(converted)
+		r.buffers = append(r.buffers, converted)
+		r.firstErr = cmp.Or(err, r.firstErr)
+	} else {
+		r.fields = parseFields(body)
+	}
 	if ttl := q.Header.Get("X-Vault-Wrap-TTL"); ttl != "" && ttl != "0" {
 		r.refuse("response wrapping is not supported: send the request without X-Vault-Wrap-TTL")
 	}

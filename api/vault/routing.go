@@ -112,8 +112,8 @@ func (r *request) dispatch(path, verb string, all []target) (*response, error) {
 }
 
 func errUnsupportedPath() error {
-	return kms.Errorf(kms.CodeNotFound, "unsupported path: of Vault's API, Lockstep serves logins, transit and KV, "+
-		"and no mount of KV version 1 is enabled there")
+	return kms.Errorf(kms.CodeNotFound, "unsupported path: Lockstep supports only the Vault login, transit and KV "+
+		"APIs, and no KV version 1 mount is enabled at this path")
 }
 
 func (r *request) serveTarget(path, verb string, all []target) (a *response, err error) {
@@ -136,7 +136,7 @@ func (r *request) serveTarget(path, verb string, all []target) (a *response, err
 func wrongVerb[H any](w http.ResponseWriter, served map[string]H) error {
 	allow := strings.Replace(strings.Join(slices.Sorted(maps.Keys(served)), ", "), write, "POST, PUT", 1)
 	w.Header().Set("Allow", allow)
-	return kms.Errorf(kms.CodeMethodNotAllowed, "unsupported operation: this path takes %s", allow)
+	return kms.Errorf(kms.CodeMethodNotAllowed, "unsupported operation: this path accepts only %s", allow)
 }
 
 func errNoRoute(path string) error {
@@ -150,7 +150,8 @@ func (rt route) isRevocation(verb string) bool {
 }
 
 var revokingRoutes = []string{"{mount}/delete/{path...}", "{mount}/destroy/{path...}", "transit/keys/{key}/config",
-	"auth/token/revoke-self", "auth/{role...}/secret-id/destroy", "auth/{role...}/secret-id-accessor/destroy"}
+	"auth/token/revoke-self", "auth/token/revoke", "auth/token/revoke-accessor",
+	"auth/{role...}/secret-id/destroy", "auth/{role...}/secret-id-accessor/destroy"}
 
 // alias returns the alias of the key named in the request path.
 func (r *request) alias() string {
@@ -161,9 +162,9 @@ func (r *request) alias() string {
 	switch {
 	case !r.keyAliasInvalid:
 	case r.mount == kms.TransitMount:
-		r.refuse(`a key name has at most 250 letters, digits, '-', '_' and '.'; "aws" and "aws.*" are reserved`)
+		r.refuse(`a key name can have at most 250 letters, digits, '-', '_' and '.'; "aws" and "aws.*" are reserved`)
 	default:
-		r.refuse("a key name in this mount has at most %d letters, digits, '-', '_' and '.'",
+		r.refuse("a key name in this mount can have at most %d letters, digits, '-', '_' and '.'",
 			256-len(kms.MountedAlias(r.mount, "")))
 	}
 	return r.keyAlias

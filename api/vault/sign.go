@@ -104,7 +104,7 @@ func parseVerify(r *request) (*kms.Operation, *crypto.TransitSignRequest) {
 	q := r.signRequest()
 	op, name, encoding := kms.OpVerify, "signature", signatureEncoding(q)
 	if isMac := r.text("hmac") != ""; isMac == (r.text("signature") != "") {
-		r.refuse("give either a signature or an hmac to verify")
+		r.refuse("specify either a signature or an hmac to verify")
 	} else if isMac {
 		op, name, encoding = kms.OpVerifyMac, "hmac", base64.StdEncoding
 	}

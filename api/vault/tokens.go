@@ -16,6 +16,14 @@ var tokenRoutes = []route{
 	{"auth/token/renew-self", verbs{write: renewSelf}},
 	{"auth/token/create", verbs{write: createToken}},
 	{"auth/token/revoke-self", verbs{write: revokeSelf}},
+	{"auth/token/lookup", verbs{read: tokenValue.lookup, write: tokenValue.lookup}},
+	{"auth/token/renew", verbs{write: tokenValue.renew}},
+	{"auth/token/revoke", verbs{write: tokenValue.revoke}},
+	{"auth/token/lookup-accessor", verbs{write: tokenAccessor.lookup}},
+	{"auth/token/renew-accessor", verbs{write: tokenAccessor.renew}},
+	{"auth/token/revoke-accessor", verbs{write: tokenAccessor.revoke}},
+	{"auth/token/accessors", verbs{list: unsupported("accessors cannot be listed, because not all tokens are stored. " +
+		"The audit log has the accessor of each login, and 'lockstep role revoke-sessions' revokes a role's tokens")}},
 	{"auth/{auth...}/login", verbs{write: login}},
 	{"auth/{role...}/role-id", verbs{read: readRoleID}},
 	{"auth/{role...}/secret-id", verbs{write: createSecretID, list: listSecretIDs}},
@@ -69,9 +77,14 @@ func lookupSelf(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	return lookupResponse(r.token, t), nil
+}
+
+func lookupResponse(token kms.SensitiveString, t *iam.Token) *response {
 	data := object{
-		"id": r.token, "accessor": t.AccessKeyID, "policies": []string{}, "path": "auth/approle/login", "meta": metadataOf(t),
-		"display_name": t.Name, "num_uses": 0, "orphan": true, "creation_time": 0, "creation_ttl": 0, "ttl": 0, "expire_time": nil,
+		"id": token, "accessor": t.AccessKeyID, "policies": []string{}, "path": "auth/approle/login",
+		"meta": metadataOf(t), "display_name": t.Name, "num_uses": 0, "orphan": true, "creation_time": 0,
+		"creation_ttl": 0, "ttl": 0, "expire_time": nil,
 		"explicit_max_ttl": 0, "renewable": false, "entity_id": "", "type": "service",
 	}
 	if !t.Expires.IsZero() {
@@ -88,33 +101,53 @@ func lookupSelf(r *request) (*response, error) {
 		if l.TokenPeriodic {
 			data["period"] = l.TokenTTL
 			data["explicit_max_ttl"] = l.TokenMaxTTL
+		} else if iam.HasFixedLifetime(l) {
+			data["explicit_max_ttl"] = l.TokenTTL
 		}
 	}
-	return &response{data: data}, nil
+	return &response{data: data}
 }
 
 // renewSelf prolongs a stored token. Of any other it confirms that it still works, and reports the lease that is left.
 func renewSelf(r *request) (*response, error) {
 	increment := r.duration("increment")
-	lease := cmp.Or(increment, defaultLease)
 	t, err := call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{Renew: true}, allowStale)
 	if err != nil {
 		return nil, err
-	}
-	if !t.Expires.IsZero() {
-		lease = t.Left
 	}
 	if t.Renewable {
 		renewed, err := call[iam.Renewal](r, kms.OpRenewOwnSession, &iam.Renewal{Seconds: wholeSeconds(increment)})
 		if err != nil {
 			return nil, err
 		}
-		lease = time.Duration(renewed.Seconds) * time.Second
+		t.Left = time.Duration(renewed.Seconds) * time.Second
 	}
-	a := authResponse(r.token, t.AccessKeyID, lease, metadataOf(t))
+	return renewalResponse(r.token, t, increment), nil
+}
+
+// renewalResponse describes a token after its renewal. It warns if the token got less time than was asked for.
+func renewalResponse(token kms.SensitiveString, t *iam.Token, increment time.Duration) *response {
+	a := authResponse(token, t.AccessKeyID, t.Left, metadataOf(t))
+	wanted := time.Duration(t.Settings.TokenTTL) * time.Second
+	if !t.Settings.TokenPeriodic {
+		wanted = cmp.Or(increment, wanted)
+	}
+	switch {
+	case t.Expires.IsZero():
+		a.auth["lease_duration"] = seconds(cmp.Or(increment, defaultLease))
+	case t.Settings.TokenTTL == 0:
+		a.warnings = []string{"the token's expiry is unchanged: only stored tokens can be extended. To get one, log " +
+			"in to a role with --token-max-ttl or --token-periodic"}
+	case !t.Renewable:
+		a.warnings = []string{"the token's expiry is unchanged, because the site is cut off from the leader"}
+	case iam.HasFixedLifetime(t.Settings):
+		a.warnings = []string{iam.FixedLifetimeWarning}
+	case t.Left < wanted:
+		a.warnings = []string{"TTL value is capped at the token's maximum lifetime: log in again before it expires"}
+	}
 	a.auth["num_uses"] = t.UsesLeft
 	a.auth["orphan"] = !t.Child
-	return a, nil
+	return a
 }
 
 // revokeSelf ends a session and its children. An access key is refused, because both alternatives do harm. Clients
@@ -127,8 +160,9 @@ func revokeSelf(r *request) (*response, error) {
 
 // createToken creates a session with the caller's own permissions, which ends no later than the caller's token.
 func createToken(r *request) (*response, error) {
-	r.forbid("a child token has the rights of its parent; for fewer, make a user or a role", "policies", "entity_alias")
-	r.forbid("a child token is a session with a fixed end", "id", "period", "num_uses", "no_parent")
+	r.forbid("a child token has the same permissions as its parent; for fewer permissions, create a "+
+		"user or a role", "policies", "entity_alias")
+	r.forbid("a child token is a session with a fixed expiry time", "id", "period", "num_uses", "no_parent")
 	for _, name := range []string{"display_name", "renewable", "type"} { // Vault's Go client always sends these.
 		r.has(name)
 	}
@@ -145,7 +179,8 @@ func createToken(r *request) (*response, error) {
 	a.auth["orphan"], a.auth["renewable"] = false, false
 	if lease < ttl-time.Minute {
 		a.warnings = []string{"the token lasts only " + kms.ShortDuration(lease.Round(time.Second)) +
-			": no longer than its parent, 36h, or for an account's root 1h, or the lease of a site that is cut off"}
+			": its lifetime is limited by its parent, by the maximum of 36h (1h for the root user), and by the lease " +
+			"if the site is cut off"}
 	}
 	return a, nil
 }

@@ -14,7 +14,7 @@ import (
 
 var (
 	refuseExport = unsupported("keys never leave the cluster; 'lockstep operator snapshot save' makes a backup")
-	refuseImport = unsupported("keys are brought in with 'lockstep migrate vault' or 'lockstep key import'")
+	refuseImport = unsupported("import keys with 'lockstep migrate vault' or 'lockstep key import'")
 )
 
 var transitRoutes = []route{
@@ -34,7 +34,8 @@ var transitRoutes = []route{
 	{"transit/export/public-key/{key}/{version?}", verbs{read: exportPublicKeys}},
 
 	{"transit/keys/{key}/trim", verbs{write: unsupported("versions are destroyed only with their key; min_decryption_version disables old ones")}},
-	{"transit/config/keys", verbs{write: unsupported("to keep encrypt from creating keys, do not allow its callers kms:CreateKey")}},
+	{"transit/config/keys", verbs{write: unsupported("to keep encrypt from creating keys, do not give its callers " +
+		"the kms:CreateKey permission")}},
 	{"transit/export/{rest...}", verbs{read: refuseExport}},
 	{"transit/byok-export/{rest...}", verbs{read: refuseExport}},
 	{"transit/backup/{key}", verbs{read: refuseExport}},
@@ -100,8 +101,8 @@ func (r *request) transitRequest() *crypto.TransitRequest {
 
 const randomizedHint = "every encryption is randomized; to look values up, store an HMAC beside the ciphertext"
 
-const notConvergentWarning = "this key was convergent in Vault, but is NOT here: look-ups by ciphertext will miss, " +
-	"because " + randomizedHint
+const notConvergentWarning = "this key was convergent in Vault, but is NOT in Lockstep: lookups by ciphertext will " +
+	"miss, because " + randomizedHint
 
 type encryptionInput = input[crypto.TransitRequest]
 

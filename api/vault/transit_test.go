@@ -194,7 +194,7 @@ func TestWhatCannotBeHonouredIsRefusedAndChangesNothing(t *testing.T) {
 		{"encrypt/k", hello + `,"key_version":-1`, "key_version"},
 		{"decrypt/k", `"ciphertext":"AAAA"`, "no prefix"},
 		{"datakey/plaintext/k", `"bits":0`, "bits"},
-		{"hmac/k/none", `"input":""`, "needs a hash"},
+		{"hmac/k/none", `"input":""`, "requires a hash"},
 		{"hmac/k/md5", `"input":""`, "sha2-N"},
 		{"hmac/k", `"input":"","context":"AA=="`, "context"},
 		{"sign/k", `"input":""`, "type=ecdsa-p256"},

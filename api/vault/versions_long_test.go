@@ -37,7 +37,7 @@ func TestFullKeyCanBeRevoked(t *testing.T) {
 			tags := map[string]string{fmt.Sprint(i): strings.Repeat("字", 256)}
 			_, err = c.attempt(kms.OpTagResource, &kms.TagResourceRequest{KeyID: id, Tags: tags})
 		}
-		if !strings.Contains(err.Error(), "no room") {
+		if !strings.Contains(err.Error(), "would exceed the size limit") {
 			t.Error(err)
 		}
 		c.transit("keys/k/config", `"min_decryption_version":500,"min_encryption_version":500`).is(200)

@@ -18,6 +18,9 @@ const (
 	// HeaderIfNewest is a request header with any value. A node that cannot rule out that another site has taken over
 	// then does nothing, and refuses with ReasonCompareEpochs.
 	HeaderIfNewest = "Lockstep-If-Newest"
+	// HeaderUnconfirmed is a response header. It lists the nodes that did not confirm a change during the default wait
+	// and may still serve without it, separated by commas.
+	HeaderUnconfirmed = "Lockstep-Unconfirmed"
 )
 
 // ReasonCompareEpochs is the reason of a refusal for HeaderIfNewest. The client compares the epochs in its nodes'

@@ -133,9 +133,11 @@ type CancelUnsealRequest struct {
 // RootAccessKeyRequest carries enough current key shares to reach the threshold.
 type RootAccessKeyRequest struct {
 	KeyShares []kms.SensitiveString `json:"key_shares"`
+	// The ID of the account. The default is the operator account. Nodes before release 5 reject this field.
+	Account string `json:"account,omitempty"`
 }
 
-// RootAccessKeyAnswer carries the new access key of the operator account's root, which replaces all earlier keys. The
+// RootAccessKeyAnswer carries the new access key of the account's root, which replaces all earlier keys. The
 // secret is returned only once.
 type RootAccessKeyAnswer struct {
 	AccessKeyID     string              `json:"access_key_id"`

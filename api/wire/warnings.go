@@ -34,10 +34,15 @@ const (
 	WarningLeftBehind        WarningCode = "left_behind"
 	WarningOpenItems         WarningCode = "open_items"
 	WarningNotCompared       WarningCode = "not_compared"
+	WarningLimitNear         WarningCode = "limit_near"
+	WarningLimitReminder     WarningCode = "limit_reminder"
+	WarningLimitReached      WarningCode = "limit_reached"
 )
 
 // IsReminder reports whether the warning only asks for a review. A reminder changes no command's exit status.
-func (c WarningCode) IsReminder() bool { return c == WarningOpenItems || c == WarningNotCompared }
+func (c WarningCode) IsReminder() bool {
+	return c == WarningOpenItems || c == WarningNotCompared || c == WarningLimitNear || c == WarningLimitReminder
+}
 
 // ListsSites reports whether the node's cluster has named sites, or nodes that were left behind. ListSites then says
 // more, and a wait for all nodes may take days. h may be nil.

@@ -102,7 +102,7 @@ func decodeBody(body []byte, into any, must func() []requiredField) error {
 // error if the request's value (given) differs from the defined value (known).
 func checkOnlyValue(name, given, known string) error {
 	if given != known {
-		return kms.Errorf(kms.CodeValidation, "The only %s is %s.", name, known)
+		return kms.Errorf(kms.CodeValidation, "The only supported %s is %s.", name, known)
 	}
 	return nil
 }

@@ -119,12 +119,13 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	switch {
 	case a == nil:
 		d.edge.Refused("xks", kms.CodeNotFound)
-		d.fail(w, q, nil, kms.Errorf(kms.CodeNotFound, "The path is none of the XKS proxy API, or names a region that is not served."), invalidURIPath)
+		d.fail(w, q, nil, kms.Errorf(kms.CodeNotFound,
+			"The path is not part of the XKS proxy API, or specifies a region that is not served."), invalidURIPath)
 		return
 	case q.Method != http.MethodPost:
 		d.edge.Refused("xks", kms.CodeMethodNotAllowed)
 		w.Header().Set("Allow", http.MethodPost)
-		d.refuse(w, q, nil, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes POST."))
+		d.refuse(w, q, nil, kms.Errorf(kms.CodeMethodNotAllowed, "This path accepts only POST."))
 		return
 	}
 	in := d.edge.Admit(w, q)

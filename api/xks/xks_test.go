@@ -128,8 +128,10 @@ func TestMalformed(t *testing.T) {
 		{encrypt, "{" + said + `,"encryptionAlgorithm":"AES_GCM"}`, "no plaintext"},
 		{encrypt, "{" + said + `,"plaintext":null,"encryptionAlgorithm":"AES_GCM"}`, "no plaintext"},
 		{encrypt, "{" + said + `,"plaintext":"cA=="}`, "no encryptionAlgorithm"},
-		{encrypt, "{" + said + `,"plaintext":"cA==","encryptionAlgorithm":"AES_CBC"}`, "only encryptionAlgorithm is AES_GCM"},
-		{encrypt, "{" + said + all + `,"ciphertextDataIntegrityValueAlgorithm":"MD5"}`, "only ciphertextDataIntegrityValueAlgorithm is SHA_256"},
+		{encrypt, "{" + said + `,"plaintext":"cA==","encryptionAlgorithm":"AES_CBC"}`,
+			"only supported encryptionAlgorithm is AES_GCM"},
+		{encrypt, "{" + said + all + `,"ciphertextDataIntegrityValueAlgorithm":"MD5"}`,
+			"only supported ciphertextDataIntegrityValueAlgorithm is SHA_256"},
 		{encrypt, "{" + said + all + all + "}", "twice"},
 		{encrypt, "{" + said + all + `,"additionalAuthenticatedData":"YQ"}`, "not standard base64"},
 		{encrypt, "{" + said + all + "}x", "not valid JSON"},
@@ -138,7 +140,8 @@ func TestMalformed(t *testing.T) {
 		{decrypt, "{" + said + `,"ciphertext":"Yw==","initializationVector":"aQ==","encryptionAlgorithm":"AES_GCM"}`, "no authenticationTag"},
 		{decrypt, "{" + said + `,"ciphertext":"Yw==","authenticationTag":"aQ==","encryptionAlgorithm":"AES_GCM"}`, "no initializationVector"},
 		{decrypt, "{" + said + `,"initializationVector":"Yw==","authenticationTag":"aQ==","encryptionAlgorithm":"AES_GCM"}`, "no ciphertext"},
-		{decrypt, "{" + said + `,"ciphertext":"Yw==","initializationVector":"aQ==","authenticationTag":"dA==","encryptionAlgorithm":"GCM"}`, "only encryptionAlgorithm"},
+		{decrypt, "{" + said + `,"ciphertext":"Yw==","initializationVector":"aQ==","authenticationTag":"dA==",` +
+			`"encryptionAlgorithm":"GCM"}`, "only supported encryptionAlgorithm"},
 	} {
 		f := &fake{}
 		w := send(f, "POST", row.path, row.body)

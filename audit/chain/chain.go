@@ -49,7 +49,7 @@ func ParseHash(s string) (h Hash, err error) {
 	return h, nil
 }
 
-var errHash = errors.New("a hash is 43 characters of base64url")
+var errHash = errors.New("a hash must be 43 base64url characters")
 
 // Link is a record's position in the chain, as stated in its line.
 type Link struct {
@@ -122,7 +122,7 @@ func appendHash(b []byte, key string, h Hash) []byte {
 }
 
 // ErrNoLink is returned for a line that does not end with a chain link.
-var ErrNoLink = errors.New("the line does not end with its place in the chain")
+var ErrNoLink = errors.New("the line does not end with its position in the hash chain")
 
 // ReadLink parses the link at the end of a line, which must not include its newline. It does not verify the hash; use
 // Fits for that.

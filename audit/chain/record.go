@@ -14,6 +14,7 @@ type Record struct {
 	RequestID, EventID                    []byte
 	Account                               []byte // recipientAccountId
 	ARN, PrincipalID, AccessKeyID, Issuer []byte // from userIdentity
+	OriginID, OriginName                  []byte // from userIdentity.origin
 	Resources                             [2]Resource
 	More                                  bool // whether there are more than two resources
 	Listed                                Span // where the value of the field "resources" is in the line
@@ -97,6 +98,15 @@ func (r *Record) readIdentity(s *scanner) {
 			r.PrincipalID = s.text()
 		case "accessKeyId":
 			r.AccessKeyID = s.text()
+		case "origin":
+			for name := range s.fields {
+				switch string(name) {
+				case "principalId":
+					r.OriginID = s.text()
+				case "name":
+					r.OriginName = s.text()
+				}
+			}
 		case "sessionContext":
 			for name := range s.fields {
 				if string(name) == "sessionIssuer" {

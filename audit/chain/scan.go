@@ -10,7 +10,7 @@ import (
 var (
 	ErrNoObject = errors.New("the line is not one JSON object without spaces")
 	ErrText     = errors.New("the line is not UTF-8")
-	ErrNames    = errors.New("the line names a member twice, or with an escape")
+	ErrNames    = errors.New("the line has a duplicate or escaped field name")
 )
 
 // Limits of the scanner. maxDepth limits the nesting, and maxNames limits the field names that are remembered to detect

@@ -13,9 +13,18 @@ type Summary struct {
 	EventID, EventName, EventSource, AWSRegion string
 	EventTime                                  time.Time
 	ReadOnly                                   bool
-	UserIdentity                               struct{ Type, ARN, UserName, AccessKeyID string }
-	Resources                                  []Resource
+	UserIdentity                               struct {
+		Type, ARN, UserName, AccessKeyID string
+		Origin                           struct {
+			Subject
+			Name string
+		}
+	}
+	Resources []Resource
 }
+
+// Subject identifies the origin of a session.
+type Subject struct{ PrincipalID, Issuer string }
 
 // Resource is a resource that a record names.
 type Resource struct{ Type, ARN string }
@@ -46,6 +55,8 @@ type Attributes struct {
 	// ResourceName is the end of a resource's ARN, after a slash or a colon. It may also be the id of a key store,
 	// which has no ARN.
 	ResourceName string
+	OrOrigin     bool      // Username also matches the principal id or name of a session's origin.
+	OrSubjects   []Subject // Username also matches the sessions of these origins.
 }
 
 // match reports whether a line has the attributes. The line must be redacted already, because hidden fields must not
@@ -55,7 +66,11 @@ func (a *Attributes) match(line []byte) bool {
 		return true
 	}
 	// Most lines are ruled out without decoding them. An escape sequence could hide a value from this test.
-	for _, want := range []string{a.Region, a.EventSource, a.Username, a.ResourceType, a.ResourceName} {
+	name := a.Username
+	if slices.ContainsFunc(a.OrSubjects, func(s Subject) bool { return bytes.Contains(line, []byte(s.PrincipalID)) }) {
+		name = ""
+	}
+	for _, want := range []string{a.Region, a.EventSource, name, a.ResourceType, a.ResourceName} {
 		if !bytes.Contains(line, []byte(want)) && bytes.IndexByte(line, '\\') < 0 {
 			return false
 		}
@@ -66,8 +81,11 @@ func (a *Attributes) match(line []byte) bool {
 			strings.HasSuffix(r.ARN, "/"+a.ResourceName) || strings.HasSuffix(r.ARN, ":"+a.ResourceName))
 	}
 	s, err := Summarize(line)
+	o := s.UserIdentity.Origin
+	named := is(a.Username, s.Username()) || a.OrOrigin && (a.Username == o.PrincipalID || a.Username == o.Name) ||
+		slices.Contains(a.OrSubjects, o.Subject)
 	return err == nil && is(a.Region, s.AWSRegion) && is(a.EventSource, s.EventSource) &&
-		is(a.Username, s.Username()) && is(a.AccessKeyID, s.UserIdentity.AccessKeyID) &&
+		named && is(a.AccessKeyID, s.UserIdentity.AccessKeyID) &&
 		(a.ResourceType == "" && a.ResourceName == "" || slices.ContainsFunc(s.Resources, wanted) ||
 			a.ResourceType == "" && namesKeyStore(line, a.ResourceName))
 }

@@ -31,8 +31,14 @@ const (
 	colError
 	colRequestID
 	colEventID
+	colOrigin // 2 columns: the origin's principalId and name
+	_
 	numColumns
 )
+
+// originColumns is the bit set of the columns that a chunk has only if they are not all zeros. Their bits are inverted
+// in the header, so that an index without them need not be rebuilt.
+const originColumns = 3 << colOrigin
 
 const (
 	maxRows    = 4096
@@ -94,7 +100,14 @@ type chunk struct {
 func (c *chunk) lastPositionTime() int64 { return max(c.maxTimeBefore, c.maxTime) }
 
 // size is the length of the chunk in the index file.
-func (c *chunk) size() int64 { return chunkHeaderSize + int64(numColumns*valueSize*c.rows) }
+func (c *chunk) size() int64 { return chunkHeaderSize + int64(c.storedColumns()*valueSize*c.rows) }
+
+func (c *chunk) storedColumns() int {
+	if c.zeroColumns&originColumns == originColumns {
+		return colOrigin
+	}
+	return numColumns
+}
 
 // appendHeader appends the header. The column checksums must already be set.
 func (c *chunk) appendHeader(b []byte) []byte {
@@ -105,10 +118,9 @@ func (c *chunk) appendHeader(b []byte) []byte {
 	for _, n := range []int64{c.start, c.end, c.baseTime, c.minTime, c.maxTime, c.maxTimeBefore} {
 		b = le.AppendUint64(b, uint64(n))
 	}
-	b = le.AppendUint32(b, c.zeroColumns)
-	b = append(b, make([]byte, 8)...)
-	for _, s := range c.checksums {
-		b = le.AppendUint32(b, s)
+	b = le.AppendUint32(b, c.zeroColumns^originColumns)
+	for i := range numColumns {
+		b = le.AppendUint32(b, c.checksums[(colOrigin+i)%numColumns])
 	}
 	return le.AppendUint32(b, crc32.Checksum(b[start:], crcTable))
 }
@@ -122,9 +134,9 @@ func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	}
 	n := func(i int) int64 { return int64(le.Uint64(b[8+8*i:])) }
 	c := &chunk{at: at, rows: int(le.Uint32(b)), skipped: le.Uint32(b[4:]), start: n(0), end: n(1), baseTime: n(2),
-		minTime: n(3), maxTime: n(4), maxTimeBefore: n(5), zeroColumns: le.Uint32(b[56:])}
+		minTime: n(3), maxTime: n(4), maxTimeBefore: n(5), zeroColumns: le.Uint32(b[56:]) ^ originColumns}
 	for i := range c.checksums {
-		c.checksums[i] = le.Uint32(b[68+4*i:])
+		c.checksums[(colOrigin+i)%numColumns] = le.Uint32(b[60+4*i:])
 	}
 	start, before := int64(0), int64(math.MinInt64)
 	if last != nil {
@@ -171,6 +183,7 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 		account, first, second,
 		hashText(rec.Resources[0].ARN), hashText(rec.Resources[1].ARN),
 		hashEvent(rec.Name, rec.ReadOnly), hashText(rec.Address), hashText(rec.ErrorCode), hashText(rec.RequestID), hashText(rec.EventID),
+		hashText(rec.OriginID), hashText(rec.OriginName),
 	}
 	for c, v := range row {
 		if v != 0 {
@@ -184,11 +197,11 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 
 // appendChunk appends the chunk in the format of the index file.
 func (t *tail) appendChunk(b []byte) []byte {
-	for c := range t.checksums {
+	for c := range t.storedColumns() {
 		t.checksums[c] = crc32.Checksum(t.data[c][:valueSize*t.rows], crcTable)
 	}
 	b = t.appendHeader(b)
-	for c := range t.data {
+	for c := range t.storedColumns() {
 		b = append(b, t.data[c][:valueSize*t.rows]...)
 	}
 	return b

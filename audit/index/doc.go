@@ -28,9 +28,10 @@
 // Integers are little-endian, checksums are CRC-32C, and times are milliseconds since 1970.
 //
 //	magic "LSAIDX02" 8 | SHA-256 of the first record's line 32 | chunk ...
-//	chunk  = header 136 | column 0 | ... | column 15        each column: rows x 4 bytes
+//	chunk  = header 136 | column 0 | ... | column 17        each column: rows x 4 bytes
 //	header = rows 4 | skipped lines 4 | file start 8 | file end 8 | base time 8 | least time 8 | greatest time 8 |
-//	         greatest time before 8 | columns of zeros 4 | 0 8 | checksum of each column 16 x 4 | checksum of all before 4
+//	         greatest time before 8 | columns of zeros 4 | checksums of columns 16, 17, 0 to 15 18 x 4 |
+//	         checksum of all before 4
 //
 // A chunk holds up to 4096 rows, one for each record between the offsets "file start" and "file end". A chunk is
 // written when it is full and more records follow, or when the audit file is rotated. Until then its rows are in memory
@@ -44,8 +45,11 @@
 //	        9, 10   resources[0] and [1].ARN      11  eventName; its lowest bit is readOnly
 //	        12  sourceIPAddress                   13  errorCode
 //	        14  requestID                         15  eventID
+//	        16  userIdentity.origin.principalId   17  userIdentity.origin.name
 //
-// Columns 2 to 15 are FNV-1a hashes of the text (32 bits, offset basis 2166136261, prime 16777619). An absent or empty
+// A chunk omits columns 16 and 17 if both are all zeros. Their bits in "columns of zeros" are inverted.
+//
+// Columns 2 to 17 are FNV-1a hashes of the text (32 bits, offset basis 2166136261, prime 16777619). An absent or empty
 // text is stored as 0, and a text whose hash is 0 is stored as 1. The row of an intent or a withdrawal has the values
 // of the event that it holds; see intent.go.
 //

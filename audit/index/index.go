@@ -31,7 +31,7 @@ const (
 
 // ErrBehind means that the context of a search ended before the index had read the whole trail, because the index is
 // still being built. Progress is kept, so a later search gets further.
-var ErrBehind = errors.New("the index has not read the whole trail yet")
+var ErrBehind = errors.New("the audit log is not fully indexed yet")
 
 // Options configures Open.
 type Options struct {
@@ -91,7 +91,7 @@ func (x *Index) Close() error {
 	case <-x.done:
 		return nil
 	case <-limit.C:
-		return errors.New("audit index: the file system does not answer")
+		return errors.New("audit index: the file system does not respond")
 	}
 }
 

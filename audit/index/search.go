@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"math/bits"
 	"os"
 	"slices"
 	"strings"
@@ -22,7 +23,8 @@ const noTime = math.MinInt64
 // Query selects records. An empty field is ignored, and a record must match all other fields.
 type Query struct {
 	From, To int64 // inclusive range of eventTime in Unix milliseconds; a To of 0 means no end
-	// ARN of the caller or of its session's role; without the prefix "arn:", a principal id or access key id
+	// ARN of the caller or of its session's role; without the prefix "arn:", a principal id or access key id.
+	// The principal id and the name of a session's origin also match.
 	Principal string
 	Key       string // ARN of a resource
 	Event     string // eventName
@@ -123,9 +125,9 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 	}
 }
 
-// predicate requires a given value in at least one of several adjacent columns.
+// predicate requires a given value in at least one of several columns.
 type predicate struct {
-	column, count   int
+	columns         uint32 // a bit set
 	want, mask      uint32
 	tested, matched int // rows tested so far, and rows that matched
 }
@@ -134,28 +136,28 @@ type predicate struct {
 // The search applies the cheapest predicate first, and reads no more columns of a chunk once all its rows are ruled
 // out.
 func (p *predicate) cost() float64 {
-	return float64(p.count) / -math.Log((float64(p.matched)+0.5)/(float64(p.tested)+1))
+	return float64(bits.OnesCount32(p.columns)) / -math.Log((float64(p.matched)+0.5)/(float64(p.tested)+1))
 }
 
 // compile converts the query to column predicates, with the most selective first.
 func (q *Query) compile() (all []predicate) {
-	add := func(column, count int, text string) {
+	add := func(columns uint32, text string) {
 		if text != "" {
-			all = append(all, predicate{column: column, count: count, want: hashText([]byte(text)), mask: math.MaxUint32})
+			all = append(all, predicate{columns: columns, want: hashText([]byte(text)), mask: math.MaxUint32})
 		}
 	}
-	add(colEventID, 1, q.EventID)
-	add(colRequestID, 1, q.RequestID)
-	add(colResource, 2, q.Key)
+	add(1<<colEventID, q.EventID)
+	add(1<<colRequestID, q.RequestID)
+	add(0b11<<colResource, q.Key)
 	if isARN(q.Principal) {
-		add(colPrincipal, 2, q.Principal)
+		add(0b11<<colPrincipal|originColumns, q.Principal)
 	} else {
-		add(colPrincipalID, 2, q.Principal)
+		add(0b11<<colPrincipalID|originColumns, q.Principal)
 	}
-	add(colError, 1, q.Error)
-	add(colSource, 1, q.Source)
+	add(1<<colError, q.Error)
+	add(1<<colSource, q.Source)
 	if q.Event != "" || q.ReadOnly != nil {
-		p := predicate{column: colEvent, count: 1}
+		p := predicate{columns: 1 << colEvent}
 		if q.Event != "" {
 			p.want, p.mask = hashEvent([]byte(q.Event), false), math.MaxUint32-1
 		}
@@ -167,9 +169,9 @@ func (q *Query) compile() (all []predicate) {
 		}
 		all = append(all, p)
 	}
-	add(colAccount, 3, q.Account)
+	add(0b111<<colAccount, q.Account)
 	if !q.All {
-		add(colAccount, 3, q.Visible)
+		add(0b111<<colAccount, q.Visible)
 	}
 	return all
 }
@@ -183,9 +185,9 @@ func (q *Query) matches(rec *chain.Record) bool {
 	told := q.visibleFields(rec)
 	rec = &told
 	r := rec.Resources
-	principals := [][]byte{rec.PrincipalID, rec.AccessKeyID}
+	principals := [][]byte{rec.PrincipalID, rec.AccessKeyID, rec.OriginID, rec.OriginName}
 	if isARN(q.Principal) {
-		principals = [][]byte{rec.ARN, rec.Issuer}
+		principals = [][]byte{rec.ARN, rec.Issuer, rec.OriginName}
 	}
 	return rec.Timed && rec.At >= q.From && (q.To == 0 || rec.At <= q.To) &&
 		is(q.Principal, principals...) && is(q.Key, r[0].ARN, r[1].ARN) &&
@@ -370,8 +372,8 @@ func (s *search) searchChunk(c *chunk) error {
 // applyPredicate keeps the candidate rows that satisfy p. The parameter left is the current number of candidates.
 func (s *search) applyPredicate(c *chunk, p *predicate, left int) error {
 	s.anyColumnMatches = bitmap{}
-	for i := p.column; i < p.column+p.count; i++ {
-		if c.zeroColumns&(1<<i) != 0 && p.want != 0 {
+	for i := range numColumns {
+		if p.columns&(1<<i) == 0 || c.zeroColumns&(1<<i) != 0 && p.want != 0 {
 			continue
 		}
 		column, err := s.columnReader.column(i)

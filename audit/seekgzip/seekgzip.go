@@ -262,7 +262,8 @@ func (t *Reader) load(i int) error {
 	}
 	// Reading to the end also verifies the checksum.
 	if n, err := t.unzip.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-		return errors.Join(errors.New("a block of the compressed file has another length than its table says"), err)
+		return errors.Join(errors.New("the length of a block in the compressed file does not match the "+
+			"block table"), err)
 	}
 	t.text, t.loadedBlock = text, i
 	return nil

@@ -147,7 +147,8 @@ func (s *SyslogSink) frame(b *audit.Batch) error {
 		case s.url.Kind != SyslogUDP:
 			s.buf = append(strconv.AppendInt(s.buf, int64(size), 10), ' ')
 		case size > maxDatagram:
-			return fmt.Errorf("record %d has %d bytes as a message, and a datagram at most %d", b.First+uint64(i), size, maxDatagram)
+			return fmt.Errorf("record %d needs a message of %d bytes, but a datagram can hold at most %d",
+				b.First+uint64(i), size, maxDatagram)
 		}
 		s.buf = append(append(s.buf, s.headerBuf...), line...)
 		s.ends = append(s.ends, len(s.buf))

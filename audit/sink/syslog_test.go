@@ -513,7 +513,7 @@ func TestSyslogDatagrams(t *testing.T) {
 	if got := d.wait(1); len(got[0]) != maxDatagram {
 		t.Errorf("%d bytes", len(got[0]))
 	}
-	if err := write(s, aLine, largest+" "); err == nil || !strings.Contains(err.Error(), "record 2 has 65508 bytes") {
+	if err := write(s, aLine, largest+" "); err == nil || !strings.Contains(err.Error(), "message of 65508 bytes") {
 		t.Errorf("a record too many bytes long: %v", err)
 	}
 	must(t, write(s, `{"eventName":"Last"}`))

@@ -67,11 +67,11 @@ func isHostName(s string) bool { return len(s) <= 253 && hostNamePattern.MatchSt
 // Parse parses the URL of a sink. It rejects commas, because sink names appear in comma-separated lists.
 func Parse(text string) (URL, error) {
 	if len(text) > maxURL {
-		return URL{}, fmt.Errorf("a URL of a sink has at most %d bytes", maxURL)
+		return URL{}, fmt.Errorf("a sink URL can have at most %d bytes", maxURL)
 	}
 	for _, r := range text {
 		if r <= ' ' || r == ',' || r == 0x7f || r == '\ufffd' {
-			return URL{}, errors.New("the URL of a sink has no blank, comma or control character in it")
+			return URL{}, errors.New("a sink URL must not contain spaces, commas or control characters")
 		}
 	}
 	kind, rest, _ := strings.Cut(text, ":")
@@ -80,18 +80,19 @@ func Parse(text string) (URL, error) {
 	case File:
 		u.Path = filepath.Clean(rest)
 		if !strings.HasPrefix(rest, "/") || strings.HasPrefix(rest, "//") || strings.HasSuffix(rest, "/") || u.Path == "/" {
-			return URL{}, errors.New("a file is written as file:/absolute/path")
+			return URL{}, errors.New("a file sink must have the form file:/absolute/path")
 		}
 		return u, nil
 	case Stdout:
 		if text != "stdout:" {
-			return URL{}, errors.New("standard output is written as 'stdout:'")
+			return URL{}, errors.New("standard output must be written as 'stdout:'")
 		}
 		return u, nil
 	case SyslogTCP, SyslogTLS, SyslogUDP:
 		return u, u.parseSyslog(text)
 	}
-	return URL{}, errors.New("a sink is file:/path, stdout:, syslog+tcp://host:port, syslog+tls://host:port or syslog+udp://host:port")
+	return URL{}, errors.New("a sink must be file:/path, stdout:, syslog+tcp://host:port, syslog+tls://host:port or " +
+		"syslog+udp://host:port")
 }
 
 func (u *URL) parseSyslog(text string) error {
@@ -104,31 +105,31 @@ func (u *URL) parseSyslog(text string) error {
 	ip, ipErr := netip.ParseAddr(host)
 	switch {
 	case ipErr != nil && !isHostName(host), ip.Zone() != "" && !isHostName(ip.Zone()):
-		return fmt.Errorf("name the collector: %s://host:port", u.Kind)
+		return fmt.Errorf("specify the collector: %s://host:port", u.Kind)
 	case err != nil || n == 0 || port[0] == '0':
-		return fmt.Errorf("name the port of the collector: %s://host:port", u.Kind)
+		return fmt.Errorf("specify the port of the collector: %s://host:port", u.Kind)
 	case parsed.User != nil || parsed.Path != "" || parsed.Fragment != "" || strings.HasSuffix(text, "#"):
-		return fmt.Errorf("a collector is %s://host:port and nothing else", u.Kind)
+		return fmt.Errorf("a collector URL must have the form %s://host:port", u.Kind)
 	}
 	u.Addr = net.JoinHostPort(strings.ToLower(host), port)
 	query, err := url.ParseQuery(parsed.RawQuery)
 	if err != nil {
-		return errors.New("the query is not name=value&name=value")
+		return errors.New("the query must have the form name=value&name=value")
 	}
 	for name, values := range query {
 		to := map[string]*string{"ca_file": &u.CAFile, "cert_file": &u.CertFile, "key_file": &u.KeyFile}[name]
 		switch {
 		case u.Kind != SyslogTLS:
-			return fmt.Errorf("%s has no certificates: remove everything after the port", u.Kind)
+			return fmt.Errorf("%s does not use certificates: remove everything after the port", u.Kind)
 		case to == nil:
 			return fmt.Errorf("%q is not one of ca_file, cert_file, key_file", name)
 		case len(values) != 1 || values[0] == "" || strings.ContainsRune(values[0], 0):
-			return fmt.Errorf("%s is named once, with a file", name)
+			return fmt.Errorf("%s must appear once, with a file name", name)
 		}
 		*to = values[0]
 	}
 	if (u.CertFile == "") != (u.KeyFile == "") {
-		return errors.New("cert_file and key_file go together")
+		return errors.New("cert_file and key_file must be set together")
 	}
 	return nil
 }

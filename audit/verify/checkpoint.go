@@ -47,7 +47,7 @@ func readAnchors(c *chain.Checkpoint) (map[string][]*anchor, error) {
 		a.Node, _, a.former = strings.Cut(a.Node, chain.FormerSeparator)
 		switch {
 		case a.Node == "" || a.Seq == 0 || err != nil || a.Time.IsZero():
-			return nil, fmt.Errorf("the checkpoint's anchor of node %q needs a valid node, seq, hash and time", a.Node)
+			return nil, fmt.Errorf("the checkpoint's entry for node %q needs a valid node, seq, hash and time", a.Node)
 		case len(a.PublicKey) != ed25519.PublicKeySize:
 			return nil, fmt.Errorf("the checkpoint's public_key of node %q is not an Ed25519 key", a.Node)
 		case a.former || i >= len(c.Anchors):

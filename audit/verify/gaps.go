@@ -220,13 +220,13 @@ func (n *node) readRemoval(r *record, e *removedEvent) {
 func (n *node) objection(g *gap, c *claim) string {
 	switch {
 	case c.disputes > 0:
-		return fmt.Sprintf("record %d was altered, because the gap notice has another hash for it", c.disputes)
+		return fmt.Sprintf("record %d was altered, because the gap notice has a different hash for it", c.disputes)
 	case g.denied && isFile(c.sink):
 		return "the node had signed them, and did not find them when it started"
 	case c.lapsed, !c.signed && (g.checkpointed || g == n.prefix && len(n.anchors) > 0 && isFile(c.sink)):
-		return fmt.Sprintf("record %d accounts for that, but no signature covers it", c.seq)
+		return fmt.Sprintf("record %d accounts for the gap, but no signature covers it", c.seq)
 	case c.offline && isFile(c.sink) && (g.anchored || g == n.prefix):
-		return fmt.Sprintf("record %d accounts for that, but may have been added while the node was stopped", c.seq)
+		return fmt.Sprintf("record %d accounts for the gap, but may have been added while the node was stopped", c.seq)
 	case c.needs > 0:
 		return n.objection(g, g.excuses[c.needs-1])
 	}

@@ -23,13 +23,13 @@ type Policy struct {
 
 // Policies lists the built-in policies by name.
 var Policies = []*Policy{
-	{"LockstepAdministrator", "ANPALOCKSTEPADMINIST", "Does everything that the account's root can.", nil, nil},
+	{"LockstepAdministrator", "ANPALOCKSTEPADMINIST", "Has all permissions of the account's root user.", nil, nil},
 	{"LockstepAuditor", "ANPALOCKSTEPAUDITORS",
-		"Reads settings, policies and the trail. Uses no key, and reads no secret's value.",
+		"Reads settings, policies and the audit log. Cannot use keys or read secret values.",
 		onlyDescribes, []string{kms.ActionReadAudit}},
 	{"LockstepKeyAdministrator", "ANPALOCKSTEPKEYADMIN",
 		"Manages keys, with their aliases, policies and grants, and key stores.", managesKeys, nil},
-	{"LockstepOperator", "ANPALOCKSTEPOPERATOR", "Runs the nodes, backups and upgrades, and reads the trail.",
+	{"LockstepOperator", "ANPALOCKSTEPOPERATOR", "Manages nodes, backups and upgrades, and reads the audit log.",
 		runsCluster, []string{kms.ActionReadAudit}},
 }
 

@@ -135,7 +135,7 @@ func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *issuerState) f
 		case <-enough:
 			return nil, before
 		case <-ctx.Done():
-			return nil, fail(Unreachable, ctx.Err(), "The provider did not answer in time.")
+			return nil, fail(Unreachable, ctx.Err(), "The provider did not respond in time.")
 		}
 	}
 }

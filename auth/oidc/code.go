@@ -114,7 +114,7 @@ func (c *Code) post(ctx context.Context, client *http.Client, address string, se
 		return text
 	}
 	if answer["error"] == nil {
-		return "", fmt.Errorf("oidc: the issuer gave no ID token: status %d", response.StatusCode)
+		return "", fmt.Errorf("oidc: the issuer returned no ID token: status %d", response.StatusCode)
 	}
 	return "", &Refusal{field("error"), field("error_description")}
 }

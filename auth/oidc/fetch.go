@@ -36,7 +36,7 @@ func (v *Verifier) fetch(ctx context.Context, k issuerKey) ([]key, time.Duration
 	keys, fresh, err := v.fetchKeys(ctx, k)
 	if err != nil {
 		v.log.WarnContext(ctx, "the keys of an OpenID Connect issuer could not be fetched", "issuer", k.issuer, "error", err)
-		return nil, 0, fail(Unreachable, err, "The provider %s cannot be reached, or its answer cannot be used.",
+		return nil, 0, fail(Unreachable, err, "The provider %s cannot be reached, or its response is not valid.",
 			quoteClaim(k.issuer))
 	}
 	v.log.InfoContext(ctx, "the keys of an OpenID Connect issuer were fetched", "issuer", k.issuer, "keys", len(keys), "fresh", fresh)
@@ -72,7 +72,7 @@ func (v *Verifier) discover(ctx context.Context, p *fetchLimiter, k issuerKey) (
 	// The document must name the issuer that was asked for. Otherwise, whoever controls one path on a host could
 	// impersonate another issuer on that host.
 	if document["issuer"] != k.issuer {
-		return nil, nil, errors.New("oidc: the discovery document is of another issuer")
+		return nil, nil, errors.New("oidc: the discovery document belongs to another issuer")
 	}
 	return client, document, nil
 }
@@ -111,14 +111,14 @@ func (v *Verifier) get(ctx context.Context, client *http.Client, address string)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, nil, fmt.Errorf("oidc: the issuer answered with status %d", response.StatusCode)
+		return nil, nil, fmt.Errorf("oidc: the issuer responded with status %d", response.StatusCode)
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxDocument+1))
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(body) > maxDocument {
-		return nil, nil, fmt.Errorf("oidc: the issuer answered with more than %d bytes", maxDocument)
+		return nil, nil, fmt.Errorf("oidc: the issuer responded with more than %d bytes", maxDocument)
 	}
 	return body, response.Header, nil
 }

@@ -12,7 +12,7 @@ import (
 // maxDepth bounds how deep JSON may nest. A Kubernetes token needs 3.
 const maxDepth = 16
 
-var errJSON = errors.New("oidc: not a JSON object that all readers read alike")
+var errJSON = errors.New("oidc: invalid or ambiguous JSON object")
 
 // parseObject decodes one JSON object (RFC 8259). It refuses input on which JSON parsers disagree: a duplicate name,
 // invalid UTF-8, or data after the object. Names keep their case, and numbers keep their text as a json.Number.

@@ -64,7 +64,7 @@ func (k *key) supports(algorithm jose.SignatureAlgorithm) bool {
 }
 
 var (
-	errUnsupported   = errors.New("holds a key of a type that signs no token")
+	errUnsupported   = errors.New("holds a key type that cannot sign tokens")
 	errNotSigningKey = errors.New("holds a key that is not for signatures")
 	errPrivateKey    = errors.New("holds a private or symmetric key")
 )
@@ -113,7 +113,7 @@ func parseSet(document []byte) ([]map[string]any, error) {
 	}
 	set, err := parseObject(document)
 	if err != nil {
-		return nil, errors.New("must be one JSON object without a name given twice")
+		return nil, errors.New("must be one JSON object without duplicate names")
 	}
 	list, ok := set["keys"].([]any)
 	if !ok || len(list) > maxKeys {
@@ -201,7 +201,7 @@ func rsaKey(modulus, exponent string) (*rsa.PublicKey, error) {
 	}
 	public := &rsa.PublicKey{N: new(big.Int).SetBytes(n)}
 	if bits := public.N.BitLen(); bits < minRSABits || bits > maxRSABits {
-		return nil, fmt.Errorf("holds an RSA key that is not of %d to %d bits", minRSABits, maxRSABits)
+		return nil, fmt.Errorf("holds an RSA key whose size is not %d to %d bits", minRSABits, maxRSABits)
 	}
 	value := new(big.Int).SetBytes(e).Int64()
 	if value < 3 || value > 1<<31-1 || value&1 == 0 {

@@ -58,7 +58,7 @@ func (p *Provider) Check(allowLoopbackHTTP bool) error {
 		return err
 	}
 	if len(p.Audiences) > maxAudiences {
-		return configErrorf("A provider has at most %d audiences.", maxAudiences)
+		return configErrorf("A provider can have at most %d audiences.", maxAudiences)
 	}
 	for _, audience := range p.Audiences {
 		if len(audience) < 1 || len(audience) > maxAudience || !printable(audience) {
@@ -88,7 +88,7 @@ func (p *Provider) checkIssuer(allowLoopbackHTTP bool) error {
 		if p.Keys != "" {
 			return nil
 		}
-		return configErrorf("The issuer %s, unless its JWK Set is given.", err)
+		return configErrorf("The issuer %s, unless you provide its JWK Set.", err)
 	}
 	if err != nil {
 		return configErrorf("The issuer %s.", err)

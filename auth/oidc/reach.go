@@ -41,7 +41,7 @@ type fetchLimiter struct {
 	fullAt map[string]time.Time
 }
 
-var errTooManyFetches = errors.New("oidc: too many fetches are asked for")
+var errTooManyFetches = errors.New("oidc: too many fetch requests")
 
 // wait waits until a fetch may start. It fails immediately if that would be after the deadline of ctx.
 func (p *fetchLimiter) wait(ctx context.Context, owner, issuer string) error {

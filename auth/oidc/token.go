@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -50,6 +51,27 @@ type Claims struct {
 	Tags *SessionTags // nil when the token has none
 
 	notBefore time.Time
+	all       map[string]any
+}
+
+var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
+
+// Text returns a claim that is a string, number or boolean, and "" for any other. A name that begins with a slash is a
+// JSON pointer (RFC 6901) through nested objects. Unlike in Strings, "a/b" and "/a/b" are different claims.
+func (c *Claims) Text(name string) string {
+	value := c.all[name]
+	if path, isPointer := strings.CutPrefix(name, "/"); isPointer {
+		value = c.all
+		for field := range strings.SplitSeq(path, "/") {
+			object, _ := value.(map[string]any)
+			value = object[pointerEscapes.Replace(field)]
+		}
+	}
+	switch value.(type) {
+	case string, json.Number, bool:
+		return fmt.Sprint(value)
+	}
+	return ""
 }
 
 // token is a JWT that has been parsed but not verified.
@@ -92,7 +114,7 @@ func parseToken(raw string) (*token, error) {
 	}
 	var err error
 	if t.claims, err = parseObject(decoded[1]); err != nil {
-		return nil, fail(Malformed, err, "The token's claims are not one JSON object without a name given twice.")
+		return nil, fail(Malformed, err, "The token's claims must be one JSON object without duplicate names.")
 	}
 	return t, nil
 }
@@ -111,7 +133,7 @@ func decodePart(part string) ([]byte, error) {
 func (t *token) readHeader(data []byte) error {
 	header, err := parseObject(data)
 	if err != nil {
-		return fail(Malformed, err, "The token's header is not one JSON object without a name given twice.")
+		return fail(Malformed, err, "The token's header must be one JSON object without duplicate names.")
 	}
 	algorithm, ok := header["alg"].(string)
 	if !ok {
@@ -125,7 +147,7 @@ func (t *token) readHeader(data []byte) error {
 	}
 	if kid, ok := header["kid"]; ok {
 		if t.keyID, ok = kid.(string); !ok {
-			return fail(Malformed, nil, "The token's kid is not a string.")
+			return fail(Malformed, nil, "The token's kid header is not a string.")
 		}
 	}
 	return nil
@@ -134,33 +156,39 @@ func (t *token) readHeader(data []byte) error {
 func (t *token) issuer() (string, error) {
 	issuer, ok := t.claims["iss"].(string)
 	if !ok || len(issuer) < 1 || len(issuer) > maxIssuer || !printable(issuer) {
-		return "", fail(Malformed, nil, "The token's iss is not a string of 1 to %d printable characters.", maxIssuer)
+		return "", fail(Malformed, nil, "The token's iss claim is not a string of 1 to %d "+
+			"printable characters.", maxIssuer)
 	}
 	return issuer, nil
 }
 
 // parseClaims parses the claims (RFC 7519, 4.1; OpenID Connect Core 1.0, 2).
 func (t *token) parseClaims() (*Claims, error) {
-	c := &Claims{Strings: make(map[string][]string)}
+	has := func(name string) bool { return t.claims[name] != nil }
+	if missing := slices.DeleteFunc([]string{"iss", "sub", "aud", "exp"}, has); len(missing) > 0 {
+		return nil, fail(Malformed, nil, "The token has no %s claim.", strings.Join(missing, " or "))
+	}
+	c := &Claims{Strings: make(map[string][]string), all: t.claims}
 	var err error
 	if c.Issuer, err = t.issuer(); err != nil {
 		return nil, err
 	}
 	var ok bool
 	if c.Subject, ok = t.claims["sub"].(string); !ok || len(c.Subject) < 1 || len(c.Subject) > maxSubject || !printable(c.Subject) {
-		return nil, fail(Malformed, nil, "The token's sub is not a string of 1 to %d printable bytes.", maxSubject)
+		return nil, fail(Malformed, nil, "The token's sub claim is not a string of 1 to %d "+
+			"printable bytes.", maxSubject)
 	}
 	if azp, present := t.claims["azp"]; present {
 		if c.AuthorizedParty, ok = azp.(string); !ok || c.AuthorizedParty == "" {
-			return nil, fail(Malformed, nil, "The token's azp is not a string.")
+			return nil, fail(Malformed, nil, "The token's azp claim is not a string.")
 		}
 	}
 	if c.Audience, ok = stringList(t.claims["aud"]); !ok {
-		return nil, fail(Malformed, nil, "The token's aud is not a string or a list of strings.")
+		return nil, fail(Malformed, nil, "The token's aud claim is not a string or a list of strings.")
 	}
 	if amr, present := t.claims["amr"]; present {
 		if c.AMR, ok = stringList(amr); !ok {
-			return nil, fail(Malformed, nil, "The token's amr is not a list of strings.")
+			return nil, fail(Malformed, nil, "The token's amr claim is not a list of strings.")
 		}
 	}
 	if err := t.readTimes(c); err != nil {
@@ -182,7 +210,7 @@ func (t *token) readTimes(c *Claims) error {
 		}
 		var ok bool
 		if *claim.to, ok = numericDate(value); !ok {
-			return fail(Malformed, nil, "The token's %s is not a time in seconds.", claim.name)
+			return fail(Malformed, nil, "The token's %s claim is not a time in seconds.", claim.name)
 		}
 	}
 	return nil
@@ -209,7 +237,8 @@ func (t *token) readStrings(c *Claims) error {
 			continue
 		}
 		if !c.flatten(name, value) {
-			return fail(Malformed, nil, "The token has too many claims, a name that is too long, or two claims of one name.")
+			return fail(Malformed, nil,
+				"The token has too many claims, a name that is too long, or two claims with the same name.")
 		}
 	}
 	return nil

@@ -89,19 +89,13 @@ func New(c Config) *Verifier {
 // The cheap checks of the claims come before the signature check, so that a token which cannot be valid never triggers
 // a fetch.
 func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims, error) {
-	t, err := parseToken(raw)
-	if err != nil {
-		return nil, err
-	}
-	if !slices.Contains(algorithms, t.algorithm) {
-		return nil, fail(Algorithm, nil, "The token's signature algorithm is not supported.")
-	}
-	c, err := t.parseClaims()
+	t, c, err := parseUnverified(raw)
 	if err != nil {
 		return nil, err
 	}
 	if c.Issuer != p.Issuer {
-		return nil, fail(UnknownIssuer, nil, "The token's issuer %s is not the provider's.", quoteClaim(c.Issuer))
+		return nil, fail(UnknownIssuer, nil,
+			"The token's issuer %s does not match the provider's issuer.", quoteClaim(c.Issuer))
 	}
 	if err := c.checkAudience(p.Audiences, p.AnyAZP); err != nil {
 		return nil, err
@@ -113,6 +107,37 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims
 		return nil, err
 	}
 	return c, nil
+}
+
+// parseUnverified makes the checks that need neither a provider nor a clock.
+func parseUnverified(raw string) (*token, *Claims, error) {
+	t, err := parseToken(raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !slices.Contains(algorithms, t.algorithm) {
+		return nil, nil, fail(Algorithm, nil, "The token's signature algorithm is not supported.")
+	}
+	c, err := t.parseClaims()
+	return t, c, err
+}
+
+// Explain returns what an anonymous caller may learn about why its token was refused. The text depends only on the
+// token and the clock, so it reveals nothing about providers or roles.
+func (v *Verifier) Explain(raw string) string {
+	_, c, err := parseUnverified(raw)
+	if err == nil {
+		err = c.checkTimes(v.now(), leeway)
+	}
+	if err != nil {
+		return err.Error()
+	}
+	times := ""
+	if c.checkTimes(v.now(), 0) != nil { // The role may allow less than the default leeway.
+		times = "it is expired or not valid yet, "
+	}
+	return "The token is not accepted: " + times + "its issuer or audience is not trusted for this login, " +
+		"or its signature is wrong. The node's log has the reason."
 }
 
 // checkAudience requires an accepted aud. If the token has an azp claim, azp must be an accepted audience too. The
@@ -150,6 +175,10 @@ func (v *Verifier) checkSignature(ctx context.Context, p *Provider, t *token) er
 		keys, err := parseKeys([]byte(p.Keys))
 		if err != nil {
 			return fail(UnknownKey, err, "The provider's keys cannot be read.")
+		}
+		// Keys that were converted from PEM have no ids, although the issuer's tokens may name one.
+		if !slices.ContainsFunc(keys, func(k key) bool { return k.id != "" }) {
+			t.keyID = ""
 		}
 		return t.signatureError(t.verify(jws, keys))
 	}
@@ -202,7 +231,7 @@ func (t *token) signatureError(f Failure) error {
 	case 0:
 		return nil
 	case Algorithm:
-		return fail(f, nil, "The key %s is not one for the token's signature algorithm.", quoteClaim(t.keyID))
+		return fail(f, nil, "The key %s cannot be used with the token's signature algorithm.", quoteClaim(t.keyID))
 	case Signature:
 		return fail(f, nil, "The token's signature is not valid.")
 	}

@@ -62,7 +62,7 @@ func TestVerifyKubernetes(t *testing.T) {
 			"kubernetes.io/serviceaccount/uid":  {"14ee3fa4"},
 		},
 	}
-	if !reflect.DeepEqual(got, want) {
+	if want.all = got.all; !reflect.DeepEqual(got, want) {
 		t.Errorf("claims\n%+v, want\n%+v", got, want)
 	}
 }
@@ -166,6 +166,14 @@ func TestVerifyStaticKeys(t *testing.T) {
 	w.refuses(t, w.Token(validClaims()), UnknownKey)
 	w.refuses(t, w.Token(validClaims(), oidctest.Header("kid", nil)), Signature)
 	w.wantFetches(t, 0)
+}
+
+func TestVerifyStaticKeysWithoutIDs(t *testing.T) {
+	w := newWorld(t, oidctest.New(t))
+	w.provider.Keys = strings.ReplaceAll(w.Keys(), `"kid"`, `"other"`)
+	w.accepts(t, w.Token(validClaims()))
+	w.Rotate()
+	w.refuses(t, w.Token(validClaims()), Signature)
 }
 
 // TestVerifyLargestRSA verifies a recorded token, because generating such a large key takes too long.

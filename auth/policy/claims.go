@@ -10,8 +10,8 @@ func (l *linter) checkClaims(conditions, principal *jsonField) {
 	var issuers []string
 	if principal != nil {
 		for _, v := range l.values(principal) {
-			if _, issuer, ok := strings.Cut(v.text, ":oidc-provider/"); ok {
-				issuers = append(issuers, strings.ToLower(issuer)+":")
+			if issuer := issuerOf(v.text); issuer != "" {
+				issuers = append(issuers, issuer+":")
 			}
 		}
 	}
@@ -32,13 +32,13 @@ func (l *linter) whyNoClaim(key string, issuers []string) string {
 	case conditionKeys[service] != nil:
 		return ""
 	case l.doc.kind != TrustPolicy:
-		return "its service is unknown, and only a role's trust policy sees the claims of a token."
+		return "its service is unknown, and only a role's trust policy can use the claims of a token."
 	case at < 0 && len(issuers) > 0:
 		return "the claims of this statement's provider begin with " + quote(issuers[0]) + "."
 	case strings.HasPrefix(key, "https://"):
 		return "write the issuer without \"https://\"."
 	case at >= 0 && slices.Contains([]string{"iss", "exp", "nbf", "iat"}, key[len(issuers[at]):]):
-		return "a node checks this claim itself."
+		return "a node checks this claim itself, and does not pass it to policies."
 	}
 	return ""
 }

@@ -28,6 +28,13 @@ type condition struct {
 	wantAbsent bool
 	numValues  int // number of values in the policy
 	matcher    valueMatcher
+	written    *conditionText
+}
+
+// conditionText is a condition as the policy spells it.
+type conditionText struct {
+	operator, key string
+	values        []string
 }
 
 // holds reports whether the request satisfies the condition. The parameter deny says that the condition is in a Deny

@@ -42,7 +42,8 @@ type Query struct {
 	// Work is the budget for the evaluation, and is reduced by the work done. nil means MaxWork.
 	Work *Work
 
-	eval evaluation
+	eval     evaluation
+	analysis *Analysis // nil in a real decision
 }
 
 // Evaluate decides on a query. It is pure, apart from the calls to Context and Grants, and does not allocate. It checks
@@ -254,6 +255,9 @@ func (q *Query) hasSessionPolicies() bool { return q.HasSession || len(q.Session
 
 // bestAllow returns the applicable Allow statement that names the caller most directly.
 func (d *Document) bestAllow(q *Query) (index int, best Via) {
+	if q.analysis != nil {
+		return q.analysis.find(d, q, false)
+	}
 	index = -1
 	for i := range d.statements {
 		s := &d.statements[i]
@@ -277,6 +281,10 @@ func (d *Document) bestAllow(q *Query) (index int, best Via) {
 func (d *Document) find(q *Query, deny bool) int {
 	if d == nil || deny && !d.hasDeny {
 		return -1
+	}
+	if q.analysis != nil {
+		i, _ := q.analysis.find(d, q, deny)
+		return i
 	}
 	for i := range d.statements {
 		s := &d.statements[i]

@@ -42,5 +42,5 @@ func Example() {
 	// Output:
 	// false the key policy delegates to the account but no identity policy of the caller allows it
 	// true Enable IAM policies
-	// line 1, column 51: Effect is "Allow" or "Deny", in this spelling.
+	// line 1, column 51: Effect must be "Allow" or "Deny" (case-sensitive).
 }

@@ -78,7 +78,7 @@ func decode(text string) node {
 	d := decoder{text: text, json: jsontext.NewDecoder(strings.NewReader(text), jsontext.AllowDuplicateNames(true))}
 	root := d.value(1)
 	if rest := strings.TrimLeft(text[d.json.InputOffset():], " \t\r\n"); rest != "" {
-		panic(parseError{len(text) - len(rest), "The document ends before this: remove what follows."})
+		panic(parseError{len(text) - len(rest), "There is text after the end of the document: remove it."})
 	}
 	return root
 }
@@ -147,7 +147,8 @@ func (d *decoder) fields(depth int) []jsonField {
 		name := token.String()
 		for i := range members {
 			if members[i].name == name {
-				panic(parseError{start, "The name " + quote(name) + " is in this object twice: join the two."})
+				panic(parseError{start, "The name " + quote(name) + " appears twice in this object: merge the " +
+					"two entries."})
 			}
 		}
 		members = append(members, jsonField{name: name, offset: start, value: d.value(depth + 1)})

@@ -12,8 +12,8 @@ type Warning struct {
 	Message      string
 }
 
-// Lint returns warnings about likely mistakes in a document, in the order of its text. It checks an action's name only
-// if the vocabulary has actions of the same service.
+// Lint returns warnings about likely mistakes in a document, in the order of its text. It checks the names of actions
+// only if the vocabulary has some.
 func Lint(d *Document, words *Vocabulary) []Warning {
 	if d == nil || d.kind == 0 {
 		return nil
@@ -62,15 +62,21 @@ func (l *linter) checkStatement(n *node, index int) {
 		case "Principal":
 			l.checkPrincipal(m, conditional)
 		case "NotPrincipal":
-			l.warn(m.offset, "NotPrincipal denies every caller with a permissions boundary, and spares a user or a session only when its account and its role are listed too: use a condition on aws:PrincipalArn.")
+			l.warn(m.offset, "NotPrincipal denies every caller with a permissions boundary. It exempts a user or a "+
+				"session only when its account and its role are listed too. Instead, use a condition on "+
+				"aws:PrincipalArn.")
 			l.checkNegatedWildcard(m)
 		case "Action":
 			l.checkActions(m)
 		case "NotAction", "NotResource":
 			if !l.deny {
-				l.warn(m.offset, m.name+" with Allow also allows what does not exist yet: list what is meant.")
+				l.warn(m.offset, m.name+" with Allow also allows anything that is added later: list the allowed "+
+					"values instead.")
 			}
 			l.checkNegatedWildcard(m)
+			if m.name == "NotAction" {
+				l.checkActions(m)
+			}
 		case "Resource":
 			l.checkResources(m)
 		case "Condition":
@@ -87,7 +93,7 @@ func (l *linter) checkStatement(n *node, index int) {
 func (l *linter) checkNegatedWildcard(m *jsonField) {
 	for _, v := range l.values(m) {
 		if v.text == "*" {
-			l.warn(v.offset, m.name+" of \"*\" leaves nothing: the statement can never apply.")
+			l.warn(v.offset, m.name+" of \"*\" excludes everything: the statement can never apply.")
 		}
 	}
 }
@@ -107,13 +113,27 @@ func (l *linter) values(m *jsonField) []node {
 func (l *linter) checkPrincipal(m *jsonField, conditional bool) {
 	if callers := l.values(m); len(m.value.fields) == 1 && m.value.fields[0].name == "Service" &&
 		!slices.ContainsFunc(callers, l.canCall) {
-		l.warn(callers[0].offset, "No service of AWS calls here: the statement can never apply. Name users, roles or accounts.")
+		l.warn(callers[0].offset,
+			"AWS services do not call Lockstep: the statement can never apply. Name users, roles or accounts.")
 	}
 	for _, v := range l.values(m) {
-		if v.text == "*" && !l.deny && !conditional {
+		switch open := l.doc.openTrust(&l.doc.statements[l.statementIndex], v.text); {
+		case open != "":
+			l.warn(v.offset, open)
+		case l.deny || conditional:
+		case issuerOf(v.text) != "" && l.trustsWholeIssuer(v.text):
+			l.warn(v.offset, "Every identity of this issuer can assume the role. Add a condition on "+
+				quote(issuerOf(v.text)+":sub")+`. If you intend to allow them all, use StringLike with "*".`)
+		case v.text == "*":
 			l.warn(v.offset, "Everyone is allowed without a condition: name the principals, or add a condition such as aws:PrincipalAccount.")
 		}
 	}
+}
+
+// trustsWholeIssuer reports whether the current statement, which has no conditions, lets in all tokens of a provider.
+func (l *linter) trustsWholeIssuer(provider string) bool {
+	check := trustCheck{principal: provider, action: webIdentityAction}
+	return !l.doc.hasDeny && check.applies(&l.doc.statements[l.statementIndex])
 }
 
 // canCall reports whether a service principal can ever be the caller of a request. The only such service is
@@ -129,7 +149,7 @@ func (l *linter) checkActions(m *jsonField) {
 			continue
 		}
 		if l.doc.kind == KeyPolicy && service != "kms" {
-			l.warn(v.offset, "A key policy decides on actions of kms only: "+quote(v.text)+" can never apply.")
+			l.warn(v.offset, "A key policy applies only to kms actions: "+quote(v.text)+" can never apply.")
 			continue
 		}
 		pattern, _ := compilePattern(strings.ToLower(v.text), syntax{wildcards: true, fold: true})
@@ -137,18 +157,31 @@ func (l *linter) checkActions(m *jsonField) {
 		var e evaluation
 		e.begin(nil, nil)
 		matches := func(action string) bool { return pattern.match(action, &e) == yes }
-		if slices.ContainsFunc(l.knownActions, ofService) && !slices.ContainsFunc(l.knownActions, matches) {
+		switch {
+		case len(l.knownActions) == 0, slices.ContainsFunc(l.knownActions, matches):
+		case slices.ContainsFunc(l.knownActions, ofService):
 			l.warn(v.offset, quote(v.text)+" matches no known action.")
+		default:
+			l.warn(v.offset, quote(v.text)+" matches no known action. The services are "+l.services()+".")
 		}
 	}
+}
+
+func (l *linter) services() string {
+	names := make([]string, len(l.knownActions))
+	for i, action := range l.knownActions {
+		names[i], _, _ = strings.Cut(action, ":")
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
 }
 
 func (l *linter) checkResources(m *jsonField) {
 	for _, v := range m.value.list() {
 		l.checkVariables(&v)
 		if namesNoObject(v.text) {
-			l.warn(v.offset, quote(v.text)+" can never apply. Write KMIP's objects without a region, and "+
-				"ending in object/SCOPE/*.")
+			l.warn(v.offset, quote(v.text)+" can never apply. Write KMIP object ARNs without a region, and end them "+
+				"with object/SCOPE/*.")
 		}
 		if parts := strings.SplitN(v.text, ":", 4); l.doc.kind == KeyPolicy && len(parts) == 4 && parts[2] != "kms" && !strings.ContainsAny(parts[2], "*?") {
 			l.warn(v.offset, "The resource of a key policy is the key: "+quote(v.text)+" can never apply.")
@@ -165,10 +198,17 @@ func namesNoObject(arn string) bool {
 	return strings.Trim(parts[3], "*") != "" || !strings.ContainsAny(parts[5], "*?") && strings.Count(parts[5], "/") < 2
 }
 
-// checkVariables warns about policy variables in a document whose Version does not support them.
+// checkVariables warns about policy variables that the document's Version does not support, or that no request sets.
 func (l *linter) checkVariables(v *node) {
 	if strings.Contains(v.text, "${") && !l.doc.allowsVariables {
-		l.warn(v.offset, "Policy variables need \"Version\": \"2012-10-17\": this is compared as it stands.")
+		l.warn(v.offset, "Policy variables need \"Version\": \"2012-10-17\": this value is compared literally.")
+	}
+	p, _ := compilePattern(v.text, syntax{variables: l.doc.allowsVariables})
+	for _, e := range p.elements {
+		if e.kind == variable && e.sub == "" &&
+			(keySupportOf(e.name) != presentKey || l.whyNoClaim(e.name, nil) != "") {
+			l.warn(v.offset, "No request sets the policy variable "+quote(e.name)+". Check its name.")
+		}
 	}
 }
 

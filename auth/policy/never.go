@@ -45,7 +45,8 @@ func (l *linter) checkActionResources(actions, resources *jsonField) {
 			l.warn(v.offset, quote(v.text)+wrong)
 		case judged && !canMatchAnyType(v.text, all) && canMatchType(v.text, OnAliases) &&
 			!canMatchType(v.text, OnKeys):
-			l.warn(v.offset, "No action here is decided on an alias: name the key by its ARN, or take \"*\" and a condition on kms:RequestAlias or kms:ResourceAliases.")
+			l.warn(v.offset, "None of these actions is authorized against an alias: name the key by its ARN, or use "+
+				"\"*\" and a condition on kms:RequestAlias or kms:ResourceAliases.")
 		default:
 			continue
 		}
@@ -59,12 +60,13 @@ func (l *linter) checkActionResources(actions, resources *jsonField) {
 		reached := func(resource node) bool { return canMatchAnyType(resource.text, on) }
 		switch {
 		case on != nil && len(on) == 0:
-			l.warn(v.offset, quote(v.text)+" is not decided on single keys, so a key policy has no say: allow it in an identity policy.")
+			l.warn(v.offset, quote(v.text)+" does not apply to individual keys, so a key policy has no effect: allow "+
+				"it in an identity policy.")
 		case on == nil || slices.ContainsFunc(resources.value.list(), reached):
 		case slices.Contains(on, OnNothing):
-			l.warn(v.offset, quote(v.text)+" is not decided on single keys: it needs the resource \"*\".")
+			l.warn(v.offset, quote(v.text)+" does not apply to individual keys: it needs the resource \"*\".")
 		default:
-			l.warn(v.offset, quote(v.text)+" is decided on resources that the statement does not name.")
+			l.warn(v.offset, quote(v.text)+" applies to resources that the statement does not name.")
 		}
 	}
 }
@@ -122,9 +124,10 @@ func invalidARNReason(arn string) string {
 	case len(parts) < 6 || parts[2] != "kms":
 		return ""
 	case parts[3] == "" || parts[4] == "":
-		return " is not the ARN of a key: ARNs of keys and aliases have region and account, or \"*\" in their place."
+		return " is not the ARN of a key: key and alias ARNs must have a region and an account, or \"*\" in " +
+			"their place."
 	case !canMatchPrefix(parts[5], OnKeys) && !canMatchPrefix(parts[5], OnAliases):
-		return " names no key: the ARN of a key ends in \":key/\" and its id."
+		return " names no key: the ARN of a key ends in \":key/\" and the key ID."
 	}
 	return ""
 }
@@ -137,15 +140,17 @@ func (l *linter) warnAbsentKey(op operator, quantified quantifier, ifExists bool
 	}
 	reason := ""
 	if strings.EqualFold(key.name, "kms:ViaService") {
-		reason = ", as no service of AWS calls in somebody's name"
+		reason = ", because AWS services do not call Lockstep on a user's behalf"
 	}
 	switch {
 	case !always:
-		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the statement can never apply. Leave the condition out, and name the callers.")
+		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the statement can never "+
+			"apply. Remove the condition, and name the callers.")
 	case l.deny || !op.null && !ifExists:
 		// An Allow statement with Null or IfExists gets no warning, because its author expects that the key can be
 		// absent.
-		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the condition always holds. Leave it out, or the statement.")
+		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the condition always "+
+			"holds. Remove the condition or the statement.")
 	}
 }
 
@@ -157,6 +162,7 @@ func (l *linter) checkImpossibleValues(op operator, key *jsonField) {
 	if !strings.HasPrefix(op.name, "String") && !callers {
 		return
 	}
+	subjects := l.doc.kind == TrustPolicy && strings.HasSuffix(name, ":sub")
 	s := syntax{wildcards: strings.HasSuffix(op.name, "Like"), fold: strings.HasSuffix(op.name, "IgnoreCase")}
 	for _, v := range key.value.list() {
 		never := quote(key.name) + " is never " + quote(v.text) + ": "
@@ -164,11 +170,12 @@ func (l *linter) checkImpossibleValues(op operator, key *jsonField) {
 		case strings.Contains(v.text, "${"):
 			continue
 		case aliases && !canMatchPrefix(v.text, OnAliases):
-			l.warn(v.offset, never+"names of aliases begin with \"alias/\".")
+			l.warn(v.offset, never+"alias names begin with \"alias/\".")
 		case callers && strings.Contains(v.text, ":assumed-role/"):
-			l.warn(v.offset, never+"of a session it is the ARN of its role, arn:aws:iam::ACCOUNT:role/NAME.")
-		case (aliases || callers) && strings.HasPrefix(op.name, "String") && !s.wildcards && strings.ContainsAny(v.text, "*?"):
-			l.warn(v.offset, never+op.name+" takes wildcards as they stand. Use StringLike or StringNotLike.")
+			l.warn(v.offset, never+"for a session, the value is the ARN of its role, arn:aws:iam::ACCOUNT:role/NAME.")
+		case (aliases || callers || subjects) && strings.HasPrefix(op.name, "String") && !s.wildcards &&
+			strings.ContainsAny(v.text, "*?"):
+			l.warn(v.offset, never+op.name+" treats wildcards as literal characters. Use StringLike or StringNotLike.")
 		}
 		if words == nil {
 			continue
@@ -177,7 +184,8 @@ func (l *linter) checkImpossibleValues(op operator, key *jsonField) {
 		var e evaluation
 		e.begin(nil, nil)
 		if !slices.ContainsFunc(words, func(word string) bool { return pattern.match(word, &e) == yes }) {
-			l.warn(v.offset, quote(key.name)+" is never "+quote(v.text)+": it is one of "+strings.Join(words, ", ")+".")
+			l.warn(v.offset, quote(key.name)+" is never "+quote(v.text)+": the value must be one of "+
+				strings.Join(words, ", ")+".")
 		}
 	}
 }

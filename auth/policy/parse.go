@@ -60,14 +60,15 @@ func (c *compiler) checkCharacters(text string) {
 	}
 	for i, r := range text {
 		if r > 0xFF || r < ' ' && r != '\t' && r != '\n' && r != '\r' {
-			c.fail(i, "A key policy can hold tab, line feed, carriage return and the characters U+0020 to U+00FF only.")
+			c.fail(i, "A key policy can contain only tab, line feed, carriage return and the characters "+
+				"U+0020 to U+00FF.")
 		}
 	}
 }
 
 func (c *compiler) document(root *node) []statement {
 	if root.kind != '{' {
-		c.fail(root.offset, "A policy document is a JSON object with the elements Version and Statement.")
+		c.fail(root.offset, "A policy document must be a JSON object with the elements Version and Statement.")
 	}
 	for i := range root.fields {
 		switch m := &root.fields[i]; m.name {
@@ -81,7 +82,7 @@ func (c *compiler) document(root *node) []statement {
 			}
 		case "Id":
 			if c.stringValue(m); c.kind == IdentityPolicy {
-				c.fail(m.offset, "An identity policy has no Id: only resource-based policies do.")
+				c.fail(m.offset, "An identity policy cannot have an Id: only resource-based policies can.")
 			}
 		case "Statement":
 		default:
@@ -93,7 +94,7 @@ func (c *compiler) document(root *node) []statement {
 		c.fail(root.offset, "The document has no Statement.")
 	}
 	if m.value.kind != '{' && (m.value.kind != '[' || len(m.value.items) == 0) {
-		c.fail(m.value.offset, "Statement is an object or a list of at least one object.")
+		c.fail(m.value.offset, "Statement must be an object or a list of at least one object.")
 	}
 	list := m.value.list()
 	c.sids = make(map[string]bool, len(list))
@@ -117,7 +118,7 @@ func (n *node) field(name string) *jsonField {
 // stringValue returns m's value, which must be a string.
 func (c *compiler) stringValue(m *jsonField) string {
 	if m.value.kind != '"' {
-		c.fail(m.value.offset, m.name+" is a string.")
+		c.fail(m.value.offset, m.name+" must be a string.")
 	}
 	return m.value.text
 }
@@ -131,7 +132,7 @@ func (c *compiler) stringValues(m *jsonField) []node {
 	}
 	for i := range list {
 		if list[i].kind != '"' {
-			c.fail(list[i].offset, m.name+" is a string or a list of strings.")
+			c.fail(list[i].offset, m.name+" must be a string or a list of strings.")
 		}
 	}
 	return list
@@ -142,7 +143,7 @@ const statementElements = "Sid, Effect, Principal, NotPrincipal, Action, NotActi
 
 func (c *compiler) statement(n *node) statement {
 	if n.kind != '{' {
-		c.fail(n.offset, "A statement is an object.")
+		c.fail(n.offset, "A statement must be an object.")
 	}
 	var s statement
 	for i := range n.fields {
@@ -157,7 +158,7 @@ func (c *compiler) statement(n *node) statement {
 		}
 	}
 	if n.field("Effect") == nil {
-		c.fail(n.offset, "The statement has no Effect: it is \"Allow\" or \"Deny\".")
+		c.fail(n.offset, "The statement has no Effect: set it to \"Allow\" or \"Deny\".")
 	}
 	c.principalElement(&s, n)
 	if m, not := c.elementOrNegation(n, "Action", "NotAction"); m != nil {
@@ -193,10 +194,10 @@ func (c *compiler) elementOrNegation(n *node, is, isNot string) (*jsonField, boo
 func (c *compiler) sid(m *jsonField) string {
 	sid := c.stringValue(m)
 	if c.kind != KeyPolicy && strings.ContainsFunc(sid, func(r rune) bool { return !isAlphanumeric(r) }) {
-		c.fail(m.value.offset, "A Sid of "+c.kind.withArticle()+" has letters and digits only.")
+		c.fail(m.value.offset, "A Sid of "+c.kind.withArticle()+" can contain only letters and digits.")
 	}
 	if sid != "" && c.sids[sid] {
-		c.fail(m.value.offset, "The Sid "+quote(sid)+" is taken by an earlier statement: each has its own.")
+		c.fail(m.value.offset, "The Sid "+quote(sid)+" is used by an earlier statement: each Sid must be unique.")
 	}
 	c.sids[sid] = true
 	return sid
@@ -213,7 +214,7 @@ func (c *compiler) effect(m *jsonField) bool {
 	case "Deny":
 		return true
 	}
-	c.fail(m.value.offset, "Effect is \"Allow\" or \"Deny\", in this spelling.")
+	c.fail(m.value.offset, "Effect must be \"Allow\" or \"Deny\" (case-sensitive).")
 	return false
 }
 
@@ -225,11 +226,12 @@ func (c *compiler) action(v *node) pattern {
 	case !ok:
 		c.fail(v.offset, quote(v.text)+" is not an action: write a service and an operation, as in \"kms:Encrypt\".")
 	case service == "" || strings.ContainsFunc(service, func(r rune) bool { return r != '-' && !isAlphanumeric(r) }):
-		c.fail(v.offset, quote(v.text)+" is not an action: the service before the colon has letters, digits and hyphens and no wildcard.")
+		c.fail(v.offset, quote(v.text)+" is not an action: the service before the colon can contain only letters, "+
+			"digits and hyphens.")
 	case name == "" || strings.ContainsFunc(name, func(r rune) bool { return r != '*' && r != '?' && !isAlphanumeric(r) }):
-		c.fail(v.offset, quote(v.text)+" is not an action: after the colon come letters, digits and wildcards.")
+		c.fail(v.offset, quote(v.text)+" is not an action: only letters, digits and wildcards can follow the colon.")
 	case c.kind == TrustPolicy && !strings.EqualFold(service, "sts"):
-		c.fail(v.offset, "A trust policy has actions of sts only, such as \"sts:AssumeRole\".")
+		c.fail(v.offset, "A trust policy can contain only sts actions, such as \"sts:AssumeRole\".")
 	}
 	return c.pattern(&node{text: strings.ToLower(v.text), offset: v.offset}, syntax{wildcards: true, fold: true})
 }
@@ -250,7 +252,7 @@ func (c *compiler) resourceElement(s *statement, n *node) {
 	if c.kind == TrustPolicy {
 		for _, name := range []string{"Resource", "NotResource"} {
 			if m := n.field(name); m != nil {
-				c.fail(m.offset, "A trust policy has no "+name+": its resource is the role.")
+				c.fail(m.offset, "A trust policy cannot have "+name+": its resource is the role.")
 			}
 		}
 		return
@@ -276,7 +278,7 @@ func (c *compiler) checkResource(v *node) {
 
 func (c *compiler) conditionElement(m *jsonField) []condition {
 	if m.value.kind != '{' {
-		c.fail(m.value.offset, "Condition is an object that maps operators to condition keys.")
+		c.fail(m.value.offset, "Condition must be an object that maps operators to condition keys.")
 	}
 	var out []condition
 	for i := range m.value.fields {
@@ -291,22 +293,27 @@ func (c *compiler) operator(m *jsonField) []condition {
 		c.fail(m.offset, quote(m.name)+" is not a condition operator.")
 	}
 	if m.value.kind != '{' {
-		c.fail(m.value.offset, "A condition operator has an object that maps condition keys to values.")
+		c.fail(m.value.offset, "A condition operator must have an object that maps condition keys to values.")
 	}
 	out := make([]condition, 0, len(m.value.fields))
 	for i := range m.value.fields {
 		key := &m.value.fields[i]
 		service, rest, _ := strings.Cut(key.name, ":")
 		if service == "" || rest == "" || strings.ContainsAny(service, " \t\r\n") {
-			c.fail(key.offset, quote(key.name)+" is not a condition key: it begins with a service and a colon, as in \"aws:SourceIp\".")
+			c.fail(key.offset, quote(key.name)+" is not a condition key: a key must begin with a service and a "+
+				"colon, as in \"aws:SourceIp\".")
 		}
 		cond := condition{quantifier: quantified, negated: op.negated, ifExists: ifExists, null: op.null}
 		cond.name, cond.sub = splitKey(key.name)
 		values := c.conditionValues(key)
 		cond.numValues = len(values)
+		cond.written = &conditionText{operator: op.name, key: key.name}
+		for _, v := range values {
+			cond.written.values = append(cond.written.values, v.text)
+		}
 		if op.null {
 			if len(values) != 1 {
-				c.fail(key.value.offset, "Null has one value, \"true\" or \"false\".")
+				c.fail(key.value.offset, "Null must have one value, \"true\" or \"false\".")
 			}
 			cond.wantAbsent = c.boolean(&values[0])
 		} else {
@@ -326,7 +333,7 @@ func (c *compiler) conditionValues(key *jsonField) []node {
 		switch values[i].kind {
 		case '"', '0', 't', 'f':
 		default:
-			c.fail(values[i].offset, "A condition value is a string, a number or a boolean, or a list of them.")
+			c.fail(values[i].offset, "A condition value must be a string, a number or a boolean, or a list of them.")
 		}
 	}
 	return values

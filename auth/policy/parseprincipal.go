@@ -8,12 +8,13 @@ func (c *compiler) principalElement(s *statement, n *node) {
 	case c.kind == IdentityPolicy:
 		for _, m := range []*jsonField{is, not} {
 			if m != nil {
-				c.fail(m.offset, "An identity policy has no "+m.name+": its principal is who it is attached to.")
+				c.fail(m.offset, "An identity policy cannot have "+m.name+": its principal is the identity that it is "+
+					"attached to.")
 			}
 		}
 		return
 	case c.kind == TrustPolicy && not != nil:
-		c.fail(not.offset, "A trust policy names who is trusted with Principal and has no NotPrincipal.")
+		c.fail(not.offset, "A trust policy must use Principal and cannot have NotPrincipal.")
 	case not != nil && !s.deny:
 		c.fail(not.offset, "NotPrincipal with Allow would let in everyone else: use Principal, or Deny.")
 	}
@@ -27,7 +28,8 @@ func (c *compiler) principals(m *jsonField) []principal {
 		return []principal{{kind: principalEveryone, text: "*"}}
 	}
 	if m.value.kind != '{' || len(m.value.fields) == 0 {
-		c.fail(m.value.offset, m.name+" is \"*\" or an object such as {\"AWS\": \"arn:aws:iam::111122223333:root\"}.")
+		c.fail(m.value.offset, m.name+" must be \"*\" or an object such as {\"AWS\": "+
+			"\"arn:aws:iam::111122223333:root\"}.")
 	}
 	var out []principal
 	for i := range m.value.fields {
@@ -40,11 +42,12 @@ func (c *compiler) principals(m *jsonField) []principal {
 			compile = c.servicePrincipal
 		case "Federated":
 			if c.kind != TrustPolicy {
-				c.fail(t.offset, "A key policy has no Federated principal: name the role that the provider's users assume.")
+				c.fail(t.offset,
+					"A key policy cannot have a Federated principal: name the role that the provider's users assume.")
 			}
 			compile = c.federatedPrincipal
 		case "CanonicalUser":
-			c.fail(t.offset, "CanonicalUser is a principal of S3 only: name the account under AWS.")
+			c.fail(t.offset, "CanonicalUser applies only to S3: name the account under \"AWS\".")
 		default:
 			c.fail(t.offset, quote(t.name)+" is not a type of principal: the types are AWS, Service and Federated.")
 		}
@@ -57,7 +60,8 @@ func (c *compiler) principals(m *jsonField) []principal {
 
 func (c *compiler) checkNoWildcard(v *node) {
 	if v.text == "" || strings.ContainsAny(v.text, "*?") {
-		c.fail(v.offset, "A principal is named in full: a wildcard can only be \"*\" alone, for everyone, under AWS.")
+		c.fail(v.offset, "A principal must be named in full: the only valid wildcard is \"*\" alone under \"AWS\", "+
+			"which means everyone.")
 	}
 }
 

@@ -352,7 +352,7 @@ func compilePattern(value string, s syntax) (p pattern, complaint string) {
 				return p, complaint
 			}
 			if s.variablesInLastPartOnly && colons < 5 {
-				return p, "A policy variable in a resource stands after the fifth colon of the ARN."
+				return p, "A policy variable in a resource must come after the fifth colon of the ARN."
 			}
 			i += size
 			if e.kind == literal {
@@ -430,19 +430,20 @@ func parseVariable(text string) (element, int, string) {
 		// The default may contain a brace, so it ends at the closing quote rather than at the first brace.
 		open := strings.IndexByte(text, '\'')
 		if !strings.HasPrefix(quoted, "'") || open < 0 {
-			return e, 0, "The default of a policy variable is written in single quotes, as in ${aws:username, 'nobody'}."
+			return e, 0,
+				"The default of a policy variable must be written in single quotes, as in ${aws:username, 'nobody'}."
 		}
 		rest := text[open+1:]
 		stop := strings.IndexByte(rest, '\'')
 		if stop < 0 || !strings.HasPrefix(rest[stop+1:], "}") {
-			return e, 0, "The default of a policy variable ends with a single quote before the closing \"}\"."
+			return e, 0, "The default of a policy variable must end with a single quote before the closing \"}\"."
 		}
 		e.text = rest[:stop]
 		end = open + 1 + stop + 1
 	}
 	name = strings.TrimSpace(name)
 	if name == "" || strings.ContainsAny(name, "${*?'\" \t\n\r") {
-		return e, 0, "A policy variable names a condition key, as in ${aws:username}."
+		return e, 0, "A policy variable must name a condition key, as in ${aws:username}."
 	}
 	e.name, e.sub = splitKey(name)
 	return e, end + 1, ""

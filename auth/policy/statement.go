@@ -1,9 +1,13 @@
 package policy
 
+func (s *statement) coversAction(q *Query) bool {
+	q.eval.spend(len(s.actions) + len(s.resources))
+	return (matchAny(s.actions, q.Action, &q.eval) == yes) != s.notAction
+}
+
 // covers reports whether the statement applies to the query's action and resource.
 func (s *statement) covers(q *Query) bool {
-	q.eval.spend(len(s.actions) + len(s.resources))
-	if (matchAny(s.actions, q.Action, &q.eval) == yes) == s.notAction {
+	if !s.coversAction(q) {
 		return false
 	}
 	if len(s.resources) == 0 {

@@ -111,7 +111,7 @@ func compileOrdered[T any](parse func(string) (T, bool), compare func(a, b T) in
 }
 
 func compileNumbers(wanted comparison) func(*compiler, []node) valueMatcher {
-	return compileOrdered(parseNumber, number.compare, wanted, " is not a number, which this operator compares.")
+	return compileOrdered(parseNumber, number.compare, wanted, " is not a number, which this operator requires.")
 }
 
 // parseDate parses epoch seconds or the W3C profile of ISO 8601: a year, a month, a day, or a day with a time and a
@@ -182,7 +182,7 @@ func compileBinaries(c *compiler, values []node) valueMatcher {
 	for i := range values {
 		raw, err := base64.StdEncoding.DecodeString(values[i].text)
 		if err != nil {
-			c.fail(values[i].offset, quote(values[i].text)+" is not base64, which BinaryEquals compares.")
+			c.fail(values[i].offset, quote(values[i].text)+" is not base64, which BinaryEquals requires.")
 		}
 		t[i] = base64.StdEncoding.EncodeToString(raw)
 	}

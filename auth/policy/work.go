@@ -10,10 +10,11 @@ type Work int
 
 // Costs of the operations that are more expensive than a comparison.
 const (
-	lookupWork         = 8  // base cost of a condition key lookup; each byte of a tag or context name in it adds 1
-	nameBytesPerUnit   = 8  // one unit pays for this many bytes of a condition key's name
-	searchBytesPerUnit = 2  // one unit pays for searching this many bytes, or for comparing them ignoring case
-	equalBytesPerUnit  = 64 // one unit pays for comparing this many bytes exactly
+	lookupWork         = 8   // base cost of a condition key lookup; each byte of a tag or context name in it adds 1
+	nameBytesPerUnit   = 8   // one unit pays for this many bytes of a condition key's name
+	searchBytesPerUnit = 2   // one unit pays for searching this many bytes, or for comparing them ignoring case
+	equalBytesPerUnit  = 64  // one unit pays for comparing this many bytes exactly
+	wordsWork          = 200 // cost of putting a statement into words
 )
 
 // evaluation holds the working state for evaluating one query.

@@ -102,8 +102,7 @@ func checkNames(names string) error {
 		}
 		if !isLowerName(name) || name <= previous || name == "authorization" {
 			return errIncomplete("The 'SignedHeaders' parameter of the Authorization header must have lower-case " +
-				"header names, " +
-				"sorted, each once, and not the Authorization header itself.")
+				"header names, sorted and without duplicates. It must not include the Authorization header itself.")
 		}
 		previous = name
 	}

@@ -67,8 +67,9 @@ func Require(s State, f *Feature) error {
 		return kms.Errorf(kms.CodeLevelNotTaken, "%s need every node on release %d or later; %s. Install that release there, or remove the node.",
 			f.Name, f.Level, strings.Join(names, ", "))
 	}
-	return kms.Errorf(kms.CodeLevelNotTaken, "%s need level %d, which the cluster has not taken yet: until then every node can return to the release before. "+
-		"'lockstep operator level' says when it will be taken; 'lockstep operator level take' takes it now.", f.Name, f.Level)
+	return kms.Errorf(kms.CodeLevelNotTaken, "%s need level %d, but the upgrade is not finalized yet, so that nodes "+
+		"can still be rolled back. 'lockstep operator level' shows when it will be finalized; 'lockstep operator "+
+		"level take' finalizes it now.", f.Name, f.Level)
 }
 
 // AllowWrites is like Require, for the kinds of records that a transaction writes. It is called for every proposed
@@ -140,7 +141,7 @@ func Behind(s State, level uint32) (behind []Node) {
 // the level that the cluster has taken.
 func GoingBack(taken uint32) string {
 	if taken < Newest {
-		return fmt.Sprintf("every node can return to release %d, until level %d is taken", taken, taken+1)
+		return fmt.Sprintf("every node can return to release %d until level %d is finalized", taken, taken+1)
 	}
 	var lacks []string
 	for _, f := range Table {

@@ -48,9 +48,10 @@ func TestAllow(t *testing.T) {
 		"taken, higher": {state{level: 3, nodes: []Node{old}}, nil},
 		"old node": {state{1, []Node{old, {Name: "node-1", Level: 2}, {Name: "node-3", Level: 1, Removed: true}}},
 			[]string{"Tags need every node on release 2 or later", "node-2 runs release 1 (v0.9)", "remove"}},
-		"not taken yet": {state{1, []Node{{Name: "node-1", Level: 2}}}, []string{"not taken", "lockstep operator level take"}},
-		"left behind":   {state{1, []Node{{Name: "node-3", Level: 1, LeftBehind: true}}}, []string{"level take"}},
-		"only allowed":  {state{1, []Node{{Name: "node-4"}}}, []string{"not taken"}},
+		"not taken yet": {state{1, []Node{{Name: "node-1", Level: 2}}}, []string{"not finalized",
+			"lockstep operator level take"}},
+		"left behind":  {state{1, []Node{{Name: "node-3", Level: 1, LeftBehind: true}}}, []string{"level take"}},
+		"only allowed": {state{1, []Node{{Name: "node-4"}}}, []string{"not finalized"}},
 	} {
 		err := Require(c.state, tags)
 		if Taken(c.state, tags) != (len(c.says) == 0) || (err == nil) != (len(c.says) == 0) {

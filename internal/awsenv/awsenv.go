@@ -38,10 +38,10 @@ func (env Env) Endpoint(service string) string {
 func checkEndpoint(service, endpoint string) error {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
-		return fmt.Errorf("AWS_ENDPOINT_URL_%s is no URL such as https://kms.example.com:8200", service)
+		return fmt.Errorf("AWS_ENDPOINT_URL_%s must be a URL such as https://kms.example.com:8200", service)
 	}
 	if u.Scheme == "http" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
-		return fmt.Errorf("AWS_ENDPOINT_URL_%s: keys do not travel over plain HTTP; use https", service)
+		return fmt.Errorf("AWS_ENDPOINT_URL_%s: keys must not be sent over plain HTTP; use https", service)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (env Env) retrieve(ctx context.Context) (aws.Credentials, error) {
 		return c, nil
 	} else if c.AccessKeyID != "" || c.SecretAccessKey != "" {
 		// Falling back to another source would sign as an unintended identity.
-		return aws.Credentials{}, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set together")
+		return aws.Credentials{}, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
 	}
 	if file := env("AWS_WEB_IDENTITY_TOKEN_FILE"); file != "" {
 		return env.webIdentity(ctx, file, env("AWS_ROLE_ARN"), env("AWS_ROLE_SESSION_NAME"))
@@ -79,8 +79,8 @@ func (env Env) retrieve(ctx context.Context) (aws.Credentials, error) {
 	case p["web_identity_token_file"] != "":
 		return env.webIdentity(ctx, p["web_identity_token_file"], p["role_arn"], p["role_session_name"])
 	case p["role_arn"] != "", p["sso_session"] != "", p["sso_start_url"] != "":
-		return aws.Credentials{}, fmt.Errorf("the profile %s assumes a role or uses single sign-on: use one with "+
-			"'credential_process = aws configure export-credentials --profile %[1]s'", name)
+		return aws.Credentials{}, fmt.Errorf("the profile %s assumes a role or uses single sign-on: use another "+
+			"profile that sets 'credential_process = aws configure export-credentials --profile %[1]s'", name)
 	case c.HasKeys():
 		return c, nil
 	case p["credential_process"] != "":
@@ -173,8 +173,8 @@ func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
 		return c, fmt.Errorf("credential_process %s: %s: %s", args[0], cmd.ProcessState, cmp.Or(said, "no message"))
 	}
 	// Do not return the SDK's error, because it quotes the output, including the secret.
-	return c, fmt.Errorf("credential_process %s printed no JSON with Version 1, AccessKeyId, SecretAccessKey and "+
-		"an Expiration, if any, in RFC 3339", args[0])
+	return c, fmt.Errorf("credential_process %s printed no JSON with Version 1, AccessKeyId and SecretAccessKey, or "+
+		"its Expiration is not in RFC 3339 format", args[0])
 }
 
 // prefixWriter keeps only the first bytes that are written to it.

@@ -81,7 +81,7 @@ func TestCredentialsThatAreRefused(t *testing.T) {
 	config := write(t, filepath.Join(t.TempDir(), "config"), "[profile role]\nrole_arn = x\n")
 	for says, variables := range map[string]map[string]string{
 		"no profile has credentials": {},
-		"not set together":           {"AWS_ACCESS_KEY_ID": "a"},
+		"be set together":            {"AWS_ACCESS_KEY_ID": "a"},
 		"needs a role":               {"AWS_WEB_IDENTITY_TOKEN_FILE": "token"},
 		"no profile other":           {"AWS_CONFIG_FILE": config, "AWS_PROFILE": "other"},
 		"assumes a role":             {"AWS_CONFIG_FILE": config, "AWS_PROFILE": "role"},

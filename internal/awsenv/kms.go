@@ -123,11 +123,11 @@ func (k *KMS) exchange(q *http.Request, answer any) error {
 	case err != nil:
 		return err
 	case n == k.maxResponseBytes:
-		return errors.New("the answer is too long")
+		return errors.New("the response is too long")
 	case got.StatusCode != http.StatusOK:
 		return parseServiceError(got, raw.Bytes())
 	case json.Unmarshal(raw.Bytes(), answer) != nil:
-		return errors.New("the answer is not one of AWS KMS")
+		return errors.New("the response is not a valid AWS KMS response")
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func ParseReach(places []string) (r Reach, err error) {
 		case err != nil && len(name) <= 253 && hostName.MatchString(name):
 			r.hosts = append(r.hosts, name)
 		default:
-			return Reach{}, fmt.Errorf("%q is neither the name of a host, nor an address, nor a CIDR such as 10.0.0.0/8", place)
+			return Reach{}, fmt.Errorf("%q is not a host name, an IP address or a CIDR such as 10.0.0.0/8", place)
 		}
 	}
 	return r, nil
@@ -60,13 +60,13 @@ func (r *Reach) Check(ctx context.Context, host string, at netip.AddrPort) error
 	within := func(n netip.Prefix) bool { return n.Contains(address) }
 	switch {
 	case isForbiddenAddr(address):
-		return fmt.Errorf("a node does not connect to %s, which means something on one machine or link only", at)
+		return fmt.Errorf("a node does not connect to %s, which is a machine-local or link-local address", at)
 	case r.Names(host, at.Port()):
 		return nil
 	case len(r.hosts)+len(r.networks) > 0 && !slices.ContainsFunc(r.networks, within):
 		return fmt.Errorf("%s, at %s, is %w", host, at, ErrUnlisted)
 	case r.Node != nil && r.Node(ctx, netip.AddrPortFrom(address, at.Port())):
-		return fmt.Errorf("a node of the cluster serves at %s", at)
+		return fmt.Errorf("a node of the cluster listens on %s", at)
 	}
 	return nil
 }

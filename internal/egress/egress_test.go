@@ -12,7 +12,7 @@ func TestJudge(t *testing.T) {
 	node := func(_ context.Context, at netip.AddrPort) bool { return at == netip.MustParseAddrPort("10.0.0.1:8200") }
 	const (
 		asked     = ""
-		local     = "one machine or link"
+		local     = "machine-local or link-local"
 		unlisted  = "not listed"
 		ofCluster = "a node of the cluster"
 	)

@@ -37,7 +37,7 @@ func (p Proxy) Check() error {
 	via, err := p.route("host.invalid:443")
 	if err == nil && via == nil {
 		return errors.New("HTTPS_PROXY names no proxy, or NO_PROXY excludes every host, so connections are direct; " +
-			"give the node a variable such as HTTPS_PROXY=http://proxy.example.org:3128")
+			"start the node with an environment variable such as HTTPS_PROXY=http://proxy.example.org:3128")
 	}
 	return err
 }
@@ -100,9 +100,10 @@ func connect(conn net.Conn, user *url.Userinfo, target string) error {
 	case err != nil:
 		return err
 	case a.StatusCode == http.StatusProxyAuthRequired || a.StatusCode == http.StatusUnauthorized:
-		return fmt.Errorf("status %d; check the user and the password in its URL", a.StatusCode)
+		return fmt.Errorf("status %d; check the user and the password in the proxy URL", a.StatusCode)
 	case a.StatusCode/100 != 2:
-		return fmt.Errorf("%w %s with status %d; allow it there, or add the host to NO_PROXY", errRefused, target,
+		return fmt.Errorf("%w %s with status %d; allow the host in the proxy, or add "+
+			"it to NO_PROXY", errRefused, target,
 			a.StatusCode)
 	}
 	return nil

@@ -46,9 +46,9 @@ func Object(b []byte) error {
 	case err == nil && at == len(b):
 		return errors.New("is JSON, but not an object; " + example)
 	case errors.Is(err, jsontext.ErrDuplicateName):
-		return fmt.Errorf("has a name twice in one object, at line %d", line)
+		return fmt.Errorf("has a duplicate name in one object, at line %d", line)
 	case err != nil && strings.Contains(err.Error(), "surrogate pair"):
-		return fmt.Errorf(`has a \u escape that is half of a character, at line %d`, line)
+		return fmt.Errorf(`has a \u escape for an incomplete character, at line %d`, line)
 	}
 	return fmt.Errorf("is not JSON, at line %d; %s", line, example)
 }

@@ -17,8 +17,8 @@ var reasons = map[string]string{
 	"{\"a\": \"hunter2\"}\n\n{}":      "not JSON, at line 3",
 	`["hunter2"]`:                     "not an object",
 	"{\n\"a\": \"hunter2\xe4\"}":      "not UTF-8 at line 2",
-	"{\"hunter2\":1,\n\"hunter2\":2}": "name twice in one object, at line 2",
-	`{"a": "hunter2\ud800 and so"}`:   "half of a character, at line 1",
+	"{\"hunter2\":1,\n\"hunter2\":2}": "duplicate name in one object, at line 2",
+	`{"a": "hunter2\ud800 and so"}`:   "incomplete character, at line 1",
 	"\ufeff{}":                        "byte-order mark",
 	"{\x00}\x00":                      "UTF-16",
 }

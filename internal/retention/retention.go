@@ -7,6 +7,10 @@ import "github.com/lockstep-kms/lockstep/kms"
 // MaxVersions is the most versions that a secret can have. One transaction can destroy them all.
 const MaxVersions = 250
 
+// KeptInVersion1 is the max_versions of a new mount of KV version 1. Its clients know of no versions, so they would
+// never make room.
+const KeptInVersion1 = 10
+
 // Limit is the number of versions that a write leaves, its own included. The Limit 0 keeps all.
 type Limit int
 
@@ -58,6 +62,12 @@ func (l Limit) Outlived(s *kms.Secret, n int) bool {
 
 // DestroysMore reports whether writes under l can destroy a version that the other limit keeps.
 func (l Limit) DestroysMore(other Limit) bool { return l > 0 && (other == 0 || l < other) }
+
+// Lowers reports whether a change of a secret's own max_versions lets writes destroy more. A setting that the mount's
+// higher one overrides counts too, because it applies once that is removed.
+func Lowers(before, after int, m *kms.Mount) bool {
+	return Of(after, m).DestroysMore(Of(before, m)) || Limit(after).DestroysMore(Limit(before))
+}
 
 // TuningDestroysMore reports whether a change of a mount's settings lowers the limit of any secret that it might hold.
 func TuningDestroysMore(before, after *kms.Mount) bool {

@@ -32,11 +32,11 @@ func Decode(raw []byte) ([]byte, error) {
 	case bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
 		order = binary.BigEndian
 	case bytes.IndexByte(raw, 0) >= 0:
-		return nil, errors.New("is no text, or UTF-16 without a byte-order mark: save it as UTF-8")
+		return nil, errors.New("is binary, or UTF-16 without a byte-order mark: save it as UTF-8")
 	}
 	if order != nil {
 		if len(raw)%2 != 0 {
-			return nil, errors.New("is UTF-16 that was cut off: save it as UTF-8")
+			return nil, errors.New("is truncated UTF-16: save it as UTF-8")
 		}
 		units := make([]uint16, len(raw)/2)
 		for i := range units {
@@ -90,7 +90,7 @@ func StrictPEM(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	if bytes.IndexByte(raw, 0) >= 0 && bytes.Contains(raw, pemBegin) {
-		return nil, errors.New("begins in UTF-16 and goes on in UTF-8: take each part and save it as UTF-8")
+		return nil, errors.New("begins in UTF-16 and continues in UTF-8: save each part as UTF-8")
 	}
 	number, start, at := 1, -1, 0 // start is -1 between blocks
 	for line := range bytes.Lines(blocks) {
@@ -120,7 +120,7 @@ func StrictPEM(raw []byte) ([]byte, error) {
 }
 
 func errDamagedBlock(number int, how string) error {
-	return fmt.Errorf("is damaged: PEM block %d %s; copy it again, or take it out", number, how)
+	return fmt.Errorf("is damaged: PEM block %d %s; copy it again, or remove it", number, how)
 }
 
 // ReadPEM reads a file and normalizes it with the function PEM. It does not reject damaged blocks, so that a node can

@@ -95,7 +95,7 @@ func TestDamagedBlocks(t *testing.T) {
 		"cut off, and more":    {good[:60] + "\n" + good, "block 1"},
 		"on one line":          {strings.ReplaceAll(good, "\n", " ") + "\n" + good, "block 1"},
 		"a spreadsheet's cell": {good + `"` + good + `"`, "block 2"},
-		"two encodings":        {string(utf16Of(good, binary.LittleEndian)) + good + good, "save it as UTF-8"},
+		"two encodings":        {string(utf16Of(good, binary.LittleEndian)) + good + good, "save each part as UTF-8"},
 	} {
 		_, err := StrictPEM([]byte(c.content))
 		if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {

@@ -23,6 +23,9 @@ const (
 	KindMerge          Kind = "snapshot-merge"
 	KindFailover       Kind = "site-failover"
 	KindRejoin         Kind = "site-rejoin"
+
+	KindEnableApprovals  Kind = "approval-enable"
+	KindDisableApprovals Kind = "approval-disable"
 )
 
 // TicketPrefix begins every ticket. A ticket is a token that stands in for a threshold of key shares that a node has
@@ -70,13 +73,17 @@ type (
 
 		// the node's init token, needed while the cluster is not initialized
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
+
+		Approvers []Approver `json:"approvers,omitempty"` // the approvers, for enabling approvals
+		Required  int        `json:"required,omitempty"`  // the number of approvers who must sign
+		Account   string     `json:"account,omitempty"`   // the account of a new root access key
 	}
 
 	// Collection is the set of key shares submitted so far for one ceremony.
 	Collection struct {
 		// ID is the identifier needed to cancel the collection. It is shown to share holders and in the rekey status.
 		ID        string     `json:"collection_id,omitempty"`
-		Label     string     `json:"label,omitempty"` // the name of the collection in the audit trail
+		Label     string     `json:"label,omitempty"` // the name of the collection in the audit log
 		Ceremony  Kind       `json:"ceremony"`
 		Terms     []Term     `json:"terms"`
 		Threshold int        `json:"threshold"`

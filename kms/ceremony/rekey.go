@@ -17,7 +17,7 @@ type (
 		// of the state can then still decrypt data written after the rekey.
 		SharesOnly bool `json:"shares_only,omitempty" is:"noted"`
 		// the holders' age or SSH public keys, one for each share
-		Recipients []string `json:"recipients,omitempty" is:"noted,Recipients"`
+		Recipients []string `json:"recipients,omitempty" is:"noted,nonempty,Recipients"`
 		// a threshold of the current key shares
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}

@@ -23,7 +23,7 @@ type (
 		// the keys with a deletion on hold, earliest date first; at most 1,000
 		Keys []HeldKey `json:"keys"`
 		Held int       `json:"held"` // the total number of deletions on hold
-		// the number of deletions on hold whose date has passed; releasing the hold carries them out immediately
+		// the number of deletions that are due and need no approval; releasing the hold carries them out immediately
 		Passed int `json:"passed"`
 		// List is a token that identifies the deletions that take place as soon as the hold is released. Send it as
 		// `agreed` to confirm them.
@@ -45,5 +45,7 @@ type (
 		What   string    `json:"what"` // the object to be destroyed: "key" or "imported material"
 		Date   time.Time `json:"date"`
 		Passed bool      `json:"passed"` // whether the deletion date has passed
+		// whether the deletion also needs approval, so that a release alone does not carry it out
+		NeedsApproval bool `json:"needs_approval,omitzero"`
 	}
 )

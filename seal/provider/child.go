@@ -50,7 +50,7 @@ type outcome struct {
 // cannot be killed. Such a child keeps its turn, so that no others pile up behind it.
 func (p *program) call(ctx context.Context, operation string, input []byte, env ...string) outcome {
 	if err := ctx.Err(); err != nil {
-		return outcome{err: fmt.Errorf("no time was left to run %s: %w", p.path, err)}
+		return outcome{err: fmt.Errorf("the timeout expired before %s could be run: %w", p.path, err)}
 	}
 	queued, leave := context.WithTimeout(ctx, p.timeout)
 	defer leave()
@@ -109,7 +109,8 @@ func (p *program) runUnlessStopped(ctx context.Context, operation string, input 
 func (p *program) run(ctx context.Context, operation string, input []byte, env []string) outcome {
 	if err := checkTrusted(p.path); err != nil {
 		if errors.Is(err, fs.ErrNotExist) && strings.Contains(p.path, " ") {
-			err = fmt.Errorf("%w; exec: takes no arguments, so put them into a script", err)
+			err = fmt.Errorf("%w; the exec: provider takes no arguments, so put the command and its arguments "+
+				"into a script", err)
 		}
 		return outcome{err: err}
 	}

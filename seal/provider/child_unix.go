@@ -34,7 +34,7 @@ func checkTrusted(path string) error {
 
 // checkWriters checks a file, the directories above it, and the targets of the links among them.
 func checkWriters(path string) error {
-	const rule = "only root and the node's user may be able to replace the program"
+	const rule = "the program and its directories must be writable only by root and the node's user"
 	info, err := os.Lstat(path)
 	if err != nil {
 		return err

@@ -62,7 +62,7 @@ func (k keyFile) read() (secret.Bytes, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is no file", k.path)
+		return nil, fmt.Errorf("%s is not a regular file", k.path)
 	}
 	// Group read permission is allowed, because it often cannot be avoided. Kubernetes' fsGroup adds it to every
 	// secret, and the ACL on a systemd credential shows up as group permission.
@@ -102,7 +102,7 @@ func parseFile(text []byte) (secret.Bytes, error) {
 	}
 	if !ok {
 		key.Wipe()
-		return nil, errors.New("is no key file, or is damaged; 'lockstep operator auto-unseal key-file' makes one")
+		return nil, errors.New("is not a key file, or is damaged; 'lockstep operator auto-unseal key-file' creates one")
 	}
 	return key, nil
 }
@@ -136,11 +136,11 @@ func (k keyFile) Decrypt(_ context.Context, cluster, name string, ciphertext []b
 	}
 	defer own.Wipe()
 	if have := keyName(own); have != name {
-		return nil, fmt.Errorf("%w: %s has the key %s, not %s", ErrOtherKey, k.path, have, name)
+		return nil, fmt.Errorf("%w: the file %s has the key %s, not %s", ErrOtherKey, k.path, have, name)
 	}
 	key, err := aead.Open(nil, own, labelFile, []byte(cluster), nil, ciphertext)
 	if err != nil {
-		return nil, fmt.Errorf("what was encrypted with the key of %s does not open", k.path)
+		return nil, fmt.Errorf("the data cannot be decrypted with the key in %s", k.path)
 	}
 	return key, nil
 }

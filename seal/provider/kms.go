@@ -65,7 +65,7 @@ func (k *awsKMS) Encrypt(ctx context.Context, cluster string, key []byte) (strin
 		return "", nil, err
 	}
 	if a.KeyID == "" || len(a.CiphertextBlob) == 0 {
-		return "", nil, fmt.Errorf("the answer to Encrypt at %s has no key or no ciphertext", k.Endpoint)
+		return "", nil, fmt.Errorf("the Encrypt response from %s has no key or no ciphertext", k.Endpoint)
 	}
 	return SchemeKMS + a.KeyID, a.CiphertextBlob, nil
 }

@@ -88,7 +88,7 @@ func TestProgramContract(t *testing.T) {
 		t.Errorf("the program read %q", got)
 	}
 	_, err = p.Decrypt(t.Context(), strings.Repeat("0", 32), name, ciphertext)
-	wantError(t, err, "what this cluster had encrypted")
+	wantError(t, err, "did not return the original plaintext")
 	if env := contentOf(dir + "/env"); strings.Contains(env, "AWS") || !strings.Contains(env, "LOCKSTEP_KEY_NAME=a\n") {
 		t.Error("the program has the node's variables, or lacks the key's name")
 	}
@@ -138,7 +138,7 @@ func TestProgramIsNotRunAfterARefusal(t *testing.T) {
 			})
 		}
 		calls.Wait()
-		wantError(t, roundTrip(t.Context(), started(t, dir)), "wrong). Make sure of the PIN, then remove "+p.stop.path)
+		wantError(t, roundTrip(t.Context(), started(t, dir)), "wrong). Check the PIN, then remove "+p.stop.path)
 		if tries := len(contentOf(dir + "/tries")); tries != 1 {
 			t.Errorf("%s: %d tries", refusal, tries)
 		}

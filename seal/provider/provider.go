@@ -83,7 +83,7 @@ func Parse(at string) (scheme, rest string, err error) {
 			return scheme, rest, nil
 		}
 	}
-	return "", "", errors.New("a provider is aws-kms:KEY, tpm:DEVICE, peer:DEVICE, exec:PROGRAM or file:PATH, " +
+	return "", "", errors.New("the provider must be aws-kms:KEY, tpm:DEVICE, peer:DEVICE, exec:PROGRAM or file:PATH, " +
 		"such as aws-kms:alias/lockstep or tpm:/dev/tpmrm0")
 }
 

@@ -144,12 +144,13 @@ func TestKeyFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		refused(text, "is no key file")
+		refused(text, "is not a key file")
 	}
 	if err := os.WriteFile(path, bytes.ReplaceAll(first, []byte("\n"), []byte("\r\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.Decrypt(t.Context(), "", w.Name, w.Key); err == nil || !strings.Contains(err.Error(), "does not open") {
+	if _, err := p.Decrypt(t.Context(), "", w.Name, w.Key); err == nil ||
+		!strings.Contains(err.Error(), "cannot be decrypted") {
 		t.Errorf("a file that an editor saved: %v", err)
 	}
 }
@@ -250,8 +251,9 @@ func TestKMSRefusals(t *testing.T) {
 			io.WriteString(w, `{"__type":"AccessDeniedException","message":"no\nright"}`)
 		}, "AccessDeniedException: no?right"},
 		"no service": {http.NotFound, "404 Not Found"},
-		"no JSON":    {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }, "not one of AWS KMS"},
-		"nothing":    {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }, "no key or no ciphertext"},
+		"no JSON": {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") },
+			"not a valid AWS KMS response"},
+		"nothing": {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }, "no key or no ciphertext"},
 		"without end": {func(w http.ResponseWriter, _ *http.Request) {
 			w.Write(bytes.Repeat([]byte(" "), 2*maxResponseBytes))
 		}, "too long"},
@@ -260,7 +262,7 @@ func TestKMSRefusals(t *testing.T) {
 		}, "307"},
 		"another text": {func(w http.ResponseWriter, _ *http.Request) {
 			io.WriteString(w, `{"KeyId":"k","CiphertextBlob":"AAAA","Plaintext":"AAAA"}`)
-		}, "something else"},
+		}, "did not return the original plaintext"},
 	} {
 		p, err := newWith("aws-kms:alias/k", fakeKMS(t, tt.answer))
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 
 // ErrStopped means that a provider's program is not run until an operator allows it. An HSM locks or erases itself
 // after a few wrong PINs.
-var ErrStopped = errors.New("auto-unseal has stopped, so that no wrong PIN is repeated")
+var ErrStopped = errors.New("auto-unseal has stopped to avoid retrying a wrong PIN")
 
 const stopFileName = "auto-unseal.stopped"
 
@@ -57,7 +57,8 @@ func (s *stopFile) create(reason string) {
 func (s *stopFile) check() error {
 	if s.unsaved != "" {
 		if s.create(s.unsaved); s.unsaved != "" {
-			return fmt.Errorf("%w (%s). %s cannot be written, so correct the PIN before the node restarts",
+			return fmt.Errorf("%w (%s). The file %s cannot be written, so a restart would retry the PIN: correct the "+
+				"PIN before the node restarts",
 				ErrStopped, s.unsaved, s.path)
 		}
 	}
@@ -71,5 +72,5 @@ func (s *stopFile) check() error {
 			reason = quote(text)
 		}
 	}
-	return fmt.Errorf("%w (%s). Make sure of the PIN, then remove %s", ErrStopped, reason, s.path)
+	return fmt.Errorf("%w (%s). Check the PIN, then remove %s", ErrStopped, reason, s.path)
 }

@@ -26,7 +26,7 @@ func Wrap(ctx context.Context, p Provider, b *seal.Barrier, c seal.Config) (w se
 	}
 	defer again.Wipe()
 	if !secret.Equal(again, key) {
-		return w, errors.New("the provider decrypted something else than it had encrypted")
+		return w, errors.New("the provider's decryption did not return the original plaintext")
 	}
 	w.Root, err = b.Wrap(key)
 	return w, err

@@ -46,7 +46,8 @@ type key struct {
 // are allowed.
 func Parse(texts []string) ([]Recipient, error) {
 	if len(texts) > 0 && fips140.Enforced() { // In FIPS-only mode, some calls into age fail and others hang.
-		return nil, kms.Errorf(kms.CodeUnsupported, "Shares are not encrypted to recipients under GODEBUG=fips140=only; leave recipients out.")
+		return nil, kms.Errorf(kms.CodeUnsupported,
+			"Shares cannot be encrypted to recipients under GODEBUG=fips140=only; omit the recipients.")
 	}
 	all := make([]Recipient, len(texts))
 	holders := map[string]int{} // recipient number by key ID
@@ -64,7 +65,8 @@ func Parse(texts []string) ([]Recipient, error) {
 			case i + 1: // listed twice for the same holder
 			default:
 				return nil, kms.Errorf(kms.CodeValidation,
-					"Recipient %d is named twice: recipient %d has the same key, and each holds one share.", i+1, first)
+					"Recipient %d is named twice: recipient %d has the same key, and each recipient can hold only "+
+						"one share.", i+1, first)
 			}
 		}
 		all[i].Name = strings.Join(names, " or ")
@@ -72,7 +74,7 @@ func Parse(texts []string) ([]Recipient, error) {
 	return all, nil
 }
 
-const expectedKeyTypes = "public key of age (age1...) or SSH (ssh-ed25519, ssh-rsa of 2048 bits or more)"
+const expectedKeyTypes = "public key for age (age1...) or SSH (ssh-ed25519, ssh-rsa of 2048 bits or more)"
 
 // keyStart matches the start of a key, even in the middle of a line. If files without a final newline are concatenated,
 // two keys share a line. The second key must not be read as part of the first key's comment.
@@ -107,7 +109,7 @@ func Lines(text string) ([]string, error) {
 	case len(keys) == 0:
 		return nil, notAKey(0)
 	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("has %d keys, and a share is encrypted to %d at most", len(keys), maxKeys)
+		return nil, fmt.Errorf("has %d keys, but a share can be encrypted to at most %d", len(keys), maxKeys)
 	}
 	return keys, nil
 }
@@ -115,9 +117,9 @@ func Lines(text string) ([]string, error) {
 // notAKey returns the error for an entry, at the given index, that is not a public key.
 func notAKey(index int) error {
 	if index == 0 {
-		return errors.New("is no " + expectedKeyTypes)
+		return errors.New("is not a " + expectedKeyTypes)
 	}
-	return fmt.Errorf("has after key %d something that is no %s", index, expectedKeyTypes)
+	return fmt.Errorf("has text after key %d that is not a %s", index, expectedKeyTypes)
 }
 
 func parseKeys(text string) ([]key, error) {
@@ -132,7 +134,7 @@ func parseKeys(text string) ([]key, error) {
 		}
 		// age rejects a mix of post-quantum and classic keys, because the weaker key would determine the security.
 		if postQuantum(line) != postQuantum(lines[0]) {
-			return nil, errors.New("has post-quantum keys and others, which cannot protect the same share")
+			return nil, errors.New("mixes post-quantum keys with other keys, which cannot protect the same share")
 		}
 	}
 	return keys, nil
@@ -184,7 +186,8 @@ func (r Recipient) Encrypt(share []byte) (string, error) {
 // EncryptAll encrypts one share to each recipient, in order.
 func EncryptAll[S ~[]byte](all []Recipient, shares []S) ([]string, error) {
 	if len(all) != len(shares) {
-		return nil, kms.Errorf(kms.CodeValidation, "There are %d shares and %d recipients; each recipient holds one.", len(shares), len(all))
+		return nil, kms.Errorf(kms.CodeValidation,
+			"There are %d shares and %d recipients; each recipient must hold exactly one share.", len(shares), len(all))
 	}
 	files := make([]string, len(all))
 	for i := range all {

@@ -127,7 +127,7 @@ func (d *Device) runWithKey(ctx context.Context, f func(loadedKey) ([]byte, erro
 		}
 		return r.out, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("the TPM at %s does not answer: %w", d.path, ctx.Err())
+		return nil, fmt.Errorf("the TPM at %s does not respond: %w", d.path, ctx.Err())
 	}
 }
 
@@ -146,7 +146,7 @@ func (d *Device) run(f func(loadedKey) ([]byte, error)) (out []byte, err error) 
 func withKey(t transport.TPM, f func(loadedKey) ([]byte, error)) (out []byte, err error) {
 	defer func() {
 		if recover() != nil { // The library trusts the lengths and algorithms in responses, and may panic.
-			out, err = nil, errors.New("its answer cannot be read")
+			out, err = nil, errors.New("its response cannot be read")
 		}
 	}()
 	made, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(template())}.Execute(t)

@@ -39,7 +39,7 @@ type Key interface {
 // ErrOtherKey means that a ciphertext was made for another TPM, or for this TPM before it was cleared.
 var ErrOtherKey = errors.New("the TPM was replaced or cleared")
 
-var errMalformed = errors.New("this is no ciphertext for a TPM")
+var errMalformed = errors.New("the data is not a TPM ciphertext")
 
 // Encrypt encrypts plaintext to a TPM's public key. Decryption requires the same label.
 func Encrypt(to *ecdh.PublicKey, label string, plaintext []byte) ([]byte, error) {
@@ -74,7 +74,7 @@ func Decrypt(ctx context.Context, key Key, label string, ciphertext []byte) (sec
 	case e.err != nil:
 		return nil, e.err
 	case err != nil:
-		return nil, fmt.Errorf("the ciphertext does not open with the TPM's key: %w", err)
+		return nil, fmt.Errorf("the ciphertext cannot be decrypted with the TPM's key: %w", err)
 	}
 	return plaintext, nil
 }

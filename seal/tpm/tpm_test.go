@@ -107,7 +107,7 @@ func TestTPMThatHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	device := tpm.At(listen(t, func(net.Conn) { cancel(); <-t.Context().Done() }))
 	for range 2 {
-		if _, err := device.Public(ctx); err == nil || !strings.Contains(err.Error(), "does not answer") {
+		if _, err := device.Public(ctx); err == nil || !strings.Contains(err.Error(), "does not respond") {
 			t.Error(err)
 		}
 	}

@@ -175,10 +175,12 @@ func (u *Unsealer) check(ctx context.Context) {
 	u.nextAttempt = time.Now().Add(wait/2 + rand.N(wait/2))
 }
 
-var errNoWrapper = errors.New("the cluster has no key of this provider: none was added, or the key shares, the " +
-	"state or the provider's key were replaced since; 'lockstep operator auto-unseal add' makes one")
+var errNoWrapper = errors.New("the cluster has no key for this provider; 'lockstep operator auto-unseal add' creates " +
+	"one. A key that was added earlier stops working when the key shares, the cluster's state or the provider's key " +
+	"are replaced")
 
-var errCycle = errors.New("the cluster that has its key is itself unsealed by this one: when both are down, only key shares unseal them")
+var errCycle = errors.New("the cluster that holds the auto-unseal key is itself unsealed by this cluster: if both " +
+	"are down, only key shares can unseal them")
 
 // attempt uses the provider to decrypt the keyring of configuration c. If the node is sealed, attempt unseals it.
 // Otherwise the attempt is only a test, and the keyring is wiped again.

@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
 	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 const (
@@ -101,7 +102,8 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 		return 0, err
 	}
 	if len(q.Data) == 0 || len(q.Data) > ceremony.StagedBytes {
-		return 0, kms.Errorf(kms.CodeValidation, "A part of a staged state has 1 to %d bytes.", ceremony.StagedBytes)
+		return 0, kms.Errorf(kms.CodeValidation,
+			"Each part of an uploaded backup must have 1 to %d bytes.", ceremony.StagedBytes)
 	}
 	if err := checkRestoreAllowed(k.FSM.View()); err != nil {
 		return 0, err
@@ -138,7 +140,7 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 func parseStage(name string, parts int) (id fsm.StageID, err error) {
 	if raw, err := hex.DecodeString(name); err != nil || copy(id[:], raw) != len(id) || len(raw) != len(id) ||
 		parts < 0 || parts > maxStagedParts {
-		return id, kms.Errorf(kms.CodeValidation, "There is no such part of a staged state.")
+		return id, kms.Errorf(kms.CodeValidation, "The uploaded backup has no such part.")
 	}
 	return id, nil
 }
@@ -154,14 +156,15 @@ func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, wr
 		return out, err
 	}
 	if out.Status != fsm.Applied && out.Status != fsm.Repeated {
-		return out, kms.Errorf(kms.CodeConflict, "The cluster did not take it: %s.", out.Detail)
+		return out, kms.Errorf(kms.CodeConflict, "The cluster rejected the backup: %s.", out.Detail)
 	}
 	return out, nil
 }
 
 // RestoreSnapshot implements gate.Cluster. It verifies the whole backup and saves the current state before it changes
-// anything.
-func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
+// anything. approve is nil for a caller without an identity.
+func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
+	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	now := k.FSM.View()
 	// Should the cluster be initialized after the view was taken, replaceState fails.
 	initialized := now.Count(fsm.KindSealConfig) > 0
@@ -180,8 +183,8 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	answer, err := k.previewRestore(from)
 	if err == nil && !q.Drill && !q.Revive && q.Agreed == "" && revivesOnlyTokens(answer) {
 		from.keepTokens = false // Release 4 needed no consent for this restore.
-		from.notes = append(from.notes, "The backup has tokens that were revoked since. They can only be revived "+
-			"with consent (--yes), so the restore ends all tokens.")
+		from.notes = append(from.notes, "The backup has tokens that were revoked later. Making them valid again "+
+			"requires --yes. Without that flag, the restore ends all tokens.")
 		answer, err = k.previewRestore(from)
 	}
 	switch {
@@ -192,7 +195,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	case !differencesAccepted(q, answer):
 		return answer, 0, nil
 	}
-	var fence []fsm.Guard
+	var fence, guards []fsm.Guard
 	if initialized {
 		fence, err = k.fence(ctx)
 		defer func() {
@@ -208,6 +211,15 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		if err != nil || !differencesAccepted(q, answer) {
 			return answer, 0, err
 		}
+		unchanged, err := k.approveRollback(ctx, from.manifest, q.Proof, approve)
+		if err != nil {
+			return nil, 0, err
+		}
+		if level.Knows(now, unchanged.Kind) {
+			guards = append(guards, unchanged)
+		} else { // That guard would stop older nodes. Approvals cannot be enabled without another level.
+			guards = append(guards, fsm.Guard{Kind: fsm.KindLevel, ID: fsm.LevelID(level.Approvals.Level)})
+		}
 		bound := from.catalog.View().RevocationBound()
 		from.close() // The state machine is about to build its own copy of the backup's state.
 		err = k.savePrevious(ctx, answer)
@@ -218,16 +230,40 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 			return nil, 0, err
 		}
 	}
-	index, err := k.replaceState(ctx, now, from, fence)
+	index, err := k.replaceState(ctx, now, from, append(guards, fence...))
 	if kms.CodeOf(err) == kms.CodeOutcomeUnknown && answer.PreviousState != "" {
-		err = kms.Errorf(kms.CodeOutcomeUnknown, "The restore may have taken place: then all nodes are sealed. "+
-			"The state before it is saved on %s as %s.", k.Name, answer.PreviousState).WithCause(err)
+		err = kms.Errorf(kms.CodeOutcomeUnknown, "The restore may have succeeded, in which case all nodes are "+
+			"sealed. The previous state is saved on %s as %s.", k.Name, answer.PreviousState).WithCause(err)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
 	answer.Restored = true
 	return answer, index, nil
+}
+
+// approveRollback uses the approval of a rollback, if approvals are on. The guard fails if they change afterwards.
+func (k *Keeper) approveRollback(ctx context.Context, m *archive.Manifest, proof []byte, approve gate.Approve) (
+	fsm.Guard, error) {
+	pin, err := k.Catalog.Pin() // approve reads the catalog, which may lag behind the state machine.
+	if err != nil {
+		return fsm.Guard{}, err
+	}
+	record, on := pin.View().State().Get(fsm.KindApprovers, fsm.ApproversID)
+	pin.Unpin()
+	guard := fsm.Guard{Kind: fsm.KindApprovers, ID: fsm.ApproversID}
+	if !on {
+		return guard, nil
+	}
+	if approve == nil {
+		return guard, kms.Errorf(kms.CodeConflict, "Nothing was restored, because the cluster is now initialized. "+
+			"Repeat the command with an operator's credentials.")
+	}
+	guard.Revision = record.Revision
+	return guard, approve(ctx, fmt.Sprintf("Roll the cluster back to %s (index %d.%d), undo all later revocations, "+
+		"and destroy all later data after %d days unless it is merged: backup %x",
+		m.Time().UTC().Format(time.RFC3339), m.Epoch, m.Index,
+		KeepPrevious/(24*time.Hour), sha256.Sum256(proof)))
 }
 
 // differencesAccepted reports whether the restore may go ahead: either the backup and the current state have no listed
@@ -245,8 +281,8 @@ func checkRestoreAllowed(v *fsm.View) error {
 	rekeying := false
 	v.Ascend(fsm.KindRekey, "", func(fsm.ID, fsm.Record) bool { rekeying = true; return false })
 	if rekeying {
-		return kms.Errorf(kms.CodeConflict, "New key shares are to take over: 'lockstep operator rekey finish' or "+
-			"'lockstep operator rekey cancel' ends that. Then try again.")
+		return kms.Errorf(kms.CodeConflict, "A rekey is in progress. Run 'lockstep operator rekey finish' or "+
+			"'lockstep operator rekey cancel', then try again.")
 	}
 	return nil
 }
@@ -258,9 +294,9 @@ func (k *Keeper) checkSameCluster(m *archive.Manifest) error {
 	if bound == "" || bound == hex.EncodeToString(m.ClusterID[:]) {
 		return nil
 	}
-	return kms.Errorf(kms.CodeConflict, "This backup is of another cluster, so it cannot be merged, or restored over "+
-		"this one. To restore it on these machines, stop all nodes, move their data directories away, keep them, "+
-		"and start the nodes with empty ones.")
+	return kms.Errorf(kms.CodeConflict, "This backup is from another cluster, so it cannot be merged, or restored "+
+		"over this cluster. To restore it on these machines, stop all nodes, move their data directories away, keep "+
+		"them, and start the nodes with empty directories.")
 }
 
 // previewRestore reports what restoring the backup would bring back and what would be lost.
@@ -268,6 +304,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	m := from.manifest
 	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
 		At: m.Time(), Keys: int(m.Keys), Unreadable: from.unreadable, Notes: append(from.tokenNotes(), from.notes...)}
+	answer.Notes = append(answer.Notes, from.approvalNote(k.FSM.View()))
 	if from.catalog == nil { // A new cluster has nothing to compare with.
 		return answer, nil
 	}
@@ -298,7 +335,7 @@ func (k *Keeper) previewRestore(from *stagedBackup) (*ceremony.RestoreSnapshotAn
 	if c, err := now.SealConfig(); err == nil && c.SetID != m.SetID {
 		answer.Revived = append(answer.Revived, ceremony.Revived{
 			What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares),
-			How: "from before the last rekey open the cluster again: rekey after the restore",
+			How: "that a rekey replaced become valid again: rekey after the restore",
 		})
 		list.Write(c.SetID[:])
 	}

@@ -67,7 +67,7 @@ func worldOf(t *testing.T, c *servicetest.Cluster) *world {
 		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
 		OldestTimes: func() (int64, int64, error) { return 0, 0, nil },
 	}
-	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
+	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged, Restore: w.keeper.RestoreSnapshot})
 	return w
 }
 
@@ -108,7 +108,8 @@ func (w *world) restore(name byte) error {
 
 // agreeing restores the staged backup, confirming the differences identified by list.
 func (w *world) agreeing(name byte, list string) (*ceremony.RestoreSnapshotAnswer, error) {
-	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(name), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Agreed: list})
+	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(name),
+		Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Agreed: list}, nil)
 	return answer, err
 }
 
@@ -159,7 +160,7 @@ func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 				w.must(err)
 			}
 			return w.restore(1)
-		}, "did not take it"},
+		}, "rejected the backup"},
 		"a rekey that is finished while the restore is decided": {func(w *world) error {
 			w.must(w.stage(1))
 			w.Advance(time.Hour)
@@ -169,7 +170,7 @@ func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 				w.must(w.finish(made))
 			}
 			return w.restore(1)
-		}, "did not take it"},
+		}, "rejected the backup"},
 		"a rekey while a backup is being restored": {func(w *world) error {
 			w.must(w.stage(1))
 			_, err := w.rekey()
@@ -179,7 +180,7 @@ func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 			w.must(w.stage(1))
 			w.must(w.stage(2))
 			return w.restore(1)
-		}, "another restore was begun since"},
+		}, "another restore or merge has started"},
 		"two restores that are decided at once": {func(w *world) error {
 			w.must(w.stage(1))
 			w.beforeSwitch = func() {
@@ -187,13 +188,13 @@ func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 				w.must(w.restore(1))
 			}
 			return w.restore(1)
-		}, "did not take it"},
+		}, "rejected the backup"},
 		"a backup while a rekey is finished": {func(w *world) error {
 			made, err := w.rekey()
 			w.must(err)
 			_, err = w.keeper.Write(writer(sync.OnceFunc(func() { w.must(w.finish(made)) })))
 			return err
-		}, "save again"},
+		}, "save the backup again"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -287,7 +288,8 @@ func TestDrillIsRemembered(t *testing.T) {
 	w.must(w.stage(1))
 	begun := w.State().BroughtAt()
 	w.Advance(time.Hour)
-	_, _, err := w.keeper.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(1), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Drill: true})
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(1),
+		Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Drill: true}, nil)
 	w.must(err)
 	done := w.State().BroughtAt()
 	w.Advance(10 * 24 * time.Hour)

@@ -46,13 +46,13 @@ func TestChangedBackupIsRefusedWithItsCause(t *testing.T) {
 	otherManifest.Proof, noManifest.Proof = w.changed(func(*seal.Config) {}).Proof, w.saved.Proof[1:]
 	const signature = "not made by a node"
 	for cause, f := range map[string]*archive.File{
-		signature:                    w.changed(func(*seal.Config) {}),
-		"the root key does not open": w.changed(func(c *seal.Config) { c.WrappedRoot[20] ^= 1 }),
-		"its MAC is wrong":           w.changed(func(c *seal.Config) { c.WrappedKeyring[20] ^= 1 }),
-		"its manifest names":         &otherManifest,
-		"manifest cannot be read":    &noManifest,
+		signature:                          w.changed(func(*seal.Config) {}),
+		"the root key cannot be decrypted": w.changed(func(c *seal.Config) { c.WrappedRoot[20] ^= 1 }),
+		"its MAC is wrong":                 w.changed(func(c *seal.Config) { c.WrappedKeyring[20] ^= 1 }),
+		"does not match its manifest":      &otherManifest,
+		"manifest cannot be read":          &noManifest,
 	} {
-		_, _, restore := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(f))
+		_, _, restore := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(f), nil)
 		_, merge := w.tryMerge(f, ceremony.MergeSnapshotRequest{})
 		errs := []error{restore, merge}
 		if cause != signature {

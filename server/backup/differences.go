@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// An operator agrees to a hash of the report, so nodes of all releases must list it in one order. These lists never
-// change: a later kind follows them.
+// An operator agrees to a hash of the report, so its order is fixed: a later kind follows these lists. If a leader of
+// another release words the report differently, the operator is asked again.
 var (
 	lostOrder = []fsm.Kind{
 		fsm.KindKey, fsm.KindSecret, fsm.KindObject,

@@ -120,7 +120,7 @@ func (w *world) rollBack() *archive.File {
 	w.t.Helper()
 	q := w.stageForRestore(w.saved)
 	q.Revive = true
-	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), q)
+	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), q, nil)
 	w.must(err)
 	for !w.node.Catalog.Sealed() { // A node seals itself after a restore.
 		runtime.Gosched()

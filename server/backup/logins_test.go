@@ -76,7 +76,7 @@ func TestNoBackupRevivesASecretIDUnseen(t *testing.T) {
 	w.logsIn("once", kms.CodeUnauthenticated)
 	w.logsIn("deleted", kms.CodeUnauthenticated)
 
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(old))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(old), nil)
 	w.must(err)
 	lists(t, answer.Revived, "secret id")
 	w.saved = old

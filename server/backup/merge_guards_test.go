@@ -18,7 +18,7 @@ func TestUnreadableRecordBecomesAnItem(t *testing.T) {
 	lost.Commit(&fsm.Txn{ID: st.NewTxnID(), Event: "test", Based: lost.Now(), Writes: []fsm.Write{
 		{Kind: fsm.KindAlias, ID: "damaged", Revision: 1 << 20, Term: 1, Body: []byte("no ciphertext")}}})
 	w.mergeRepeating(lost.save())
-	lists(t, w.listItems(), "does not open")
+	lists(t, w.listItems(), "cannot be decrypted")
 	w.decrypts("", ciphertext)
 }
 

@@ -215,7 +215,7 @@ func TestWhatCannotBeReconciledIsNamed(t *testing.T) {
 	answer := w.repeatRevocations(lost.save())
 	lists(t, answer.Repeated, "is disconnected here", "policy/p there, and loses it", "key policy")
 	lists(t, answer.Missing, "tag frozen", "target key", "role prefix", "bound lowered to 1s",
-		"the root would have none left")
+		"the root user would have none left")
 	lists(t, answer.Added, `tag team changes from "a" to "b"`)
 	if w.key = other; !w.encryptsAs(u) {
 		t.Error("a right that was given here is gone")

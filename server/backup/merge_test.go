@@ -288,7 +288,7 @@ func TestMergeOfImportedMaterial(t *testing.T) {
 	w.decrypts(kms.CodeKeyDisabled, ofFirst)
 
 	w.do(kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: first})
-	lists(t, w.merge(previous).Left, "name it")
+	lists(t, w.merge(previous).Left, "merge the key with --key")
 	w.merge(previous, key)
 	w.enable(key)
 	w.decrypts("", ofFirst)
@@ -352,7 +352,7 @@ func TestInterruptedMerge(t *testing.T) {
 	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged,
 		AfterPropose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeOutcomeUnknown, "The leader is gone.") }})
 	_, err := w.tryMerge(previous, ceremony.MergeSnapshotRequest{Yes: true})
-	if kms.CodeOf(err) != kms.CodeOutcomeUnknown || !strings.Contains(err.Error(), "run it again") {
+	if kms.CodeOf(err) != kms.CodeOutcomeUnknown || !strings.Contains(err.Error(), "run the merge again") {
 		t.Fatal(err)
 	}
 	w.node.SetFaults(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
@@ -370,7 +370,7 @@ func TestRestoreRefusesForeignKeysUnderTheClusterID(t *testing.T) {
 	for _, drill := range []bool{true, false} {
 		w.must(w.stage(1))
 		_, _, err := w.keeper.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(1), Parts: 1,
-			Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{forger.KeyShare()}, Revive: true, Drill: drill})
+			Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{forger.KeyShare()}, Revive: true, Drill: drill}, nil)
 		if kms.CodeOf(err) != kms.CodeConflict || !strings.Contains(err.Error(), "forged") {
 			t.Fatalf("drill %t: %v", drill, err)
 		}

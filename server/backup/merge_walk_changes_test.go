@@ -24,7 +24,7 @@ var walkFixtures = map[string]func(*walkFixture){
 	"regional key": walkRegionalKey, "key store": walkKeyStore, "secret": walkSecret, "mount": walkMount,
 	"object": walkObject, "cluster": walkCluster, "user": walkUser, "group": walkGroup, "role": walkRole,
 	"approle": walkAppRole, "policy": walkPolicy, "provider": walkProvider, "client": walkKMIPClient,
-	"auto-unseal": walkAutoUnseal,
+	"auto-unseal": walkAutoUnseal, "suspension": walkSuspension, "suspended account": walkSuspendedAccount,
 }
 
 type walkFixture struct {
@@ -334,6 +334,8 @@ func walkObject(f *walkFixture) {
 	add(applied, kms.OpRegisterObject, st.RegisterRequest("registered"))
 	add(applied, kms.OpActivateObject, &kms.ObjectRequest{ObjectID: id}).on("state")
 	add(applied, kms.OpRevokeObject, &kms.RevokeObjectRequest{ObjectID: id, Reason: 2, Compromised: true}).on("state")
+	f.add(applied, kms.OpGenerateObject, &kms.GenerateObjectRequest{Scope: st.KMIPScope, Name: "generated"})
+	f.add(applied, kms.OpDeactivateObject, &kms.DeactivateObjectRequest{ObjectID: id, Compromised: true}).on("state")
 	f.add(blocked, kms.OpDestroyObject, func(s *walkSide) {
 		q := &kms.ObjectRequest{ObjectID: id}
 		if !succeeds(s.node.Do(who, kms.OpGetObject, q)) { // The merge has hidden it; follow the item's advice.
@@ -389,6 +391,19 @@ func walkCluster(f *walkFixture) {
 			s.must(s.node.CatchUp(s.t.Context()))
 		}).as(kms.ShortDuration(bound)).on("bound")
 	}
+}
+
+func walkSuspendedAccount(f *walkFixture) {
+	if f.State().Level() < 5 {
+		return
+	}
+	alice, bob := &kms.AccountRequest{AccountID: st.AliceID}, &kms.AccountRequest{AccountID: st.BobID}
+	f.watchLogin(f.node.CreateAccount(st.AliceID))
+	f.watchLogin(f.node.CreateAccount(st.BobID))
+	f.do(kms.OpSuspendAccount, bob)
+	f.addDescription()
+	f.add(applied, kms.OpSuspendAccount, alice)
+	f.add(offered, kms.OpResumeAccount, bob).undoneBy(kms.OpSuspendAccount, bob)
 }
 
 func walkAutoUnseal(f *walkFixture) {

@@ -69,7 +69,7 @@ func (all facts) differences(other facts) (found []fact) {
 // unobserved lists the response fields that are random, are statistics, or follow from other facts.
 var unobserved = strings.Fields(`ID LastUse RecentCallers LastFetchedAt LastFetchedBy AttachmentCount BoundaryCount
 	CurrentKeyMaterialID OnDemandRotations NextRotationDate NextWriteDestroys KeptVersions VersionsAtRisk SecretsAtRisk
-	Enabled DefaultVersionID`)
+	Enabled DefaultVersionID LastUsedAt LastRefusedAt`)
 
 // describe adds every field of the responses, so that future fields are covered too.
 func (all facts) describe(resource string, responses ...any) {

@@ -212,6 +212,7 @@ func walkAppRole(f *walkFixture) {
 	})
 	f.add(offered, kms.OpImportSecretID, &kms.ImportSecretIDRequest{Name: name, SecretID: "new"}).
 		undoneBy(kms.OpDeleteSecretID, &iam.OneSecretID{Name: name, SecretID: "new"})
+	f.add(applied, kms.OpRevokeToken, &iam.OtherToken{Token: token})
 	f.add(applied, kms.OpDeleteSecretID, &iam.OneSecretID{Name: name, SecretID: "old"})
 	f.add(applied, kms.OpRevokeOwnSession, func(s *walkSide) { s.callsWith(token, kms.OpRevokeOwnSession, "") })
 }
@@ -295,4 +296,49 @@ func walkKMIPClient(f *walkFixture) {
 		&kms.RenewKMIPClientRequest{Name: name, Certificate: st.CertificatePEM(renewed)}).on("certificates").
 		undoneBy(kms.OpRevokeKMIPClient, revocation)
 	f.add(applied, kms.OpRevokeKMIPClient, revocation).on("certificates")
+}
+
+func walkSuspension(f *walkFixture) {
+	if f.State().Level() < 5 {
+		return
+	}
+	f.tenants().NewRole(f.t, "deployer", st.TrustPolicy(ownARN("root")), allowLabels("a"))
+	assume := &kms.AssumeRoleRequest{RoleARN: ownARN("role/deployer"), RoleSessionName: "s1"}
+	ann, bea := f.tenants().NewUser(f.t, "ann", st.AllowAll), f.tenants().NewUser(f.t, "bea", st.AllowAll)
+	f.watchSession(f.tenants().Assume(f.t, ann, assume).SessionToken, "a")
+	f.watch(access, "ann calls", ann, kms.OpGetCallerIdentity, &kms.Empty{})
+	f.watch(access, "bea assumes", bea, kms.OpAssumeRole, assume)
+	f.tenants().NewRole(f.t, "builder", st.Policy(
+		`{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"auth/approle"}}`),
+		allowLabels("active"))
+	f.do(kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "builder", RoleID: new("ci")})
+	subject := func(secret kms.SensitiveString) *kms.AccessRequest {
+		f.watchSecretID(secret)
+		a := f.do(kms.OpImportSecretID, &kms.ImportSecretIDRequest{Name: "builder", SecretID: secret})
+		login, err := st.DoWithProof(f.node, func(c *gate.Call) { c.Dialect = &vaultrules.Call{AuthMount: "approle"} },
+			kms.OpAssumeRoleWithWebIdentity, &iam.AppRoleLogin{RoleID: "ci", SecretID: secret})
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		f.watchSession(login.(*iam.Login).SessionToken, string(secret))
+		return &kms.AccessRequest{Name: a.(*kms.SecretIDAnswer).Entry.Accessor, Issuer: "auth/approle"}
+	}
+	both := func(first, second *kms.Operation, q *kms.AccessRequest) func(*walkSide) {
+		return func(s *walkSide) { s.do(first, q); s.do(second, q) }
+	}
+	f.add(applied, kms.OpUpdateRoleDescription, &kms.UpdateRoleRequest{Name: "deployer", Description: new("new")})
+	f.add(applied, kms.OpSuspendAccess, &kms.AccessRequest{Name: "deployer"}).as("role")
+	for _, c := range []struct {
+		kind              string
+		active, suspended *kms.AccessRequest
+	}{
+		{"user", &kms.AccessRequest{Name: "ann"}, &kms.AccessRequest{Name: "bea"}},
+		{"subject", subject("active"), subject("suspended")},
+	} {
+		suspend, resume := kms.OpSuspendAccess, kms.OpResumeAccess
+		f.do(suspend, c.suspended)
+		f.add(applied, suspend, c.active).as(c.kind).on(c.kind)
+		f.add(applied, suspend, both(suspend, resume, c.active)).as(c.kind + " briefly").on(c.kind)
+		f.add(reported, resume, c.suspended).as(c.kind).on("suspended "+c.kind).undoneBy(suspend, c.suspended)
+	}
 }

@@ -26,7 +26,9 @@ var notWalked = map[string]string{
 	"a merge refuses a state of a higher level": "TakeLevel HoldLevel",
 	"it has no effect before RekeyFinish":       "Rekey RekeyProve RekeyCancel",
 	"a counted token is valid in one epoch":     "UseOwnSession",
-	"a client whose token expires logs in":      "RenewOwnSession",
+	"a client whose token expires logs in":      "RenewOwnSession RenewToken",
+	"an approval is valid in one epoch":         "ApproveRequests RejectRequests",
+	"TestMergeOfApprovers has all combinations": "EnableApprovals DisableApprovals",
 	"it is a step of a recovery": `StageSnapshot RestoreSnapshot MergeSnapshot RejoinSite Release ReleaseRestored
 		AcceptOpenItems DismissOpenItems`,
 }
@@ -55,6 +57,9 @@ func TestMergeWalk(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f, old := newWalkFixture(t, fsm.NewestLevel, build), newWalkFixture(t, fsm.AncestorLevel-1, build)
+			if old.changes == nil { // They need a later level.
+				old = f
+			}
 			for i, c := range f.changes {
 				t.Run(c.name, func(t *testing.T) {
 					for _, s := range scenariosOf(f, old, i) {
@@ -219,6 +224,9 @@ func (s walkScenario) run(t *testing.T) {
 		t.Fatal("the change has no observable effect: change its request, or add a probe")
 	}
 
+	if !s.manual { // A merge destroys nothing, so it must never need approval.
+		here.do(kms.OpEnableApprovals, st.EnableApprovalsRequest(here.shares...))
+	}
 	items := r.mergeAfterDryRun()
 	merged := here.observe(all)
 	r.checkComplete("merged", merged, items)

@@ -87,3 +87,22 @@ func TestMergeChangesNoPathsOfSecrets(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeKeepsUndoValuesHidden(t *testing.T) {
+	for _, version := range []int{1, 2} { // of the mount in the backup
+		w := newWorld(t)
+		w.do(kms.OpCreateMount, &kms.CreateMountRequest{Path: "old", Type: kms.MountKV, KVVersion: new(1)})
+		w.putSecret("old/a", "one", "two")
+		w.do(kms.OpUpdateMount, &kms.UpdateMountRequest{Path: "old", KVVersion: &version})
+		previous := w.rollBack()
+		w.putSecret("old/b", "one") // The mount comes back as version 2.
+		for range 2 {
+			w.merge(previous)
+			all := w.do(kms.OpDescribeSecret, &kms.SecretRequest{Name: "old/a"}).(*kms.SecretAnswer).Versions
+			if len(all) != 2 || all[0].DeletedAt == nil || all[1].DeletedAt != nil {
+				t.Errorf("from version %d: %+v", version, all)
+			}
+		}
+		w.do(kms.OpGetSecret, &kms.GetSecretRequest{Name: "old/a", Version: 1})
+	}
+}

@@ -77,7 +77,7 @@ func TestRestoreReportsObjectsAndMergeBringsThemBack(t *testing.T) {
 	w.restoreObject(hidden)
 	w.destroyObject(revived)
 	lost, clashing := w.client().Register(t, "lost"), w.client().Register(t, "a")
-	report, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
+	report, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
 	lists(t, report.Lost, lost+" is not in the backup", clashing, hidden+" is destroyed again")
 	lists(t, report.Revived, revived+" is no longer destroyed")
@@ -256,7 +256,7 @@ func TestRestoreReportsCertificates(t *testing.T) {
 	w.do(kms.OpRevokeKMIPClient, &kms.RevokeKMIPClientRequest{Name: "mysql"})
 	next := st.KMIPCertificate(st.Operator, "mysql", st.KMIPExpiry.Add(day))
 	w.do(kms.OpRenewKMIPClient, &kms.RenewKMIPClientRequest{Name: "mysql", Certificate: st.CertificatePEM(next)})
-	report, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
+	report, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
 	lists(t, report.Lost, "loses the KMIP certificate")
 	lists(t, report.Revived, "the revoked KMIP certificate")
@@ -265,8 +265,62 @@ func TestRestoreReportsCertificates(t *testing.T) {
 func TestMergeReplacesADamagedObjectThatIsNamed(t *testing.T) {
 	w, id := objectWorld(t)
 	w.tenants().CorruptRecord(t, func(ids catalog.IDs) fsm.Ref { return ids.Object(st.Operator, id) })
-	lists(t, w.merge(w.saved).Left, "does not open")
+	lists(t, w.merge(w.saved).Left, "cannot be decrypted")
 	lists(t, w.mergeNamed(w.saved, nil, []string{id}).Added, id)
 	w.client().WantLocated(t, "a", id)
 	w.client().WantObject(t, id, "")
+}
+
+func (w *world) importObject(id, value string) {
+	w.client().Must(w.t, kms.OpRegisterObject, &kms.RegisterObjectRequest{Type: kms.OpaqueObject, ImportedID: id,
+		Value: []byte(value)})
+}
+
+func TestMergeOfImportedObjects(t *testing.T) {
+	w, _ := objectWorld(t)
+	lost := w.leaveBehind()
+	lost.importObject("1", st.Message)
+	lost.importObject("2", "another value")
+	w.importObject("2", st.Message)
+	lists(t, w.repeatRevocations(lost.save()).Left, "has another value here")
+	w.client().WantObject(t, "1", "")
+	w.client().WantObject(t, "2", "")
+}
+
+func TestMergeLeavesAnotherValueOfAnImportedID(t *testing.T) {
+	for name, change := range map[string]func(lost *world, named string){
+		"destroyed": func(l *world, _ string) { l.destroyObject("1") },
+		"erased":    func(l *world, _ string) { l.destroyObject("1"); l.objectsAfter(31 * day) },
+		"named": func(l *world, named string) {
+			l.renameObject(named, "old")
+			l.renameObject(l.asRoot().Objects(l.t)[1].ID, "a")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, named := objectWorld(t)
+			lost := w.leaveBehind()
+			lost.Advance(time.Minute)
+			lost.importObject("1", "another value")
+			change(lost, named)
+			w.Advance(31 * day)
+			w.importObject("1", st.Message)
+			w.repeatRevocations(lost.save())
+			if o := w.asRoot().Objects(t)[1]; o.State != "PreActive" || o.Name != "" {
+				t.Errorf("%+v", o)
+			}
+		})
+	}
+}
+
+func TestRestoreReportsAnotherValueOfAnImportedID(t *testing.T) {
+	w, _ := objectWorld(t)
+	w.importObject("1", "another value")
+	w.saved = w.save()
+	w.destroyObject("1")
+	w.objectsAfter(31 * day)
+	w.importObject("1", st.Message)
+	report, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
+	w.must(err)
+	lists(t, report.Lost, "has another value in the backup")
+	lists(t, report.Revived, "exists again")
 }

@@ -81,8 +81,8 @@ func TestItemIsRefusedAfterALaterChangeHere(t *testing.T) {
 	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "gone"})
 	w.do(kms.OpCreateUser, &kms.CreateUserRequest{Name: "twice"})
 	w.do(kms.OpDeleteUser, &kms.IdentityRequest{Name: "twice"})
-	lists(t, w.closeItems(kms.OpAcceptOpenItems, items), "user/u It was changed here", "depends on the user",
-		"user/twice It was changed here")
+	lists(t, w.closeItems(kms.OpAcceptOpenItems, items), "user/u The resource was changed here", "depends on the user",
+		"user/twice The resource was changed here")
 	if w.encryptsAs(u) {
 		t.Error("an item has undone a later revocation")
 	}

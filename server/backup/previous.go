@@ -47,7 +47,7 @@ func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	_, err := k.write(ctx, "restore.fenced", nil,
 		fsm.Write{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision, Body: []byte{0}})
 	if kms.CodeOf(err) == kms.CodeOutcomeUnknown { // Whether or not the fence was written, no restore has taken place.
-		err = kms.Errorf(kms.CodeUnavailable, "The cluster did not answer in time. Nothing was restored; try again.")
+		err = kms.Errorf(kms.CodeUnavailable, "The cluster did not respond in time. Nothing was restored; try again.")
 	}
 	return guards, err
 }
@@ -104,8 +104,8 @@ func (k *Keeper) savePrevious(ctx context.Context, answer *ceremony.RestoreSnaps
 			verify)
 	}
 	if err != nil {
-		return kms.Errorf(kms.CodeConflict, "Nothing was restored, because %s could not save the present state first: "+
-			"%v. Make room in its data directory, or ask another node.", k.Name, err)
+		return kms.Errorf(kms.CodeConflict, "Nothing was restored, because node %s could not save the current state "+
+			"first: %v. Free some space in its data directory, or use another node.", k.Name, err)
 	}
 	p := k.previousState(name)
 	answer.PreviousState, answer.PreviousStateNode, answer.PreviousStateUntil = p.File, k.Name, &p.Until
@@ -139,14 +139,16 @@ func (k *Keeper) previousStates() (all []ceremony.PreviousState, err error) {
 func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
 	name, ok := archive.ParsePreviousName(file)
 	if !ok {
-		return nil, kms.Errorf(kms.CodeValidation, "That is not the file name of a state that a restore has saved.")
+		return nil, kms.Errorf(kms.CodeValidation, "The file name does not refer to a state that was saved before a "+
+			"restore.")
 	}
 	path := k.previousState(name).File
 	switch _, err := os.Stat(path); {
 	case err != nil && name.Node != k.Name:
-		return nil, kms.Errorf(kms.CodeUnavailable, "That state is saved on %s: ask that node.", name.Node)
+		return nil, kms.Errorf(kms.CodeUnavailable,
+			"That state is saved on node %s: send the request to that node.", name.Node)
 	case err != nil:
-		return nil, kms.Errorf(kms.CodeNotFound, "%s has no such file; 'lockstep operator destruction status' "+
+		return nil, kms.Errorf(kms.CodeNotFound, "Node %s has no such file; 'lockstep operator destruction status' "+
 			"lists the saved states.", k.Name)
 	}
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {

@@ -30,7 +30,7 @@ func TestBackupMustReadBackAsTheSameBackup(t *testing.T) {
 	dir := t.TempDir()
 	n := newNode(t, "a", swappingStore{store.Directory{Path: dir}, keeper(t, "b")}, true)
 	err := n.save(t.Context(), archive.Name{Node: "a"})
-	if !errors.Is(err, archive.ErrFile) || !strings.Contains(err.Error(), "another one") {
+	if !errors.Is(err, archive.ErrFile) || !strings.Contains(err.Error(), "differs from the backup") {
 		t.Errorf("got %v", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

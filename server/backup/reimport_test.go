@@ -35,7 +35,7 @@ func TestNamedMergeOpensAKeyWhoseLaterMaterialIsLost(t *testing.T) {
 				backup = w.save()
 			}
 			if left := w.merge(backup).Left; variant != "new backup" {
-				lists(t, left, "name it (--key)")
+				lists(t, left, "merge it with --key")
 			}
 			w.decrypts(kms.CodeInvalidState, old)
 

@@ -38,14 +38,14 @@ func TestRestoreAsksBeforeItLoses(t *testing.T) {
 			w.saved = w.save()
 			c.since(w)
 			q := w.stageForRestore(w.saved)
-			answer, _, err := w.keeper.RestoreSnapshot(t.Context(), q)
+			answer, _, err := w.keeper.RestoreSnapshot(t.Context(), q, nil)
 			w.must(err)
 			lists(t, answer.Lost, c.lost...)
 			if answer.Restored || w.State().Epoch() != fsm.FirstEpoch {
 				t.Fatalf("restored without a yes: %+v", answer)
 			}
 			q.Agreed = answer.List
-			if answer, _, err = w.keeper.RestoreSnapshot(t.Context(), q); err != nil || !answer.Restored {
+			if answer, _, err = w.keeper.RestoreSnapshot(t.Context(), q, nil); err != nil || !answer.Restored {
 				t.Fatalf("with a yes: %+v, %v", answer, err)
 			}
 		})
@@ -63,9 +63,10 @@ func TestRestoreNamesRightsThroughAliasesAndTags(t *testing.T) {
 	w.do(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/deleted"})
 	w.do(kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/moved", TargetKeyID: other})
 	w.do(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: w.key, TagKeys: []string{"team"}})
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
-	lists(t, answer.Revived, "alias/deleted names key "+w.key, "alias/moved names key "+w.key, "has the tags of then")
+	lists(t, answer.Revived, "alias/deleted names key "+w.key, "alias/moved names key "+w.key,
+		"has the tags from the backup")
 	if answer.Restored {
 		t.Error("restored without a yes")
 	}
@@ -95,8 +96,8 @@ func TestNothingIsMadeBehindTheSavedState(t *testing.T) {
 func TestNoRestoreWithoutASavedState(t *testing.T) {
 	w := newWorld(t)
 	w.must(os.WriteFile(w.keeper.PreviousDir, nil, 0o600)) // A file is where the directory should be.
-	_, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
-	if err == nil || !strings.Contains(err.Error(), "could not save the present state") {
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
+	if err == nil || !strings.Contains(err.Error(), "could not save the current state") {
 		t.Fatal(err)
 	}
 	if w.State().Epoch() != fsm.FirstEpoch {
@@ -118,7 +119,7 @@ func TestAbandonedFenceIsLifted(t *testing.T) {
 		w.node.CreateKey(w.Root)
 	}
 	if _, _, err := w.keeper.RestoreSnapshot(t.Context(),
-		w.stageForRestore(w.saved)); kms.CodeOf(err) != kms.CodeConflict {
+		w.stageForRestore(w.saved), nil); kms.CodeOf(err) != kms.CodeConflict {
 		t.Fatal(err)
 	}
 }
@@ -194,7 +195,7 @@ func TestRestoreShowsTheAliasesOfKeys(t *testing.T) {
 	w.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
 	made := w.node.CreateKey(w.Root)
 	alias(made, "a", "b", "c", "d")
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
 	lists(t, answer.Revived, "key "+w.key+" is enabled again (alias/then)", "alias/then names key")
 	lists(t, answer.Lost, "key "+made+" is not in the backup (alias/a, alias/b, alias/c and more)",
@@ -206,7 +207,7 @@ func TestRestoreSaysWhatBecomesOfASecret(t *testing.T) {
 	w.putSecret("kv/a", "1")
 	w.saved = w.save()
 	w.putSecret("kv/a", "2")
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved), nil)
 	w.must(err)
 	lists(t, answer.Revived, "kv/a has version 1 as its current version again")
 	lists(t, answer.Lost, "kv/a loses version 2")

@@ -339,7 +339,7 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 		bytes = size
 		m, err := verify(r, size)
 		if err == nil && *m != *written {
-			err = fmt.Errorf("%w: it is another one than was written", archive.ErrFile)
+			err = fmt.Errorf("%w: it differs from the backup that was written", archive.ErrFile)
 		}
 		return err
 	})
@@ -374,15 +374,15 @@ func publicFailureReason(err error) string {
 	var network net.Error
 	switch {
 	case platform.DiskFull(err), errors.Is(err, store.ErrNoSpace):
-		return "no space is left where backups go"
+		return "no space is left at the backup destination"
 	case errors.Is(err, fs.ErrPermission):
-		return "access to where backups go is denied"
+		return "access to the backup destination is denied"
 	case errors.Is(err, fs.ErrNotExist):
-		return "the place where backups go does not exist"
+		return "the backup destination does not exist"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &network):
-		return "the place where backups go does not answer"
+		return "the backup destination does not respond"
 	case isDamaged(err):
-		return "what was written could not be read back"
+		return "the backup could not be read back"
 	}
-	return "the node's log says why"
+	return "see the node's log for the cause"
 }

@@ -327,7 +327,7 @@ func TestFailures(t *testing.T) {
 				t.Errorf("%+v, want %s", s, why)
 			}
 		}
-		failed("the place where backups go does not exist", 90*time.Second)
+		failed("the backup destination does not exist", 90*time.Second)
 		if err := os.Mkdir(at.Path, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -338,12 +338,12 @@ func TestFailures(t *testing.T) {
 		}
 		at.flip.Store(true)
 		pass(10 * 24 * time.Hour)
-		failed("what was written could not be read back", 9*24*time.Hour)
+		failed("the backup could not be read back", 9*24*time.Hour)
 		same(t, made(t, at.Path), "01 00:03 a")
 		at.flip.Store(false)
 		at.full.Store(true)
 		pass(time.Hour)
-		failed("no space is left where backups go", 9*24*time.Hour)
+		failed("no space is left at the backup destination", 9*24*time.Hour)
 		at.full.Store(false)
 		pass(time.Hour)
 		if got := made(t, at.Path); len(got) != 2 || !strings.HasPrefix(got[1], "11 0") {

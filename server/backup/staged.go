@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/service/approval"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -25,6 +26,7 @@ type stagedBackup struct {
 	unreadable int              // number of records that cannot be decrypted
 	catalog    *catalog.Catalog // nil if the backup was only checked, and after close
 	notes      []string         // see ceremony.RestoreSnapshotAnswer.Notes
+	approvers  []byte           // the body of the approvers' record; nil if approvals are off
 
 	merged []membership.Former // the former states that are merged into the backup
 
@@ -57,8 +59,8 @@ func findStaged(now *fsm.View, q *ceremony.RestoreSnapshotRequest) (*stagedBacku
 		}
 	}
 	if s.parts == 0 {
-		return nil, kms.Errorf(kms.CodeConflict, "The cluster has nothing of this backup: another restore was begun "+
-			"since, or a merge, or this one was given up. Nothing was changed; begin again.")
+		return nil, kms.Errorf(kms.CodeConflict, "The uploaded backup is no longer in the cluster: another restore "+
+			"or merge has started, or this one was abandoned. Nothing was changed; begin again.")
 	}
 	return s, nil
 }
@@ -101,6 +103,9 @@ func (k *Keeper) open(ctx context.Context, s *stagedBackup, snapshot io.Reader, 
 		return nil, err
 	}
 	s.unreadable = s.catalog.View().Unreadable()
+	if r, on := state.View().Get(fsm.KindApprovers, fsm.ApproversID); on {
+		s.approvers = r.Body
+	}
 	s.merged = membership.MergedStates(state.View())
 	s.tokensSince = catalog.OldestTokenEpoch(state.View())
 	return s, nil
@@ -142,6 +147,9 @@ func (k *Keeper) checkStaged(ctx context.Context, now *fsm.View, q *ceremony.Res
 		damage = s.manifest.Scan(now.OpenStaged(s.id, s.parts), func(ref fsm.Ref, r fsm.Record) error {
 			s.noteMachines(now, ref, r)
 			epochs.Add(ref, r)
+			if ref.Kind == fsm.KindApprovers && !r.Deleted {
+				s.approvers = slices.Clone(r.Body)
+			}
 			s.uncheckedTokens = s.uncheckedTokens || ref.Kind == fsm.KindStoredToken && !r.Deleted
 			if ctx.Err() != nil || !yield(ref, r) {
 				return context.Canceled
@@ -182,6 +190,15 @@ func (s *stagedBackup) noteMachines(now *fsm.View, ref fsm.Ref, r fsm.Record) {
 	}
 }
 
+// approvalNote reports the backup's approval setting, and the setting that applies after the restore.
+func (s *stagedBackup) approvalNote(now *fsm.View) string {
+	note := "In the backup, approvals are " + approval.DescribeSetting(s.approvers) + "."
+	if _, on := now.Get(fsm.KindApprovers, fsm.ApproversID); on {
+		return note + " A rollback needs approval, keeps the current approvers and voids all pending requests."
+	}
+	return note + " A restore applies this setting."
+}
+
 func notWholeError(cause error) error {
 	if errors.Is(cause, archive.ErrWrapped) {
 		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v.", cause)
@@ -189,7 +206,7 @@ func notWholeError(cause error) error {
 	if errors.Is(cause, archive.ErrLater) {
 		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v on the nodes.", cause)
 	}
-	return kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.", cause)
+	return kms.Errorf(kms.CodeValidation, "The uploaded backup is incomplete: %v. Nothing was changed.", cause)
 }
 
 func (k *Keeper) openBarrier(c seal.Config, q *ceremony.RestoreSnapshotRequest, unsigned bool) (*seal.Barrier, error) {
@@ -209,8 +226,8 @@ func sharesError(err error, m *archive.Manifest) error {
 	var damage seal.ConfigDamage
 	switch code := kms.CodeOf(err); {
 	case code == kms.CodeShareSuperseded:
-		return kms.Errorf(code, "This key share is of another set. The backup opens with the set that was "+
-			"valid on %s: %d of the %d shares that begin with %s. Nothing was changed.",
+		return kms.Errorf(code, "This key share belongs to another set. The backup requires the set that was valid "+
+			"on %s: %d of the %d shares that begin with %s. Nothing was changed.",
 			m.Time().Format(time.DateOnly), m.Threshold, m.Shares, m.SharePrefix())
 	case errors.As(err, &damage):
 		return kms.Errorf(kms.CodeValidation, "The backup is damaged or was changed: %v. Nothing was changed.", damage)

@@ -63,15 +63,15 @@ func TestEmptyAndRunningClustersJudgeABackupAlike(t *testing.T) {
 		refusal      string
 	}{
 		"whole":                  {whole, proof, share, "", ""},
-		"damaged at its start":   {flip(whole, 30), proof, share, "", "not the whole backup"},
-		"damaged at its end":     {flip(whole, last), proof, share, "", "not the whole backup"},
-		"cut short":              {whole[:last], proof, share, "", "not the whole backup"},
-		"another state":          {earlier, proof, share, "", "not the one that its manifest names"},
+		"damaged at its start":   {flip(whole, 30), proof, share, "", "backup is incomplete"},
+		"damaged at its end":     {flip(whole, last), proof, share, "", "backup is incomplete"},
+		"cut short":              {whole[:last], proof, share, "", "backup is incomplete"},
+		"another state":          {earlier, proof, share, "", "does not match its manifest"},
 		"no manifest":            {whole, proof[1:], share, "", "manifest cannot be read"},
 		"another MAC":            {whole, flip(proof, len(proof)-1), share, "", "not made by a node"},
 		"another share":          {whole, proof, other.KeyShare(), "", "cluster"},
-		"another share, damaged": {flip(whole, last), proof, other.KeyShare(), "", "not the whole backup"},
-		"another cluster":        {whole, proof, share, "0123", "of another cluster"},
+		"another share, damaged": {flip(whole, last), proof, other.KeyShare(), "", "backup is incomplete"},
+		"another cluster":        {whole, proof, share, "0123", "from another cluster"},
 		"a later level":          {laterState, later.Proof, share, "", "Nothing was changed: this backup needs a"},
 	} {
 		var errs []string
@@ -80,7 +80,7 @@ func TestEmptyAndRunningClustersJudgeABackupAlike(t *testing.T) {
 			_, err := k.StageSnapshot(t.Context(), &ceremony.StageSnapshotRequest{Stage: stage(1), Data: c.state})
 			w.must(err)
 			answer, _, err := k.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{
-				Stage: stage(1), Parts: 1, Proof: c.proof, KeyShares: []kms.SensitiveString{c.share}, Drill: true})
+				Stage: stage(1), Parts: 1, Proof: c.proof, KeyShares: []kms.SensitiveString{c.share}, Drill: true}, nil)
 			switch {
 			case err != nil && c.refusal != "" && strings.Contains(err.Error(), c.refusal):
 				errs = append(errs, string(kms.CodeOf(err))+err.Error())
@@ -107,7 +107,7 @@ func TestRestoreIntoAClusterThatIsInitializedMeanwhile(t *testing.T) {
 		w.must(err)
 		return ""
 	}
-	if _, _, err := k.RestoreSnapshot(t.Context(), q); err == nil || k.FSM.View().Epoch() != fsm.FirstEpoch {
+	if _, _, err := k.RestoreSnapshot(t.Context(), q, nil); err == nil || k.FSM.View().Epoch() != fsm.FirstEpoch {
 		t.Fatalf("the new state was replaced: %v", err)
 	}
 }

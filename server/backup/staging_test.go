@@ -33,7 +33,7 @@ func TestRevocationsAreNotRepeatedForOneKey(t *testing.T) {
 	w := worldAt(t, fsm.NewestLevel)
 	q := ceremony.MergeSnapshotRequest{Yes: true, RepeatRevocations: true, Keys: []string{w.key}}
 	_, err := w.tryMerge(w.save(), q)
-	if kms.CodeOf(err) != kms.CodeValidation || !strings.Contains(err.Error(), "for the whole state") {
+	if kms.CodeOf(err) != kms.CodeValidation || !strings.Contains(err.Error(), "for the entire cluster state") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -52,9 +52,9 @@ func (s *stagedBackup) tokenNotes() []string {
 		"Vault clients that logged in or renewed after the backup, or that use a child token, token_uses or a role " +
 		"without token_ttl."}
 	if s.uncheckedTokens {
-		notes = append(notes, "Empty nodes cannot know which tokens were revoked after the backup, so those are "+
-			"valid again. To end all tokens, restore with --end-tokens. Afterwards, "+
-			"'lockstep role revoke-sessions' ends those of a role.")
+		notes = append(notes, "Empty nodes cannot know which tokens were revoked after the backup, so those tokens "+
+			"are valid again. To end all tokens, restore with --end-tokens. To end one role's tokens after the "+
+			"restore, run 'lockstep role revoke-sessions'.")
 	}
 	return notes
 }

@@ -21,7 +21,7 @@ func (w *world) restoreWith(f *archive.File, o restoreOptions, wantRestored bool
 	w.t.Helper()
 	q := w.stageForRestore(f)
 	q.Revive, q.Agreed, q.EndTokens = o.Revive, o.Agreed, o.EndTokens
-	a, _, err := w.keeper.RestoreSnapshot(w.t.Context(), q)
+	a, _, err := w.keeper.RestoreSnapshot(w.t.Context(), q, nil)
 	if w.must(err); a.Restored != wantRestored {
 		w.t.Fatalf("%+v", a)
 	}

@@ -21,7 +21,7 @@ import (
 
 // RestoreSnapshot wraps Keeper.RestoreSnapshot. In place of the key shares, it also accepts
 // a ticket, a token that stands in for shares collected earlier.
-func (n *Node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (
+func (n *Node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	shares, spend, err := n.redeemBackupTicket(ctx, q.KeyShares,
 		ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Proof: q.Proof, Drill: q.Drill})
@@ -30,7 +30,7 @@ func (n *Node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotR
 	}
 	redeemed := *q
 	redeemed.KeyShares = shares
-	answer, index, err := n.Backups.RestoreSnapshot(ctx, &redeemed)
+	answer, index, err := n.Backups.RestoreSnapshot(ctx, &redeemed, approve)
 	// Invalidate the ticket only after a restore or a trial run. In all other cases the caller may repeat the request
 	// with the same ticket, for example to confirm the restore.
 	if err == nil && (answer.Restored || q.Drill) {
@@ -79,8 +79,8 @@ func checkBackupShares(_ context.Context, s *submission) error {
 	}
 	bound := n.Dir.ClusterID()
 	if bound != "" && bound != hex.EncodeToString(set.ClusterID[:]) {
-		return kms.Errorf(kms.CodeConflict, "This backup is of another cluster: restore it on nodes that are not "+
-			"initialized.")
+		return kms.Errorf(kms.CodeConflict,
+			"This backup is from another cluster: restore it on nodes that are not initialized.")
 	}
 	if err := s.takeShares(set); err != nil {
 		return err

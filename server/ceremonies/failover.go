@@ -36,7 +36,7 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, begin 
 			seal.MaxShares, cluster.MaxMembers)
 	}
 	if slices.ContainsFunc(q.Survivors, func(name string) bool { return !config.IsName(name) }) {
-		return nil, kms.Errorf(kms.CodeValidation, "The survivors must be names of nodes.")
+		return nil, kms.Errorf(kms.CodeValidation, "The survivors must be specified by node name.")
 	}
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
@@ -68,8 +68,9 @@ func (n *Node) Failover(ctx context.Context, q *ceremony.FailoverRequest, begin 
 
 func checkSiteName(site string) error {
 	if site != sitename.None && !config.IsName(site) {
-		return kms.Errorf(kms.CodeValidation, "Name the site that takes over, as in the setting site of its nodes, "+
-			"or - if they have none.")
+		return kms.Errorf(kms.CodeValidation,
+			"Specify the site to fail over to. Use the value of its nodes' 'site' setting, or '-' if they have "+
+				"no site.")
 	}
 	return nil
 }
@@ -145,8 +146,8 @@ func checkNotCollectedElsewhere(ctx context.Context, s *submission) error {
 			if err != nil || held <= own {
 				return nil
 			}
-			return kms.Errorf(kms.CodeConflict, "The shares for this failover are being collected at %s, and yours "+
-				"was not counted. Repeat the command with --addr %s", name, m.APIAddr)
+			return kms.Errorf(kms.CodeConflict, "The shares for this failover are being collected at node %s, and "+
+				"your share was not counted. Repeat the command with --addr %s", name, m.APIAddr)
 		})
 	}
 	return asking.Wait()

@@ -69,7 +69,8 @@ func (n *Node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest, beg
 		return m, err
 	}
 	if len(recipients) > 0 && len(recipients) != r.Shares {
-		return m, kms.Errorf(kms.CodeValidation, "%s cannot hold %s: each holds one.",
+		return m, kms.Errorf(kms.CodeValidation, "The request has %s for %s: each recipient must hold exactly "+
+			"one share.",
 			text.Count(len(recipients), "recipient"), text.Count(r.Shares, "share"))
 	}
 	if _, revision, _ := n.SealConfig(); revision == 0 {
@@ -149,14 +150,18 @@ func (n *Node) proposeFirstRecords(ctx context.Context, c seal.Config, b *seal.B
 			break
 		}
 	}
-	return nil, kms.Errorf(kms.CodeNoQuorum, "The nodes of the cluster do not agree on the time yet, so nothing was made; try again.")
+	return nil, kms.Errorf(kms.CodeNoQuorum,
+		"The nodes of the cluster do not agree on the time yet, so nothing was created; try again.")
 }
 
 func errAlreadyInitialized(activated bool) error {
 	if activated {
-		return kms.Errorf(kms.CodeAlreadyInitialized, "The cluster is initialized and has been unsealed; its keys cannot be made again.")
+		return kms.Errorf(kms.CodeAlreadyInitialized,
+			"The cluster is initialized and has been unsealed; its keys cannot be created again.")
 	}
-	return kms.Errorf(kms.CodeAlreadyInitialized, "The cluster is initialized. If the answer was lost, --again with the init token replaces everything until the first unseal.")
+	return kms.Errorf(kms.CodeAlreadyInitialized, "The cluster is initialized. If the response was lost, repeat the "+
+		"command with --again and the init token. This replaces all keys and shares, and works only before the "+
+		"first unseal.")
 }
 
 // CheckInitToken checks the init token. The token is required for a caller that is not on loopback. If a token is
@@ -169,7 +174,8 @@ func (n *Node) CheckInitToken(who sys.Caller, r *sys.InitRequest) error {
 		return kms.Errorf(kms.CodeAccessDenied, "This node has no init_token in its configuration, so it can be initialized from loopback only.")
 	}
 	if !secret.Equal([]byte(r.InitToken), []byte(n.Config.InitToken)) {
-		return kms.Errorf(kms.CodeAccessDenied, "Initializing asks for the init_token of the node's configuration (--init-token).")
+		return kms.Errorf(kms.CodeAccessDenied,
+			"Initialization requires the init_token from the node's configuration (--init-token).")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/approval"
 	"github.com/lockstep-kms/lockstep/service/keys"
 	"github.com/lockstep-kms/lockstep/service/operator"
 )
@@ -31,6 +32,9 @@ var kinds = map[ceremony.Kind]kind{
 		admit: checkNotCollectedElsewhere},
 	// Shares that wait for a node must not stand in the way of giving it up.
 	ceremony.KindRejoin: {checkShares: checkRejoinShares, terms: rejoinTerms, concurrent: true},
+
+	ceremony.KindEnableApprovals:  {checkShares: checkClusterShares, terms: enableApprovalsTerms},
+	ceremony.KindDisableApprovals: {checkShares: checkClusterShares, terms: disableApprovalsTerms},
 }
 
 var unknownKind = kind{checkShares: checkClusterShares, terms: func(s *submission) (ceremony.Terms, error) {
@@ -48,7 +52,8 @@ func finishTerms(s *submission) (ceremony.Terms, error) {
 }
 
 func rootAccessKeyTerms(s *submission) (ceremony.Terms, error) {
-	return ceremony.RootAccessKeyTerms(s.node.Config.OperatorAccountID), nil
+	account, err := s.node.rootAccount(s.q.Account)
+	return ceremony.RootAccessKeyTerms(account), err
 }
 
 func autoUnsealTerms(s *submission) (ceremony.Terms, error) {
@@ -72,3 +77,11 @@ func failoverTerms(s *submission) (ceremony.Terms, error) {
 func rejoinTerms(s *submission) (ceremony.Terms, error) {
 	return ceremony.RejoinTerms(s.q.Site, s.q.GiveUp, s.q.Drill), nil
 }
+
+func enableApprovalsTerms(s *submission) (ceremony.Terms, error) {
+	_, terms, err := approval.EnableTerms(s.request,
+		&ceremony.EnableApprovalsRequest{Approvers: s.q.Approvers, Required: s.q.Required})
+	return terms, err
+}
+
+func disableApprovalsTerms(*submission) (ceremony.Terms, error) { return approval.DisableTerms(), nil }

@@ -14,7 +14,7 @@ import (
 
 // Rejoin brings back a site that was left behind. Collected shares stay until the site is wholly back, so that the
 // command can be repeated. They also allow a dry run.
-func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge) (
+func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, approve gate.Approve) (
 	*ceremony.RejoinSiteAnswer, uint64, error) {
 	shares, spend, err := n.redeemTicket(ctx, q.KeyShares, ceremony.RejoinTerms(q.Site, q.GiveUp, q.DryRun))
 	if q.DryRun && kms.CodeOf(err) == kms.CodeConflict {
@@ -26,7 +26,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 	}
 	redeemed := *q
 	redeemed.KeyShares = shares
-	a, err := n.Rejoins.Rejoin(ctx, &redeemed, merge)
+	a, err := n.Rejoins.Rejoin(ctx, &redeemed, merge, approve)
 	if err != nil {
 		return nil, 0, kmserr.From(err)
 	}
@@ -55,7 +55,8 @@ func checkRejoinShares(ctx context.Context, s *submission) error {
 	}
 	if checkSiteName(s.q.Site) != nil ||
 		slices.ContainsFunc(s.q.GiveUp, func(name string) bool { return !config.IsName(name) }) {
-		return kms.Errorf(kms.CodeValidation, "Name the site and its nodes as in their settings.")
+		return kms.Errorf(kms.CodeValidation,
+			"Specify the site and node names as they appear in the nodes' configuration.")
 	}
 	sets, err := s.node.Rejoins.ShareSets(ctx, s.q.Site)
 	for i := 0; i < len(sets) && refusal != nil; i++ {

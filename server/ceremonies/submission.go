@@ -62,11 +62,11 @@ func (s *submission) prepare(ctx context.Context) (err error) {
 		}
 	}
 	if len(s.Terms.String()) > maxTermsBytes {
-		return kms.Errorf(kms.CodeValidation, "The parameters of a ceremony have at most %d bytes.", maxTermsBytes)
+		return kms.Errorf(kms.CodeValidation, "The parameters of a ceremony can have at most %d bytes.", maxTermsBytes)
 	}
 	if len(s.q.AgreedTerms) > 0 && !slices.Equal(s.q.AgreedTerms, s.Terms.List) {
-		return kms.Errorf(kms.CodeConflict, "The terms have changed since you saw them, so your share was not "+
-			"counted. Run the command again to see the new ones.")
+		return kms.Errorf(kms.CodeConflict, "The operation's terms have changed since you saw them, so your share "+
+			"was not counted. Run the command again to review the new terms.")
 	}
 	return nil
 }
@@ -141,5 +141,5 @@ func (s *submission) warning(submitted []int) string {
 	if len(missing) == 0 {
 		return ""
 	}
-	return "'rekey prove' has not seen share " + strings.Join(missing, ", ") + ". A lost one cannot be made again."
+	return "'rekey prove' has not seen share " + strings.Join(missing, ", ") + ". A lost share cannot be recreated."
 }

@@ -105,23 +105,28 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 	case whole >= need || len(lost) == 0 && (len(moved) == 0 || len(away) == 0):
 		return ""
 	case len(lost) == 0:
-		return fmt.Sprintf("no leader is elected before all voters were up at the same time once: the data directories of %s were moved or copied, and only the others can tell whether they are up to date. Start %s",
+		return fmt.Sprintf("no leader is elected until all voters are running at the same time. The data directories "+
+			"of %s were moved or copied, and only the other nodes can tell whether those directories are up to "+
+			"date. Start %s",
 			strings.Join(moved, ", "), strings.Join(away, ", "))
 	case whole+len(away) >= need:
-		return fmt.Sprintf("no leader is elected before %d of these nodes are back with their own data: %s. The data directories of %s were emptied or may be old copies, and cannot stand in for them",
+		return fmt.Sprintf("no leader is elected until %d of these nodes are back with their own data: %s. The data "+
+			"directories of %s were emptied or may be old copies, and do not count toward a majority",
 			need-whole, strings.Join(away, ", "), strings.Join(lost, ", "))
 	case own.Doubt != consensus.NoDoubt && whole+len(away) > 0:
 		// Do not advise a recovery based on a list of voters that may be outdated.
-		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. Start all other nodes, and go by what they say"
+		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. " +
+			"Start all other nodes, and check their status"
 	case hasSite && own.Doubt == consensus.NoDoubt:
 		// A recovery begins by stopping all nodes, and another site may be the only one that still serves.
 		return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no leader is elected. "+
-			"Put their own directories back if they still exist. If not, keep the other nodes running, and see "+
+			"Put the original directories back if they still exist. If not, keep the other nodes running, and see "+
 			"'lockstep operator site failover --help'", strings.Join(lost, ", "))
 	}
-	return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no majority of the %d voters has its data, and no leader is elected. "+
-		"Put their own directories back if they still exist. If not, the rest is for a person to decide: "+
-		"see 'lockstep operator failover --help', or for a stopped node see 'lockstep operator recover --help'",
+	return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no majority of the %d "+
+		"voters has its data, and no leader is elected. Put the original directories back if they still exist. If "+
+		"not, manual recovery is required: see 'lockstep operator failover --help', or for a stopped node see "+
+		"'lockstep operator recover --help'",
 		strings.Join(lost, ", "), voters)
 }
 
@@ -171,7 +176,8 @@ func initialServers(list []Peer, name string, own statusAnswer, peers map[string
 		first = first && (name <= p.Name || answer.Replica)
 		switch {
 		case ok && answer.List != own.List:
-			return nil, rpc.Errorf(rpc.KindRefused, "node %s expects other peers than this node does: the lists in the configurations must be equal", p.Name)
+			return nil, rpc.Errorf(rpc.KindRefused,
+				"node %s and this node have different lists of peers: 'peers' must be the same on every node", p.Name)
 		case answer.Replica: // A replica joins after the cluster is formed.
 		case ok:
 			servers = append(servers, raft.Server{ID: raft.ServerID(answer.NodeID), Address: raft.ServerAddress(p.Name)})
@@ -185,7 +191,7 @@ func initialServers(list []Peer, name string, own statusAnswer, peers map[string
 	case len(servers) == 0:
 		return nil, rpc.Errorf(rpc.KindRefused, "all expected nodes are replicas, and a cluster needs a voter")
 	case !first:
-		return nil, rpc.Errorf(rpc.KindNoQuorum, "the first node of the list forms the cluster")
+		return nil, rpc.Errorf(rpc.KindNoQuorum, "waiting for the voter whose name sorts first to form the cluster")
 	}
 	return servers, nil
 }

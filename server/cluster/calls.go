@@ -158,7 +158,7 @@ func (n *Node) errNotMember(p transport.Peer) error {
 	if err := membership.CheckPeer(n.fsm.View(), p); err != nil {
 		return err
 	}
-	return rpc.Errorf(rpc.KindRefused, "node %s, id %s, is no member", p.Name, p.NodeID)
+	return rpc.Errorf(rpc.KindRefused, "node %s (ID %s) is not a member", p.Name, p.NodeID)
 }
 
 // IsMember reports whether the peer is a member of the cluster, as far as this node knows. The peer's certificate
@@ -200,7 +200,8 @@ func changeAtLeader[Q, A any](ctx context.Context, n *Node, method string, q Q,
 	changes, led := n.raft.LeaderChanges(), n.raft.LeaderName() != ""
 	a, err := atLeader(ctx, n, method, q, local)
 	if err != nil && rpc.Retryable(err) && (led || n.raft.LeaderChanges() != changes) {
-		err = rpc.Errorf(rpc.KindOutcomeUnknown, "the change may or may not have been begun, and it is safe to repeat: %v", err)
+		err = rpc.Errorf(rpc.KindOutcomeUnknown,
+			"the change may or may not have started, and it is safe to repeat: %v", err)
 	}
 	// The operator needs to see the leader's own message.
 	if remote, ok := err.(*transport.RemoteError); ok && !rpc.WasRemoved(err) {

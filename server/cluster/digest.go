@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	splitReason     = "the nodes' states differ and no majority agrees: nothing is written until an operator finds out which is right"
+	splitReason = "the nodes' states differ and no majority agrees: writes are blocked until an operator " +
+		"determines which state is correct"
 	keptCheckpoints = 4
 )
 
@@ -83,6 +84,9 @@ func (n *Node) statusReport() pollRequest {
 		Bound: bound.Milliseconds(), Sealed: bound == 0, Applied: v.Index(),
 		Trouble: n.unhealthyReason(), Quarantined: n.whyQuarantined() != "",
 		SiteBound: bound > common, Lag: n.lag(), Began: v.Began(),
+	}
+	if n.leaseReturned.Load() {
+		q.Bound = 0
 	}
 	index, digest := v.Checkpoint()
 	if index == 0 {
@@ -171,16 +175,16 @@ func (n *Node) applyVerdict(q pollRequest, v verdict) {
 	n.updateSplit(v)
 	if v.Index != 0 && v.Index == q.CheckIndex && v.Majority != nil && !bytes.Equal(v.Majority, q.CheckDigest) {
 		n.quarantine(fmt.Sprintf(
-			"at checkpoint %d the state of this node differs from the majority's, so it serves nothing", v.Index))
+			"at checkpoint %d the state of this node differs from the majority's, so it refuses all requests", v.Index))
 	}
 }
 
 // quarantineAdvice tells the operator what to do with the data directory of a node that differs from the others. The
 // advice never destroys the last copy of any data, because the majority may be wrong.
-const quarantineAdvice = "its data directory may be the only one that has what the others lack: stop the node, " +
-	"move the directory away and keep it, start the node to let it join anew, " +
-	"and compare the two with 'lockstep operator fsck --compare'; " +
-	"'lockstep operator snapshot merge' brings over keys that only the old one has"
+const quarantineAdvice = "its data directory may hold the only copy of some data: stop the node, move the directory " +
+	"away and keep it. Then start the node to let it join again, and compare the old and new directories with " +
+	"'lockstep operator fsck --compare'. 'lockstep operator snapshot merge' recovers keys that only the old " +
+	"directory has"
 
 // quarantine takes this node out of service until the process ends.
 func (n *Node) quarantine(why string) { n.quarantineWith(why, quarantineAdvice) }

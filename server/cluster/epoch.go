@@ -54,14 +54,14 @@ func (i *Identity) rivalAdvice() string {
 	if r == nil || time.Since(r.heard) > time.Minute {
 		return ""
 	}
-	return "node " + r.name + " was removed, but says that it has taken over, so two clusters may be running: " +
-		"stop the nodes of one, keep their data directories, and merge those into the other"
+	return "node " + r.name + " was removed, but says that it has taken over, so two clusters may be running: stop " +
+		"the nodes of one cluster, keep their data directories, and merge those directories into the other cluster"
 }
 
 // describeEpochStart describes how and when an epoch began, for use in messages.
 func describeEpochStart(epoch uint64) string {
-	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one or by a failover, "+
-		"on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
+	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single node or by a "+
+		"failover, on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
 }
 
 // activateRecovery runs at the first start after 'lockstep operator recover', and makes this node's data directory the
@@ -86,8 +86,10 @@ func (n *Node) activateRecovery() error {
 	}
 	for range own.Peers {
 		if leader := <-leaders; leader != "" {
-			return rpc.Errorf(rpc.KindRefused, "the data directory %s was recovered to be a cluster of its own, but node %s leads the cluster that it is from: no majority was lost, and nothing of this directory is needed there. "+
-				"Move it away and keep it, and start this node with an empty one: it joins as new. If this directory is to go on all the same, stop all other nodes first", own.Dir.Path(), leader)
+			return rpc.Errorf(rpc.KindRefused, "the data directory %s was recovered as a separate cluster, but node "+
+				"%s still leads the original cluster: no majority was lost. The original cluster does not need this "+
+				"directory. Move it away and keep it, and start this node with an empty directory to join as a new "+
+				"member. To use the recovered directory anyway, stop all other nodes first", own.Dir.Path(), leader)
 		}
 	}
 	if err := own.Dir.SetRecovered(false); err != nil {
@@ -163,9 +165,10 @@ func (n *Node) quarantineOutdated(latest uint64, from string) {
 	if from != "" {
 		why += ", as node " + from + " says"
 	}
-	why += ", and the cluster goes on without it (if the node had another directory since, start it with that one)"
-	n.quarantineWith(why, "its data directory may be the only one that has what the others lack: keep it, leave "+
-		"the node running, and run '"+sitename.Rejoin(n.id.cfg.Site)+"'. After a restore into empty nodes, stop "+
-		"the node instead, move the directory away and keep it for 'lockstep operator snapshot merge', and start the "+
-		"node empty")
+	why += ", and the cluster continues without it (if the node has a newer data directory, start it with that " +
+		"directory)"
+	n.quarantineWith(why, "its data directory may hold the only copy of some data: keep the directory, leave the "+
+		"node running, and run '"+sitename.Rejoin(n.id.cfg.Site)+"'. After a restore into empty nodes, stop the "+
+		"node instead, move the directory away and keep it for 'lockstep operator snapshot merge', and start the "+
+		"node with an empty directory")
 }

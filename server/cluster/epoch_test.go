@@ -99,7 +99,9 @@ func (c *simCluster) saysLeftBehind(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
 		s := c.nodes[name].r.Status()
-		if s.LeaderName != "" || s.CanWrite || !strings.Contains(s.Quarantined, "is from before the cluster was restored") || !strings.Contains(s.Quarantined, "keep it") {
+		if s.LeaderName != "" || s.CanWrite ||
+			!strings.Contains(s.Quarantined, "is from before the cluster was restored") ||
+			!strings.Contains(s.Quarantined, "keep the directory") {
 			c.t.Errorf("%s says %+v", name, s)
 		}
 	}
@@ -202,7 +204,7 @@ func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 	refuses := func(c *simCluster, name string) {
 		t.Helper()
 		c.network.Revive(name)
-		if err := c.nodes[name].open(); err == nil || !strings.Contains(err.Error(), "leads the cluster that it is from") {
+		if err := c.nodes[name].open(); err == nil || !strings.Contains(err.Error(), "leads the original cluster") {
 			t.Errorf("%s starts: %v", name, err)
 		}
 	}
@@ -243,7 +245,8 @@ func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 				c.until("it leads", func() bool { return len(c.leaders()) == 1 })
 				c.run("node1")
 				time.Sleep(5 * time.Second)
-				if s := c.nodes[order[0]].r.Status(); s.CanWrite || !strings.Contains(s.Quarantined, "recovered from a single one") {
+				if s := c.nodes[order[0]].r.Status(); s.CanWrite ||
+					!strings.Contains(s.Quarantined, "recovered from a single node") {
 					t.Errorf("both go on: %+v", s)
 				}
 				c.write("the one with the later epoch goes on")

@@ -112,7 +112,7 @@ func (n *Node) Failover(ctx context.Context, q *FailoverRequest, authorize func(
 		return nil, err
 	}
 	if a.Done = true; n.lacksVotes(a.Voters) {
-		a.Warnings = append(a.Warnings, "not all voters have their votes yet; 'lockstep status' says why")
+		a.Warnings = append(a.Warnings, "some nodes have not become voters yet; 'lockstep status' shows why")
 	}
 	return a, nil
 }
@@ -127,9 +127,10 @@ func (n *Node) checkNotTakenOver(site string) error {
 		return nil
 	}
 	failover, _ := v.Get(fsm.KindNode, fsm.FailoverID) // It has the timestamp of the entry before it.
-	return rpc.Errorf(rpc.KindRefused, "%s has already taken over, at %s, and has a leader. Changes after %s, "+
-		"the last that had arrived, may be missing: repeat such revocations. If acknowledge_sites is 2, new keys "+
-		"need a second site. 'lockstep doctor' names the other steps", sitename.Or(site, "this part of the cluster"),
+	return rpc.Errorf(rpc.KindRefused, "%s has already taken over, at %s, and has a leader. Changes after %s, the "+
+		"time of the last replicated change, may be missing: repeat any later revocations. If acknowledge_sites is "+
+		"2, new keys need a second site. 'lockstep doctor' lists the remaining steps",
+		sitename.Or(site, "this part of the cluster"),
 		time.Unix(fsm.EpochTime(v.Began()), 0).UTC().Format(time.RFC3339),
 		time.UnixMilli(failover.Stamp).UTC().Format(time.RFC3339))
 }
@@ -156,8 +157,8 @@ func checkSurvivors(q *FailoverRequest, all, survivors []surveyReport) error {
 	}
 	for _, name := range q.Survivors {
 		if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.Name == name }) {
-			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, and would be left behind. Nothing was "+
-				"changed; run the command again", name)
+			return rpc.Errorf(rpc.KindRefused, "node %s no longer responds, and would be left behind by the "+
+				"failover. Nothing was changed; run the command again", name)
 		}
 	}
 	return nil
@@ -188,7 +189,8 @@ func describeFailover(site string, survivors []surveyReport, records map[string]
 			a.LeftBehindAddrs = append(a.LeftBehindAddrs, addr)
 		}
 		if site != "" && records[name].Site == site {
-			a.Warnings = append(a.Warnings, name+" is at site "+site+" too; without it the site has one copy less")
+			a.Warnings = append(a.Warnings, name+" is at site "+site+" too; without it the site has one fewer copy "+
+				"of the data")
 		}
 	}
 	voteless := func(name string) bool { return records[name].Voteless() }
@@ -214,7 +216,7 @@ func (n *Node) failOver(ctx context.Context, site string, survivors []surveyRepo
 		q.Survivors = append(q.Survivors, raft.Server{ID: raft.ServerID(r.NodeID), Address: raft.ServerAddress(r.Name)})
 	}
 	if !slices.ContainsFunc(survivors, func(r surveyReport) bool { return r.NodeID == n.nodeID }) {
-		return 0, rpc.Errorf(rpc.KindNoMember, "this node cannot take part in a failover; ask node %s",
+		return 0, rpc.Errorf(rpc.KindNoMember, "this node cannot take part in a failover; send the command to node %s",
 			survivors[0].Name)
 	}
 	q.Epoch = fsm.NextEpoch(n.clock.Wall().UnixMilli(), rand.Uint32(), q.Epoch+uint64(rand.Uint32N(1<<16)))
@@ -233,8 +235,9 @@ func (n *Node) failOver(ctx context.Context, site string, survivors []surveyRepo
 	for n.fsm.View().Began() != q.Epoch || n.Confirm(ctx) != nil {
 		began := n.fsm.View().Began()
 		if rpc.KindOf(err) == rpc.KindRefused || began > survivors[0].Began && began != q.Epoch {
-			return 0, rpc.Errorf(rpc.KindRefused, "a leader was heard, or another failover came first; "+
-				"see 'lockstep status'")
+			return 0, rpc.Errorf(rpc.KindRefused,
+				"the failover was refused because a leader was found or another failover came first; see "+
+					"'lockstep status'")
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
 			return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "the failover may have begun at node %s, but there is no "+
@@ -265,7 +268,7 @@ func (n *Node) servePledge(ctx context.Context, q pledgeRequest) (empty, error) 
 	began, _ := n.id.cfg.Dir.Epochs()
 	if q.NodeID != n.nodeID || q.Began != began || q.Log.LastIndex != n.raft.Position().LastIndex ||
 		!n.isQuiet(n.raft.LeaderSilence()) {
-		return empty{}, rpc.Errorf(rpc.KindRefused, "it has heard a leader, or of another failover")
+		return empty{}, rpc.Errorf(rpc.KindRefused, "it is in contact with a leader, or knows of another failover")
 	}
 	return empty{}, n.id.cfg.Dir.Pledge(q.Epoch)
 }

@@ -46,7 +46,7 @@ func (n *Node) stepDownReason() string {
 	case n.whyQuarantined() != "":
 		return "this node is quarantined"
 	case n.diskTrouble() != "":
-		return "this node's log has trouble"
+		return "this node cannot write its Raft log"
 	case n.cfg.Opened.Sealed():
 		return "this node is sealed"
 	}

@@ -88,6 +88,16 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 	return all
 }
 
+// leaseEnd returns h.leaseEnd, or an earlier time if h has given its lease back since it was listed.
+func (g *leadership) leaseEnd(h leaseHolder) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if c := g.members[h.id]; c != nil && c.report.Bound == 0 && !h.leftBehind {
+		return min(h.leaseEnd, c.lease.End())
+	}
+	return h.leaseEnd
+}
+
 // isAbsent reports whether h is a node of a site that will not confirm a change soon: it has missed its heartbeats, or
 // has fallen behind. The lease of such a node may last for days.
 func (n *Node) isAbsent(g *leadership, h leaseHolder) bool {

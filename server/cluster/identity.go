@@ -100,7 +100,8 @@ func (i *Identity) Check(p transport.Peer) error {
 		return outdated
 	}
 	if p.NodeID == i.cfg.Dir.NodeID() {
-		return rpc.Errorf(rpc.KindRefused, "node %s has the node id of node %s: a data directory was copied", p.Name, i.cfg.Name)
+		return rpc.Errorf(rpc.KindRefused,
+			"node %s has the node ID of node %s: a data directory was copied", p.Name, i.cfg.Name)
 	}
 	if err := i.checkPeerLevel(p.Name, p.Version, p.FeatureLevel); err != nil {
 		return err
@@ -139,7 +140,7 @@ func (i *Identity) Resolve(name string) (string, error) {
 		}
 	}
 	if len(known) == 0 {
-		return "", rpc.Errorf(rpc.KindNotFound, "no address of a node called %s is known", name)
+		return "", rpc.Errorf(rpc.KindNotFound, "the address of node %s is unknown", name)
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()

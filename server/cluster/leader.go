@@ -33,6 +33,8 @@ type leadership struct {
 	fencing      atomic.Bool // fenceFormerMembers is running
 	notingTime   atomic.Bool // watchTime is checking or recording the time
 
+	reachedAt sync.Map // by node id: Clock.Boot of the last response to probeMembers
+
 	// clockStart is the time, in Unix ms, from which the cluster counts waiting periods if it has no fsm.Clock record
 	// yet. Once Node.leadership points to this struct, notingTime guards the field.
 	clockStart int64
@@ -178,6 +180,7 @@ func (n *Node) runLeaderTasks(g *leadership) {
 	n.compareDigests(g)
 	n.reconcile(g)
 	n.fenceFormerMembers(g)
+	n.probeMembers(g)
 	n.maybeRaiseLevel(g)
 	n.maybeCheckpoint(g)
 	n.watchTime(g)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // minPoll and maxPoll limit the interval at which a node renews its lease.
@@ -31,13 +32,15 @@ func (n *Node) noLeaseError() error {
 	case n.diskTrouble() != "":
 		return rpc.Errorf(rpc.KindNoLease, "this node cannot keep up with the leader: %s", n.diskTrouble())
 	case n.rejectedReason.Load() != nil:
-		return rpc.Errorf(rpc.KindNoLease, "this node has no place in the cluster: %s", *n.rejectedReason.Load())
+		return rpc.Errorf(rpc.KindNoLease, "this node is not admitted to the cluster: %s", *n.rejectedReason.Load())
 	case n.lease.Period().Bound == 0:
-		return rpc.Errorf(rpc.KindNoLease, "this node has not yet learned from the leader that it is up to date")
+		return rpc.Errorf(rpc.KindNoLease, "the leader has not yet confirmed that this node is up to date")
 	case n.raft.LeaderName() == "":
-		return rpc.Errorf(rpc.KindNoLease, "this node has heard of no leader for longer than the revocation bound")
+		return rpc.Errorf(rpc.KindNoLease,
+			"this node has had no contact with a leader for longer than the revocation bound")
 	}
-	return rpc.Errorf(rpc.KindNoLease, "the leader has not confirmed for longer than the revocation bound that this node is up to date")
+	return rpc.Errorf(rpc.KindNoLease, "the leader has not confirmed within the revocation bound that this node "+
+		"is up to date")
 }
 
 // renewLease takes a lease from p, the leader's response to a poll. The catalog must already have reached p.Index.
@@ -86,11 +89,29 @@ func (n *Node) keepLease() {
 		if err == nil && n.Lease() == nil || n.cfg.Opened.Sealed() {
 			interval = min(max(n.Bound()/10, minPoll), maxPoll, n.timing.Contact/4)
 		}
+		if n.leaseReturned.Load() { // That is no loss to report.
+			return
+		}
 		n.emitConditionChanges(&seen)
 		select {
 		case <-tick.Next(interval):
 		case <-n.pollNow:
 		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// returnLease ends this node's lease for good, and tells the leader with a poll that asks for none. If the poll is
+// lost, the leader treats the node like one that has crashed.
+func (n *Node) returnLease() {
+	n.leaseReturned.Store(true)
+	n.lease.Drop()
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.ElectionTimeout)
+	defer cancel()
+	for n.raft.LeaderName() != n.name {
+		// A leader that has just taken over from this node may not be ready yet.
+		if _, err := n.polls.Ask(ctx); rpc.KindOf(err) != rpc.KindNotLeader || !transport.Pause(ctx, rpc.RetryGap) {
 			return
 		}
 	}

@@ -14,7 +14,7 @@ func TestLeaseFollowsUnsealingAtOnce(t *testing.T) {
 		n := c.leader()
 		n.opened.sealed.Store(true)
 		time.Sleep(tick.Until(time.Minute) + minPoll/4) // just after a poll
-		if err := n.r.Lease(); err == nil || !strings.Contains(err.Error(), "has not yet learned") {
+		if err := n.r.Lease(); err == nil || !strings.Contains(err.Error(), "has not yet confirmed") {
 			c.t.Fatal("the lease of a sealed node:", err)
 		}
 		n.opened.sealed.Store(false)

@@ -84,11 +84,11 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 		record, _, known := membership.Find(v, name)
 		switch {
 		case !known || record.NodeID != string(m.ID):
-			why = append(why, name+" has not said yet which release it runs")
+			why = append(why, name+" has not yet reported which release it runs")
 		case record.FeatureLevel < s.Next:
 			why = append(why, fmt.Sprintf("%s runs %s", name, level.Release(record.Version, record.FeatureLevel)))
 		case g != nil && !n.inContact(g, string(m.ID)):
-			why = append(why, name+" is not heard of")
+			why = append(why, name+" is not responding")
 		default:
 			since = max(since, n.levelSupportedSince(v, record))
 			continue
@@ -102,9 +102,9 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 	case len(why) > 0:
 		s.Reason = strings.Join(why, ", ")
 	case s.Held:
-		s.Reason = "an operator holds it, so that every node can return to the release before"
+		s.Reason = "an operator has postponed finalization, so that nodes can be rolled back"
 	default:
-		s.Reason = fmt.Sprintf("it is taken once every node has run a release that knows it for %v",
+		s.Reason = fmt.Sprintf("it is finalized after every node has supported it for %v",
 			n.timing.LevelDelay)
 	}
 	return s
@@ -185,7 +185,8 @@ func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 		return 0, err
 	}
 	if err := n.waitView(ctx, s.Index); err != nil {
-		return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "level %d is taken, but this node has not heard of it yet", s.Level)
+		return 0, rpc.Errorf(rpc.KindOutcomeUnknown,
+			"level %d is finalized, but this node has not applied the change yet", s.Level)
 	}
 	return s.Index, n.checkUpgradeFinished() // A leader of an earlier release stops at the last level that it knows.
 }
@@ -220,11 +221,14 @@ func errLevelBlocked(next uint32, why string) *rpc.Error {
 // SettleLevel fails if there is no leader. If it succeeded instead, a leader might be elected a moment later, and the
 // cluster would be initialized at the first level.
 func (n *Node) SettleLevel(ctx context.Context) error {
+	var reached uint32
 	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
-		if v := n.fsm.View(); v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
+		v := n.fsm.View()
+		if v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
 			return nil
 		}
-		if !led && n.raft.LeaderName() != "" {
+		if v.Level() > reached && n.raft.LeaderName() != "" { // Each level gets the full time.
+			reached = v.Level()
 			end, led = n.clock.Boot()+max(n.timing.Contact, n.timing.Propose), true
 		}
 		over := n.clock.Boot() > end
@@ -309,7 +313,8 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	case err != nil:
 		return err
 	case outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated:
-		return rpc.Errorf(rpc.KindNotLeader, "the membership changed meanwhile, or the level was held: %s", outcome.Detail)
+		return rpc.Errorf(rpc.KindNotLeader,
+			"the membership changed concurrently, or finalization was postponed: %s", outcome.Detail)
 	}
 	n.log.Info("the cluster has moved to a new format level", "level", next)
 	return nil
@@ -344,7 +349,8 @@ func (i *Identity) checkPeerLevel(name, version string, knows uint32) error {
 	if max(knows, fsm.FirstLevel) >= needed {
 		return nil
 	}
-	return rpc.Errorf(rpc.KindRefused, "node %s runs %s, which cannot read what this cluster writes: install release %d or later there; node %s runs %s",
+	return rpc.Errorf(rpc.KindRefused,
+		"node %s runs %s, which cannot read this cluster's data: install release %d or later there; node %s runs %s",
 		name, level.Release(version, knows), needed, i.cfg.Name, level.Release(i.cfg.Version, i.cfg.Level))
 }
 

@@ -143,7 +143,7 @@ func TestHeldLevel(t *testing.T) {
 		}
 		c.pass(1000 * time.Hour)
 		leader := c.settled()
-		if s := f.r.Levels(t.Context()); !s.Held || s.Due != 0 || !strings.Contains(s.Reason, "holds") {
+		if s := f.r.Levels(t.Context()); !s.Held || s.Due != 0 || !strings.Contains(s.Reason, "postponed") {
 			t.Errorf("%+v", s)
 		}
 		if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), false); err != nil || c.taken() {
@@ -189,7 +189,7 @@ func TestOldReleasesAreRefused(t *testing.T) {
 		old.stop()
 		old.level = fsm.FirstLevel
 		old.start()
-		why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read what this cluster writes: "+
+		why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read this cluster's data: "+
 			"install release %d or later there; node", fsm.NewestLevel)
 		c.until("the node that went back says why it is refused", func() bool {
 			return strings.Contains(old.r.Status().Reason, why)

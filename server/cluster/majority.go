@@ -139,15 +139,15 @@ func (n *Node) askMajority(ctx context.Context, g *leadership, all, counted []ra
 		}
 	}
 	if !n.stillLeads(g) {
-		return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
+		return rpc.Errorf(rpc.KindNotLeader, "node %s is no longer the leader", n.name)
 	}
 	var names []string
 	for _, s := range missing {
 		names = append(names, string(s.Address))
 	}
 	slices.Sort(names)
-	return rpc.Errorf(rpc.KindRefused, "%s the cluster would have no majority: only %d of the remaining %d "+
-		"voters would be up and well. Nothing was changed; first bring back or remove %s",
+	return rpc.Errorf(rpc.KindRefused, "%s the cluster would have no majority: only %d of the remaining %d voters "+
+		"would be healthy. Nothing was changed; first bring back or remove %s",
 		after, len(all)-len(missing), len(all), strings.Join(names, ", "))
 }
 

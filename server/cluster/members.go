@@ -36,6 +36,7 @@ type Member struct {
 	Site         string `cbor:"15,keyasint,omitempty"`
 	Standby      bool   `cbor:"16,keyasint,omitempty"` // a switchover or failover gave the votes to others
 	Away         bool   `cbor:"17,keyasint,omitempty"` // has a site, and misses the leader's heartbeats
+	Unreachable  bool   `cbor:"18,keyasint,omitempty"` // has not responded to the leader for maxSilence
 }
 
 // Members asks the leader for the members, sorted by name. If no leader responds, it returns this node's own list, in
@@ -90,7 +91,8 @@ func (n *Node) membersSeen(g *leadership) []Member {
 			m.Sealed, m.Trouble, m.Applied = n.cfg.Opened.Sealed(), n.unhealthyReason(), n.fsm.View().Index()
 			m.Healthy = m.Trouble == ""
 		case g != nil:
-			m.Trouble, m.Away = "it is not heard of", m.Site != "" && n.missesHeartbeats(g, m.ID)
+			m.Trouble, m.Away = "it is not responding", m.Site != "" && n.missesHeartbeats(g, m.ID)
+			m.Unreachable = n.isUnreachable(g, m.ID)
 			g.mu.Lock()
 			if c := g.members[m.ID]; c != nil {
 				m.Sealed, m.Applied = c.report.Sealed, c.report.Applied
@@ -115,13 +117,13 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 		return err
 	}
 	if applicant.Site != "" && !transport.ValidName(applicant.Site) {
-		return rpc.Errorf(rpc.KindInvalid, "the node's site has no valid name")
+		return rpc.Errorf(rpc.KindInvalid, "the node's site name is not valid")
 	}
 	if !transport.ValidName(applicant.Name) {
 		return rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", applicant.Name)
 	}
 	if err := g.joinSem.Acquire(ctx, 1); err != nil {
-		return n.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
+		return n.contextError(rpc.KindNoQuorum, "the cluster is finalizing an upgrade; try again")
 	}
 	defer g.joinSem.Release(1)
 	if !n.countedNames()[applicant.Name] {
@@ -177,7 +179,7 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if next.Replica && !level.Taken(v, level.Replicas) { // A leader of release 1 would give the replica a vote.
 		if old.NodeID == "" || old.Removed {
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
-				"replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
+				"replicas need level %d; 'lockstep operator level' shows what blocks the upgrade", level.Replicas.Level)
 		}
 		// Let an existing member keep its role until the cluster takes the level. Refusing it would block the level,
 		// which the cluster takes only after the member has recorded its new release.
@@ -186,7 +188,7 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 	if old.NodeID != "" && old.NodeID != next.NodeID {
 		if !old.Removed && n.inContact(g, old.NodeID) {
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
-				"another incarnation of node %s is alive; two nodes must not share a name", next.Name)
+				"another instance of node %s is running; two nodes must not share a name", next.Name)
 		}
 		old.Retire(now)
 	}
@@ -222,10 +224,15 @@ func (n *Node) errFull(name string, placed map[string]bool) error {
 	}
 	spare := "a replica that is no longer needed"
 	if len(placed) > 0 {
-		spare = "a node that is gone for good; among those that hold a place and take no part is " + slices.Min(slices.Collect(maps.Keys(placed)))
+		spare = "a node that is permanently lost; one inactive member is " +
+			slices.Min(slices.Collect(maps.Keys(placed)))
 	}
-	return rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out %s", MaxMembers, name, spare)
+	return rpc.Errorf(rpc.KindRefused, "the cluster has %d members, which is the limit; node %s can join after you "+
+		"run 'lockstep operator remove' for %s", MaxMembers, name, spare)
 }
+
+// CountMembers returns the number of nodes that count towards MaxMembers.
+func (n *Node) CountMembers() int { return len(n.countedNames()) }
 
 // countedNames returns the node names that count towards MaxMembers. A name with a live record counts even if it is not
 // in Raft's configuration.
@@ -289,7 +296,7 @@ func (n *Node) writeNodeRecord(ctx context.Context, v *fsm.View, record membersh
 	case err != nil:
 		return 0, err
 	case outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated:
-		return 0, rpc.Errorf(rpc.KindNotLeader, "the record of node %s was changed by another: %s", record.Name,
+		return 0, rpc.Errorf(rpc.KindNotLeader, "the record of node %s was changed concurrently: %s", record.Name,
 			outcome.Detail)
 	}
 	return outcome.Index, nil

@@ -61,6 +61,7 @@ type Node struct {
 	lease          *lease.Lease
 	confirmedAt    atomic.Int64 // Clock.Boot at which the leader last confirmed the state machine; 0 if never
 	siteBoundCache atomic.Pointer[cachedSiteBound]
+	leaseReturned  atomic.Bool   // this node is stopping, and takes no more leases
 	pollNow        chan struct{} // requests an immediate poll; capacity 1
 
 	quarantineReason atomic.Pointer[string] // why this node is quarantined; never cleared once set
@@ -182,12 +183,13 @@ func (n *Node) raftConfig() consensus.Config {
 	return c
 }
 
-// Close gives up leadership and stops the node. The transport and the data directory must stay open until Close
-// returns.
+// Close gives up leadership and the lease, and stops the node. Requests must be drained first. The transport and the
+// data directory must stay open until Close returns.
 func (n *Node) Close() error {
 	var err error
 	n.closeOnce.Do(func() {
 		n.Resign(n.ctx)
+		n.returnLease()
 		n.cancel()
 		n.proposer.Close()
 		err = n.raft.Close()
@@ -215,7 +217,7 @@ func (n *Node) currentLeadership() (*leadership, error) {
 	if g := n.leadership.Load(); g != nil {
 		return g, nil
 	}
-	return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", n.name)
+	return nil, rpc.Errorf(rpc.KindNotLeader, "node %s is not the leader", n.name)
 }
 
 func (n *Node) noLeaderError() *rpc.Error {
@@ -223,7 +225,7 @@ func (n *Node) noLeaderError() *rpc.Error {
 	case n.diskTrouble() != "":
 		return rpc.Errorf(rpc.KindNoQuorum, "no leader: %s", n.diskTrouble())
 	default:
-		return rpc.Errorf(rpc.KindNoQuorum, "no leader with a majority of the nodes behind it was found")
+		return rpc.Errorf(rpc.KindNoQuorum, "no leader with a quorum was found")
 	}
 }
 

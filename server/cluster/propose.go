@@ -77,14 +77,16 @@ func (n *Node) replicate(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outco
 		transport.Pause(ctx, rpc.RetryGap)
 	}
 	if err := n.waitView(ctx, outcome.Index); err != nil {
-		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
+		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown,
+			"the change was committed at index %d, which this node has not reached", outcome.Index)
 	}
 	// After a failover, another entry may have the index that the old leader named. And a refusal by the new leader
 	// does not show that the old one did not apply an earlier attempt.
 	if v := n.fsm.View(); v.Began() != began && v.FailedOver() {
 		if _, kept := v.Txn(t.ID, t.Request); !kept {
-			return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown, "the change may have reached only nodes that a "+
-				"failover has left behind; make it again")
+			return fsm.Outcome{}, rpc.Errorf(rpc.KindOutcomeUnknown,
+				"a failover happened, and the change may have reached only the nodes that were left behind; "+
+					"repeat the change")
 		}
 	}
 	// The leader's response omits Refs, the records that the first attempt wrote. This node has applied that attempt by
@@ -104,7 +106,7 @@ func (n *Node) checkCanPropose() error {
 	case n.whyQuarantined() != "":
 		return rpc.Errorf(rpc.KindQuarantined, "%s", n.whyQuarantined())
 	case n.diskTrouble() != "":
-		return rpc.Errorf(rpc.KindDisk, "this node takes no changes: %s", n.diskTrouble())
+		return rpc.Errorf(rpc.KindDisk, "this node is not accepting writes: %s", n.diskTrouble())
 	}
 	return nil
 }

@@ -46,12 +46,12 @@ func (n *Node) verifyLeadership(g *leadership) error {
 		go func() { answers <- n.confirmTerm(g, s) }()
 	}
 	if !isVoter {
-		return rpc.Errorf(rpc.KindNotLeader, "node %s is no voter", n.name)
+		return rpc.Errorf(rpc.KindNotLeader, "node %s is not a voter", n.name)
 	}
 	need := len(voters)/2 + 1
 	for open := len(voters) - 1; votes < need; open-- {
 		if open == 0 {
-			return rpc.Errorf(rpc.KindNotLeader, "node %s has no majority behind it", n.name)
+			return rpc.Errorf(rpc.KindNotLeader, "node %s has no quorum", n.name)
 		}
 		select {
 		case yes := <-answers:
@@ -59,11 +59,11 @@ func (n *Node) verifyLeadership(g *leadership) error {
 				votes++
 			}
 		case <-g.ctx.Done():
-			return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
+			return rpc.Errorf(rpc.KindNotLeader, "node %s is no longer the leader", n.name)
 		}
 	}
 	if !n.stillLeads(g) {
-		return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
+		return rpc.Errorf(rpc.KindNotLeader, "node %s is no longer the leader", n.name)
 	}
 	return nil
 }
@@ -123,6 +123,9 @@ func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	} else {
 		err = n.noLeaderError()
 	}
+	if err != nil && n.leaseReturned.Load() { // Acting on a refusal would write to a data directory that is closing.
+		return pollResult{}, err
+	}
 	if err != nil {
 		return pollResult{}, n.noteRejection(err)
 	}
@@ -170,7 +173,7 @@ func (n *Node) Confirm(ctx context.Context) error {
 	if n.pendingConfirms.Add(1) > maxPendingConfirms {
 		n.pendingConfirms.Add(-1)
 		n.refusedConfirms.Add(1)
-		return rpc.Errorf(rpc.KindCannotConfirm, "too many requests wait for a confirmation")
+		return rpc.Errorf(rpc.KindCannotConfirm, "too many requests are waiting for confirmation from the leader")
 	}
 	defer n.pendingConfirms.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, n.confirmTimeout())

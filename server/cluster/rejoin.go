@@ -34,7 +34,8 @@ func (n *Node) CheckRejoiner(v *fsm.View, p transport.Peer) error {
 	}
 	sponsor := slices.ContainsFunc(n.id.cfg.Sponsors, func(s Peer) bool { return s.Name == p.Name })
 	if _, _, known := membership.Find(v, p.Name); !known && !n.id.isExpectedPeer(p.Name) && !sponsor {
-		return rpc.Errorf(rpc.KindRefused, "it does not know node %s; ask a node from before the failover", p.Name)
+		return rpc.Errorf(rpc.KindRefused, "it does not know node %s; ask a node that was a member before "+
+			"the failover", p.Name)
 	}
 	return membership.CheckMachine(v, p)
 }

@@ -95,7 +95,7 @@ func (n *Node) isKnownMember(p transport.Peer) bool {
 func (n *Node) Trusted(p transport.Peer) error {
 	switch {
 	case !n.stateIsRecent():
-		return rpc.Errorf(rpc.KindCannotConfirm, "this node has not heard lately who is a member")
+		return rpc.Errorf(rpc.KindCannotConfirm, "this node's list of members may be out of date")
 	case !n.isKnownMember(p):
 		return n.errNotMember(p)
 	}

@@ -54,7 +54,7 @@ func (n *Node) writeOffer(ctx context.Context, key []byte) error {
 			return nil
 		case !record.Same(n.id.record()): // The leader will soon update this node's record.
 			if !transport.Pause(ctx, rpc.RetryGap) {
-				return rpc.Errorf(rpc.KindCannotConfirm, "the leader has not noted yet how this node is now")
+				return rpc.Errorf(rpc.KindCannotConfirm, "the leader has not recorded this node's current details yet")
 			}
 			continue
 		}
@@ -80,5 +80,7 @@ func checkOffersSupported(v *fsm.View) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return rpc.Errorf(rpc.KindRefused, "%s, which would cut off a node that shows a new key. Install this release there, or remove the node; a renewed certificate with the same key is used at once", strings.Join(names, ", "))
+	return rpc.Errorf(rpc.KindRefused, "%s, which would cut off a node that presents a new key. Install this release "+
+		"on each listed node, or remove that node. A renewed certificate with the same key is "+
+		"used at once", strings.Join(names, ", "))
 }

@@ -322,12 +322,12 @@ func checkSite(v *fsm.View, site string) error {
 		return rpc.Errorf(rpc.KindRefused, "this cluster has named sites (%s); name the one that has survived: "+
 			"'lockstep operator site failover SITE'", strings.Join(sortedUnique(known), ", "))
 	case site == "" && !level.Taken(v, level.Sites):
-		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d, which this cluster has not taken; "+
-			"see 'lockstep operator recover --help'", level.Sites.Level)
+		return rpc.Errorf(rpc.KindRefused, "a failover needs level %d, which this cluster has not finalized; see "+
+			"'lockstep operator recover --help'", level.Sites.Level)
 	case site == "":
 	case len(known) == 0:
-		return rpc.Errorf(rpc.KindNotFound, "no node has a site: that takes the setting site on each node, and "+
-			"level 3. 'lockstep operator failover' needs no site")
+		return rpc.Errorf(rpc.KindNotFound, "no node has a site: sites require cluster level 3 and the 'site' "+
+			"setting on each node. To fail over without sites, use 'lockstep operator failover'")
 	case !slices.Contains(known, site):
 		return rpc.Errorf(rpc.KindNotFound, "there is no site called %s; the sites are %s", site,
 			strings.Join(sortedUnique(known), ", "))
@@ -339,7 +339,7 @@ func checkSite(v *fsm.View, site string) error {
 func (n *Node) changeSites(ctx context.Context, t *fsm.Txn) (uint64, error) {
 	outcome, err := n.propose(ctx, t, Event{})
 	if err == nil && outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated {
-		err = rpc.Errorf(rpc.KindNotLeader, "the membership was changed meanwhile: %s", outcome.Detail)
+		err = rpc.Errorf(rpc.KindNotLeader, "the membership was changed concurrently: %s", outcome.Detail)
 	}
 	return outcome.Index, err
 }

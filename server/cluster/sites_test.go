@@ -88,7 +88,7 @@ func (c *simCluster) waitVotes(want ...string) {
 func TestCutOffSiteServesForItsBound(t *testing.T) {
 	withTwoSites(t, func(c *simCluster) {
 		c.until("no site is missed", func() bool { return !c.follower().r.MissesSite() })
-		if !c.follower().r.AwaitPresent(c.t.Context(), c.leader().put("everywhere").Index) {
+		if _, all := c.follower().r.AwaitPresent(c.t.Context(), c.leader().put("everywhere").Index); !all {
 			c.t.Error("a change has left out a node that is present")
 		}
 		c.part(siteA, siteB)
@@ -103,7 +103,8 @@ func TestCutOffSiteServesForItsBound(t *testing.T) {
 			c.t.Errorf("a change waited %v for a site that is away", time.Since(began))
 		}
 		for _, name := range siteA {
-			if n := c.nodes[name].r; n.AwaitPresent(c.t.Context(), index) || !n.MissesSite() || !far.MissesSite() {
+			n := c.nodes[name].r
+			if _, all := n.AwaitPresent(c.t.Context(), index); all || !n.MissesSite() || !far.MissesSite() {
 				c.t.Errorf("%s or node4 does not miss the other site", name)
 			}
 		}

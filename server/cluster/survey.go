@@ -110,7 +110,7 @@ func (n *Node) replayLog(context.Context) (*fsm.View, error) {
 	}
 	v, err := n.raft.Replay()
 	if err != nil {
-		err = rpc.Errorf(rpc.KindDisk, "the log cannot be read (%v); restart the node, or ask another", err)
+		err = rpc.Errorf(rpc.KindDisk, "the log cannot be read (%v); restart the node, or ask another node", err)
 	}
 	n.replayed.Store(&replayedLog{index, v, err})
 	return v, err
@@ -157,8 +157,8 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 		quiet := !slices.ContainsFunc(all, func(r surveyReport) bool { return r.Replaying })
 		for _, r := range all {
 			if r.rejection != "" {
-				return all, rpc.Errorf(rpc.KindRefused, "node %s is running, and rejects node %s (%s); "+
-					"see 'lockstep status' there. To take over all the same, stop it and keep its data directory",
+				return all, rpc.Errorf(rpc.KindRefused, "node %s is running, and rejects node %s (%s); see "+
+					"'lockstep status' on node %[1]s. To take over anyway, stop that node and keep its data directory",
 					r.Name, n.name, r.rejection)
 			}
 			if n.isQuiet(r.Silence) {
@@ -181,7 +181,7 @@ func (n *Node) surveyUntilQuiet(ctx context.Context, v *fsm.View) ([]surveyRepor
 func (n *Node) isQuiet(silence time.Duration) bool { return silence >= n.timing.Contact }
 
 func (n *Node) errLeaderLives(witness, leader string) error {
-	fact := "hears the leader " + leader
+	fact := "is in contact with the leader " + leader
 	if witness == leader {
 		fact = "is the leader"
 	}

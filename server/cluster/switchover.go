@@ -76,13 +76,13 @@ func (n *Node) votersAt(ctx context.Context, g *leadership, site string, records
 		}
 	}
 	if !n.stillLeads(g) {
-		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
+		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s is no longer the leader", n.name)
 	}
 	if len(ready) < max(1, voterCount(len(ready)+len(problems), records)) {
-		return nil, rpc.Errorf(rpc.KindRefused, "site %s is not ready for the votes (%s). Nothing was changed; "+
-			"first bring those nodes back: after a failover with 'lockstep operator site rejoin %[1]s', and if they "+
-			"are sealed with 'lockstep operator unseal --cluster'. "+
-			"Remove one only if its machine is gone for good, not if it is cut off",
+		return nil, rpc.Errorf(rpc.KindRefused, "site %s is not ready for the votes (%s). Nothing was changed; first "+
+			"bring those nodes back. After a failover, run 'lockstep operator site rejoin %[1]s'. If they are "+
+			"sealed, run 'lockstep operator unseal --cluster'. Remove a node only if its machine is permanently "+
+			"lost, not if it is cut off",
 			site, strings.Join(sortedUnique(problems), "; "))
 	}
 	return chooseVoters(ready, records), nil

@@ -49,7 +49,8 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 		return 0, errNoMember(q.Name)
 	}
 	if record.Replica && q.Vote && record.Vote == membership.VoteAsConfigured {
-		return 0, rpc.Errorf(rpc.KindRefused, "node %s is a replica: restart it without the setting replica to give it a vote", q.Name)
+		return 0, rpc.Errorf(rpc.KindRefused,
+			"node %s is a replica: restart it without the 'replica' setting to give it a vote", q.Name)
 	}
 	event := "node.promoted"
 	if !q.Vote && !record.Demoted {
@@ -126,7 +127,7 @@ func (n *Node) chooseSuccessor(g *leadership, name string) (raft.Server, error) 
 	if name == "" {
 		s, ok := n.successor(g, n.clock.Boot())
 		if !ok || n.cannotLeadReason(g, s) != "" {
-			return s, rpc.Errorf(rpc.KindRefused, "no other node is fit to lead now")
+			return s, rpc.Errorf(rpc.KindRefused, "no other node is eligible to lead now")
 		}
 		return s, nil
 	}
@@ -149,7 +150,7 @@ func (n *Node) cannotLeadReason(g *leadership, s raft.Server) string {
 	case s.Suffrage != raft.Voter:
 		return "it has no vote"
 	case c == nil || n.clock.Boot()-c.lastPollAt > n.timing.Contact:
-		return "it is not heard of"
+		return "it is not responding"
 	case c.report.Trouble != "":
 		return c.report.Trouble
 	case c.report.Sealed && !n.cfg.Opened.Sealed():
@@ -165,7 +166,7 @@ func (n *Node) yieldLeadership(ctx context.Context, why string) error {
 	case <-n.handOver(why):
 	case <-ctx.Done():
 	}
-	return rpc.Errorf(rpc.KindNotLeader, "node %s hands leadership over first", n.name)
+	return rpc.Errorf(rpc.KindNotLeader, "node %s must transfer leadership first", n.name)
 }
 
 // raftServer returns the named node's entry in Raft's configuration.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -17,24 +19,43 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 	return n.allMembers.await(ctx, index)
 }
 
-// AwaitPresent is like AwaitAll, but does not wait for the nodes of a site that are absent, and so promises nothing.
-// It reports whether no node was left out.
-func (n *Node) AwaitPresent(ctx context.Context, index uint64) (all bool) {
-	whom := n.allMembers
-	if n.mayHaveAbsentNodes() {
-		whom = n.presentMembers
+// AwaitPresent is like AwaitAll, but skips nodes that are silent, absent or unable to write their log, and so promises
+// nothing. It reports whether all nodes were covered, and names those that may still serve without the change.
+func (n *Node) AwaitPresent(ctx context.Context, index uint64) (unconfirmed []string, all bool) {
+	whom := n.presentMembers
+	leader, known := n.memberCache.All(n.fsm.View())[n.raft.LeaderName()]
+	if known && leader.FeatureLevel < level.Sites.Level { // Its release lacks methodAwaitPresent.
+		whom = n.allMembers
 	}
 	awaiting, err := whom.await(ctx, index)
-	return err == nil && len(awaiting) == 0
+	if err != nil {
+		awaiting = n.allAwaited(index)
+	}
+	for _, name := range awaiting {
+		if name != skippedMark {
+			unconfirmed = append(unconfirmed, strings.TrimPrefix(name, skippedMark))
+		}
+	}
+	return sortedUnique(unconfirmed), err == nil && len(awaiting) == 0
 }
 
-// someAbsent stands for the absent nodes among the names that methodAwaitPresent returns. It is no valid node name.
-const someAbsent = "*"
+// skippedMark precedes the name of a skipped node in a response to methodAwaitPresent. Releases 3 and 4 send the mark
+// without a name.
+const skippedMark = "*"
+
+// waitOutcome says how the wait for one node ended.
+type waitOutcome int
+
+const (
+	waitFailed waitOutcome = iota
+	waitDone               // The node has the change, or cannot serve without it.
+	waitSkipped
+)
 
 // round is the result of a round of waiting that callers share.
 type round struct {
 	index    uint64   // 0 if the members did not reach the index in time
-	awaiting []string // nil, or someAbsent alone
+	awaiting []string // only skipped nodes
 }
 
 // audience is the set of nodes that a caller waits for: all that may hold a lease, or only those that are present.
@@ -97,7 +118,8 @@ func (n *audience) awaitRound(ctx context.Context) (round, error) {
 	defer cancel()
 	index := n.fsm.View().Index()
 	awaiting, err := atLeader(ctx, n.Node, n.method, index, n.awaitAll)
-	if err != nil || slices.ContainsFunc(awaiting, func(name string) bool { return name != someAbsent }) {
+	isLate := func(name string) bool { return !strings.HasPrefix(name, skippedMark) }
+	if err != nil || slices.ContainsFunc(awaiting, isLate) {
 		return round{}, err
 	}
 	return round{index, awaiting}, nil
@@ -142,7 +164,7 @@ func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error)
 		return n.allAwaited(index), nil
 	}
 	if !n.stillLeads(g) {
-		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
+		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s is no longer the leader", n.name)
 	}
 	var (
 		wg       sync.WaitGroup
@@ -151,14 +173,13 @@ func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error)
 	)
 	for _, h := range n.leaseHolders(g) {
 		wg.Go(func() {
-			done := n.awaitHolder(ctx, g, h, index)
-			mayServe := n.excuses(g, h) && h.leaseEnd > n.clock.Boot()
+			outcome := n.awaitHolder(ctx, g, h, index)
 			mu.Lock()
 			defer mu.Unlock()
-			if !done {
+			if outcome == waitFailed {
 				awaiting = append(awaiting, h.name)
-			} else if mayServe {
-				awaiting = append(awaiting, someAbsent)
+			} else if outcome == waitSkipped && h.leaseEnd > n.clock.Boot() {
+				awaiting = append(awaiting, skippedMark+h.name)
 			}
 		})
 	}
@@ -171,48 +192,53 @@ func (n *audience) awaitAll(ctx context.Context, index uint64) ([]string, error)
 
 // excuses reports whether the callers do not wait for h.
 func (n *audience) excuses(g *leadership, h leaseHolder) bool {
-	return n.method == methodAwaitPresent && n.isAbsent(g, h)
+	return n.method == methodAwaitPresent && (n.isAbsent(g, h) || n.isSilent(g, h.id))
 }
 
-// awaitHolder returns true once h has loaded index, is sealed, or is past its lease. It returns false if ctx ends
-// first, or if this node learns that it was left behind: h then renews its lease in a history that may lack the change.
-func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder, index uint64) bool {
+// awaitHolder waits until h has loaded index, is sealed, is past its lease or is skipped. It fails if ctx ends first,
+// or if this node learns that it was left behind: h then renews its lease in a history that may lack the change.
+func (n *audience) awaitHolder(ctx context.Context, g *leadership, h leaseHolder, index uint64) waitOutcome {
 	if n.excuses(g, h) {
-		return true
+		return waitSkipped
 	}
-	asked := make(chan struct{})
+	asked := make(chan waitOutcome, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		if h.removed && n.sendRemovalNotice(ctx, h) || !h.removed && n.awaitOpened(ctx, h, index) {
-			close(asked)
+		if !h.removed {
+			asked <- n.awaitOpened(ctx, h, index)
+		} else if n.sendRemovalNotice(ctx, h) {
+			asked <- waitDone
 		}
 	}()
 	for {
 		if began, latest := n.id.cfg.Dir.Epochs(); latest > began {
-			return false
+			return waitFailed
 		}
-		left := h.leaseEnd - n.clock.Boot()
-		if left <= 0 || n.excuses(g, h) {
-			return true
+		left := g.leaseEnd(h) - n.clock.Boot()
+		if left <= 0 {
+			return waitDone
+		}
+		if n.excuses(g, h) {
+			return waitSkipped
 		}
 		// Wait in short steps, because the boot clock keeps running during suspend and a timer does not.
 		timer := time.NewTimer(min(left, n.timing.LeaderTick))
 		select {
-		case <-asked:
+		case outcome := <-asked:
 			timer.Stop()
-			return true
+			return outcome
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return false
+			return waitFailed
 		}
 	}
 }
 
-// awaitOpened asks a member until the member confirms that it has loaded index or is sealed. It returns false if ctx
-// ends first.
-func (n *Node) awaitOpened(ctx context.Context, h leaseHolder, index uint64) bool {
+// awaitOpened asks a member until the member confirms that it has loaded index or is sealed. It fails if ctx ends
+// first.
+func (n *audience) awaitOpened(ctx context.Context, h leaseHolder, index uint64) waitOutcome {
 	for {
 		var answer openedAnswer
 		var err error
@@ -222,24 +248,31 @@ func (n *Node) awaitOpened(ctx context.Context, h leaseHolder, index uint64) boo
 			answer, err = rpc.Call[openedAnswer](ctx, n.transport, h.name, methodOpened, index)
 		}
 		if err == nil && answer.NodeID == h.id {
-			return true
+			return waitDone
+		}
+		if n.method == methodAwaitPresent && rpc.KindOf(err) == rpc.KindDisk {
+			return waitSkipped
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
-			return false
+			return waitFailed
 		}
 	}
 }
 
-// awaitOpenedLocally returns once this node has loaded index. If the node is sealed, it drops the lease and returns at
-// once, so that the node serves nothing more under an earlier lease.
+// awaitOpenedLocally returns once this node has loaded index. If the node is sealed or quarantined, it drops the lease
+// and returns at once, so that the node serves nothing more under an earlier lease. A node that cannot write its log
+// keeps serving, and returns KindDisk.
 func (n *Node) awaitOpenedLocally(ctx context.Context, index uint64) (openedAnswer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
 	for {
-		if n.cfg.Opened.Sealed() {
+		if n.cfg.Opened.Sealed() || n.whyQuarantined() != "" {
 			n.lease.Drop()
 			return openedAnswer{NodeID: n.nodeID, Sealed: true}, nil
+		}
+		if why := n.diskTrouble(); why != "" && n.fsm.View().Index() < index {
+			return openedAnswer{}, rpc.Errorf(rpc.KindDisk, "%s", why)
 		}
 		err := n.cfg.Opened.WaitOpened(ctx, index)
 		if err == nil {
@@ -247,7 +280,7 @@ func (n *Node) awaitOpenedLocally(ctx context.Context, index uint64) (openedAnsw
 			return openedAnswer{NodeID: n.nodeID}, nil
 		}
 		if ctx.Err() != nil {
-			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not opened index %d",
+			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not decrypted index %d",
 				n.name, index), err)
 		}
 		if !n.cfg.Opened.Sealed() && !transport.Pause(ctx, rpc.RetryGap) {

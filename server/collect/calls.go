@@ -149,8 +149,8 @@ func (c *Collector) ask(ctx context.Context, node string, q *request) (r reply, 
 	defer cancel()
 	answer, err := c.cfg.Call(ctx, node, payload)
 	if err != nil {
-		return r, kms.Errorf(kms.CodeUnavailable, "%s holds the collected shares and did not answer; submit the share "+
-			"again.", node).WithCause(err)
+		return r, kms.Errorf(kms.CodeUnavailable,
+			"Node %s holds the collected shares and did not respond; submit the share again.", node).WithCause(err)
 	}
 	defer secret.Wipe(answer)
 	if cbor.Unmarshal(answer, &r) != nil {
@@ -180,7 +180,7 @@ func (c *Collector) serve(q *request) (r reply, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.cfg.Open() { // Check under mu, so that no share is added after sealing has called Wipe.
-		return r, kms.Errorf(kms.CodeSealed, "%s is sealed, and holds no collected shares.", c.cfg.Node)
+		return r, kms.Errorf(kms.CodeSealed, "Node %s is sealed, and holds no collected shares.", c.cfg.Node)
 	}
 	switch {
 	case q.List:
@@ -206,8 +206,8 @@ func (c *Collector) serve(q *request) (r reply, err error) {
 	case q.Terms == nil:
 		c.end(one, "completed")
 	case !one.terms.Equal(*q.Terms):
-		return r, kms.Errorf(kms.CodeConflict, "The shares were collected for other terms (%s; %s). "+
-			"Nothing was changed.",
+		return r, kms.Errorf(kms.CodeConflict, "The shares were collected for an operation with different parameters "+
+			"(%s; %s). Nothing was changed.",
 			one.terms.Kind, one.terms)
 	default:
 		r.Shares = one.shares()
@@ -217,14 +217,16 @@ func (c *Collector) serve(q *request) (r reply, err error) {
 }
 
 func errNoCollection() error {
-	return kms.Errorf(kms.CodeNotFound, "No collection has this id: it was completed or cancelled, or has expired.")
+	return kms.Errorf(kms.CodeNotFound, "No share collection has this ID. The collection was completed or cancelled, "+
+		"or has expired.")
 }
 
 func errNoTicket() error {
-	return kms.Errorf(kms.CodeNotFound, "The collected shares are gone: the ceremony was completed or cancelled, "+
-		"they expired, or their node was sealed or restarted. Unless it was completed, the holders submit them again.")
+	return kms.Errorf(kms.CodeNotFound, "The collected shares are gone. Shares are discarded when they expire, when "+
+		"the ceremony is completed or cancelled, or when their node is sealed or restarted. If the ceremony was not "+
+		"completed, the holders must submit them again.")
 }
 
 func errUnreadable() error {
-	return kms.Errorf(kms.CodeInvalidRequest, "A message of another member cannot be read.")
+	return kms.Errorf(kms.CodeInvalidRequest, "A message from another member cannot be read.")
 }

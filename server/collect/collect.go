@@ -119,8 +119,9 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 	one := c.find(s)
 	switch {
 	case one != nil && !one.terms.Equal(s.Terms):
-		return nil, kms.Errorf(kms.CodeConflict, "Shares are being collected for other terms (%s), and yours was not "+
-			"counted. Give the same parameters, or discard those shares: 'lockstep operator cancel-collect %s'.",
+		return nil, kms.Errorf(kms.CodeConflict, "Shares are being collected for an operation with different "+
+			"parameters (%s), and your share was not counted. Give the same parameters, or discard those shares: "+
+			"'lockstep operator cancel-collect %s'.",
 			one.terms, one.id)
 	case one == nil && s.Preview:
 		return &ceremony.CollectAnswer{Collection: ceremony.Collection{
@@ -135,8 +136,8 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 	}
 	if !one.full() {
 		if !one.addShares(s.Shares) {
-			return nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was submitted before, and counts once. "+
-				"%d of %d shares are there; the others have to come from other holders.",
+			return nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was already submitted and counts only "+
+				"once. %d of %d shares have been collected; the others have to come from other holders.",
 				len(one.shareNumbers), one.threshold)
 		}
 		if one.full() {
@@ -185,7 +186,8 @@ func (c *Collector) begin(s *Submission) (*collection, error) {
 	if alike >= maxOwnCollections || s.Source != "" &&
 		(alike >= maxForeignCollections || ofSource >= maxForeignPerSource) {
 		return nil, kms.Errorf(kms.CodeLimitExceeded, "Shares are being collected for too many ceremonies. Complete "+
-			"or cancel one, wait until one expires, or give a threshold of shares at once, without --collect.")
+			"or cancel one, or wait until one expires. Alternatively, give a threshold of shares at once, "+
+			"without --collect.")
 	}
 	mem, err := secret.NewLocked(s.Threshold*shareSlotSize, c.cfg.AllowUnlocked)
 	if err != nil {

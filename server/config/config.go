@@ -21,51 +21,51 @@ import (
 type Node struct {
 	Name    string `yaml:"name" help:"this node's name, unique in the cluster and equal to the name in its certificate"`
 	DataDir string `yaml:"data_dir" help:"directory for the log, snapshots and node identity (created with mode 0700)"`
-	BaseDir string `yaml:"base_dir" help:"where the file's relative paths begin, itself relative to the file"`
+	BaseDir string `yaml:"base_dir" help:"base directory for relative paths, relative to the configuration file"`
 
-	APIListen string   `yaml:"api_listen" help:"address that serves the API"`
-	APIAddr   string   `yaml:"api_addr" help:"URL under which clients reach this node's API"`
-	APITLS    TLSFiles `yaml:"api_tls"`
+	APIListen string   `yaml:"api_listen" help:"listen address for the API"`
+	APIAddr   string   `yaml:"api_addr" help:"URL at which clients reach this node's API"`
+	APITLS    TLSFiles `yaml:"api_tls" ca_file:"PEM file of the CA that issues operator client certificates"`
 
-	VaultListen string `yaml:"vault_listen" help:"address that serves Vault's HTTP API, with the certificate of api_tls; none when empty"`
+	VaultListen string `yaml:"vault_listen" help:"listen address for the Vault API (uses api_tls); off if empty"`
 
-	KMIPListen string   `yaml:"kmip_listen" help:"address that serves KMIP, with kmip_tls or else api_tls"`
-	KMIPTLS    TLSFiles `yaml:"kmip_tls"`
+	KMIPListen string   `yaml:"kmip_listen" help:"listen address for KMIP, which uses kmip_tls if set, or api_tls"`
+	KMIPTLS    TLSFiles `yaml:"kmip_tls" ca_file:"PEM file of the CA that KMIP clients use to verify this node"`
 
 	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
-	Console            bool     `yaml:"console" help:"serve the console for browsers at /ui/"`
-	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests by a faster parser than net/http"`
-	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
+	Console            bool     `yaml:"console" help:"serve the web console at /ui/"`
+	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests with a faster parser than net/http"`
+	TrustedProxies     []string `yaml:"trusted_proxies" help:"proxy IPs or CIDRs trusted for X-Forwarded-For"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
 
 	KeyStoreHosts  []string `yaml:"key_store_hosts" help:"allowed HOST[:PORT]s and CIDRs of external key stores"`
-	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"PEM file of key stores' CAs, instead of the system's"`
+	KeyStoreCAFile string   `yaml:"key_store_ca_file" help:"CA file (PEM) for key stores; replaces system CAs"`
 
 	KeyStoreCertFile string `yaml:"key_store_cert_file" help:"PEM file of a client certificate for key stores"`
-	KeyStoreKeyFile  string `yaml:"key_store_key_file" help:"PEM file of that certificate's private key"`
+	KeyStoreKeyFile  string `yaml:"key_store_key_file" help:"PEM private key for key_store_cert_file"`
 
 	ProxyFromEnvironment bool `yaml:"proxy_from_environment" help:"use HTTPS_PROXY for issuers and key stores too"`
 
-	PeerListen string   `yaml:"peer_listen" help:"address that serves the other nodes (one port: Raft, RPC, gossip)"`
-	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
-	PeerTLS    TLSFiles `yaml:"peer_tls"`
-	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
+	PeerListen string   `yaml:"peer_listen" help:"listen address for other nodes (Raft, RPC and gossip)"`
+	PeerAddr   string   `yaml:"peer_addr" help:"host:port at which the other nodes reach this one"`
+	PeerTLS    TLSFiles `yaml:"peer_tls" ca_file:"PEM file of the CA that issues node certificates"`
+	Peers      []Peer   `yaml:"peers" help:"all nodes as name=host:port, including this one; same on every node"`
 	Replica    bool     `yaml:"replica" help:"run as a replica, which has no vote and need not be listed in peers"`
 
 	Site string `yaml:"site" help:"the data center or zone of this node; nodes of one site may fail together"`
 
 	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
 
-	LevelSoak time.Duration `yaml:"level_soak" help:"how long all nodes run a new release before its level is taken"`
+	LevelSoak time.Duration `yaml:"level_soak" help:"time from upgrading the last node until the upgrade is finalized"`
 
-	InitToken string `yaml:"init_token" help:"token that 'operator init' must present when it does not come from loopback" secret:"true"`
+	InitToken string `yaml:"init_token" help:"token required for non-loopback 'operator init'" secret:"true"`
 
-	MetricsListen string `yaml:"metrics_listen" help:"address that serves GET /metrics over plain HTTP, to everybody who reaches it; none when empty"`
+	MetricsListen string `yaml:"metrics_listen" help:"address for unauthenticated HTTP /metrics; off if empty"`
 	MetricsToken  string `yaml:"metrics_token" help:"bearer token for GET /metrics on the API's address; without one only a development node serves it there" secret:"true"`
 	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own metric; all other keys share one"`
 
 	Partition         string   `yaml:"partition" help:"ARN partition"`
-	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit id of the account that init makes"`
+	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit ID of the operator account"`
 	Regions           []string `yaml:"regions" help:"regions served; the first is the default"`
 
 	AutoUnseal string `yaml:"auto_unseal" help:"provider that unseals the node: aws-kms:, exec:, file:, peer: or tpm:"`
@@ -74,7 +74,7 @@ type Node struct {
 
 	Backup Backup `yaml:"backup"`
 
-	AllowUnlockedMemory bool `yaml:"allow_unlocked_memory" help:"run although key memory cannot be locked and may be swapped to disk"`
+	AllowUnlockedMemory bool `yaml:"allow_unlocked_memory" help:"run even if key memory may be swapped to disk"`
 
 	Log    Log    `yaml:"log"`
 	Limits Limits `yaml:"limits"`
@@ -86,7 +86,7 @@ type Node struct {
 
 // TLSFiles holds the paths of the PEM files for one TLS endpoint.
 type TLSFiles struct {
-	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes, or in api_tls of operators"`
+	CAFile   string `yaml:"ca_file"` // its help is in the ca_file tag of each group
 	CertFile string `yaml:"cert_file" help:"PEM file of the certificate chain"`
 	KeyFile  string `yaml:"key_file" help:"PEM file of the private key"`
 }
@@ -112,23 +112,23 @@ type Audit struct {
 	File       string        `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
 	Sinks      []string      `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
 	Durability string        `yaml:"durability" help:"when a record counts as written: write (survives the process) or fsync (survives power loss)"`
-	Timeout    time.Duration `yaml:"timeout" help:"how long a sink may take for a record; after that it counts as failed"`
+	Timeout    time.Duration `yaml:"timeout" help:"time limit for a sink to write a record before it counts as failed"`
 	Require    int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
 
-	RequireFile bool `yaml:"require_file" help:"one of those sinks must be a regular file; false risks losing records"`
+	RequireFile bool `yaml:"require_file" help:"a regular file must accept each record; false risks losing records"`
 
-	MaxSize    int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 is never"`
-	MaxAge     time.Duration `yaml:"max_age" help:"how often the file is rotated, counted from midnight UTC; 0 is never"`
-	Retain     time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 is for ever"`
+	MaxSize    int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 means never"`
+	MaxAge     time.Duration `yaml:"max_age" help:"rotation interval, counted from midnight UTC; 0 means never"`
+	Retain     time.Duration `yaml:"retain" help:"how long rotated files are kept; 0 means forever"`
 	Compress   bool          `yaml:"compress" help:"compress rotated files with gzip, except for the newest; false if other programs read them as they are"`
-	RetainSize int64         `yaml:"retain_size" help:"bytes that the files may take together; beyond that the oldest rotated ones are removed. 0 is no limit"`
+	RetainSize int64         `yaml:"retain_size" help:"total byte limit (deletes oldest files); 0: no limit"`
 }
 
 // Backup sets the schedule and the destination of automatic backups.
 type Backup struct {
-	Schedule time.Duration `yaml:"schedule" help:"how often a backup is made, counted from midnight UTC; 0 is never"`
+	Schedule time.Duration `yaml:"schedule" help:"backup interval, counted from midnight UTC; 0 disables backups"`
 	To       string        `yaml:"to" help:"directory or s3://BUCKET/PREFIX where backups are stored"`
-	Retain   time.Duration `yaml:"retain" help:"how long scheduled backups are kept; the newest one always stays. 0 is for ever"`
+	Retain   time.Duration `yaml:"retain" help:"how long to keep older scheduled backups; 0 means forever"`
 }
 
 // Log configures the node's log on standard error.
@@ -140,9 +140,9 @@ type Raft struct {
 	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
-	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept behind a snapshot; 0 is no limit"`
+	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept after a snapshot; 0 means no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
-	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"log bytes that trigger a snapshot; 0 is no limit"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"log bytes that trigger a snapshot; 0 means no limit"`
 	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }

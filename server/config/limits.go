@@ -6,17 +6,17 @@ import (
 
 // Limits limits the resources that requests may use.
 type Limits struct {
-	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"largest request body"`
-	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; further ones get status 429"`
-	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys an account may hold in all regions together"`
-	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST and Vault doors encrypt, 4096 (as AWS KMS) to 65536"`
+	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"maximum request body size in bytes"`
+	MaxConcurrent     int   `yaml:"max_concurrent" help:"maximum concurrent requests; others get status 429"`
+	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"maximum number of keys per account, across all regions"`
+	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"REST and Vault API plaintext limit, 4096 to 65536"`
 
-	MaxKeyBytes    int64 `yaml:"max_key_bytes_per_account" help:"bytes of keys an account may store; 0: automatic"`
-	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"bytes of secrets an account may store"`
+	MaxKeyBytes    int64 `yaml:"max_key_bytes_per_account" help:"key storage per account; 0: automatic"`
+	MaxSecretBytes int64 `yaml:"max_secret_bytes_per_account" help:"secret storage per account"`
 
-	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"largest value of a secret, 32768 to 1048576"`
+	MaxSecretValueBytes int `yaml:"max_secret_value_bytes" help:"maximum secret size, 32768 to 1048576"`
 
-	RequestsPerSecond int `yaml:"requests_per_second" help:"rate limit per identity on this node; 0 is no limit"`
+	RequestsPerSecond int `yaml:"requests_per_second" help:"per-identity rate limit on this node; 0 disables it"`
 	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`
 }
 

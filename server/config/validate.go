@@ -41,7 +41,7 @@ func (c *Node) Validate() error {
 		bad("name: give this node a name of 1 to 63 characters a-z, 0-9, '-' and '.'")
 	}
 	if c.DataDir == "" {
-		bad("data_dir: name the directory that holds this node's state")
+		bad("data_dir: specify the directory that holds this node's state")
 	}
 	c.validateAPI(bad)
 	c.validateVault(bad)
@@ -51,25 +51,25 @@ func (c *Node) Validate() error {
 		bad("partition: %q is not an ARN partition such as aws", c.Partition)
 	}
 	if !accountIDPattern().MatchString(c.OperatorAccountID) {
-		bad("operator_account_id: an account id has 12 digits")
+		bad("operator_account_id: must have 12 digits")
 	}
 	if len(c.Regions) == 0 {
-		bad("regions: name at least one region")
+		bad("regions: specify at least one region")
 	}
 	for i, r := range c.Regions {
 		if !regionPattern.MatchString(r) {
 			bad("regions: %q is not a region such as us-east-1", r)
 		}
 		if slices.Contains(c.Regions[:i], r) {
-			bad("regions: %q stands twice", r)
+			bad("regions: %q is listed twice", r)
 		}
 	}
 	if c.InitToken != "" && len(c.InitToken) < 16 {
-		bad("init_token: a token has at least 16 characters")
+		bad("init_token: must have at least 16 characters")
 	}
 	c.validateSite(bad)
 	if c.StopDelay < 0 || c.StopDelay > 5*time.Minute {
-		bad("stop_delay: from 0s to 5m")
+		bad("stop_delay: must be from 0s to 5m")
 	}
 	c.validateMetrics(bad)
 	c.validateAudit(bad)
@@ -77,25 +77,25 @@ func (c *Node) Validate() error {
 	c.validateAutoUnseal(bad)
 	validateLog(c.Log, bad)
 	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 1 {
-		bad("limits: max_body_bytes is at least 16384, the others at least 1")
+		bad("limits: max_body_bytes must be at least 16384, and the other limits at least 1")
 	}
 	if c.Limits.MaxKeyBytes < 0 || c.Limits.MaxKeyBytes > 1<<50 {
-		bad("limits: max_key_bytes_per_account is from 0 to %d", int64(1<<50))
+		bad("limits: max_key_bytes_per_account must be from 0 to %d", int64(1<<50))
 	}
 	if c.Limits.MaxSecretBytes < 1 || c.Limits.MaxSecretBytes > 1<<50 {
-		bad("limits: max_secret_bytes_per_account is from 1 to %d", int64(1<<50))
+		bad("limits: max_secret_bytes_per_account must be from 1 to %d", int64(1<<50))
 	}
 	switch size := c.Limits.MaxSecretValueBytes; {
 	case size < kms.DefaultMaxSecretValue || size > kms.MaxSecretValue:
-		bad("limits: max_secret_value_bytes is from %d to %d", kms.DefaultMaxSecretValue, kms.MaxSecretValue)
+		bad("limits: max_secret_value_bytes must be from %d to %d", kms.DefaultMaxSecretValue, kms.MaxSecretValue)
 	case size > kms.DefaultMaxSecretValue && c.Limits.MaxBodyBytes < 2*int64(size): // The REST API takes base64.
 		bad("limits: a request must have room for max_secret_value_bytes, so set max_body_bytes to %d or more", 2*size)
 	}
 	if c.Limits.MaxPlaintextBytes < 4096 || c.Limits.MaxPlaintextBytes > 64<<10 {
-		bad("limits: max_plaintext_bytes is from 4096 to 65536")
+		bad("limits: max_plaintext_bytes must be from 4096 to 65536")
 	}
 	if c.Limits.RequestsPerSecond < 0 || c.Limits.RequestsBurst < 0 {
-		bad("limits: requests_per_second and requests_burst are not negative")
+		bad("limits: requests_per_second and requests_burst must not be negative")
 	}
 	for _, p := range c.TrustedProxies {
 		if _, err := ParseProxy(p); err != nil {
@@ -112,20 +112,21 @@ func (c *Node) Validate() error {
 		bad("key_store_cert_file and key_store_key_file: set both or neither")
 	}
 	if c.ClientCertificates && c.APITLS.CertFile == "" {
-		bad("client_certificates: certificates come with TLS only; set api_tls")
+		bad("client_certificates: requires TLS; set api_tls")
 	}
 	if c.Raft.HeartbeatTimeout < 50*time.Millisecond || c.Raft.ElectionTimeout < c.Raft.HeartbeatTimeout || c.Raft.CommitTimeout < time.Millisecond {
-		bad("raft: heartbeat_timeout is at least 50ms, election_timeout not below it, commit_timeout at least 1ms")
+		bad("raft: heartbeat_timeout must be at least 50ms, election_timeout at least heartbeat_timeout, and " +
+			"commit_timeout at least 1ms")
 	}
 	if c.Raft.SnapshotInterval != 0 && c.Raft.SnapshotInterval < 5*time.Millisecond || c.Raft.CheckpointInterval < 0 {
-		bad("raft: snapshot_interval is at least 5ms, checkpoint_interval not negative")
+		bad("raft: snapshot_interval must be at least 5ms, and checkpoint_interval must not be negative")
 	}
 	// The minimum for trailing_bytes is more than the log data that can be in flight to a follower.
 	if c.Raft.SnapshotBytes < 0 || c.Raft.TrailingBytes != 0 && c.Raft.TrailingBytes < 4<<20 {
-		bad("raft: trailing_bytes is 0 or at least 4194304, snapshot_bytes not negative")
+		bad("raft: trailing_bytes must be 0 or at least 4194304, and snapshot_bytes must not be negative")
 	}
 	if c.LevelSoak < time.Second {
-		bad("level_soak: at least 1s; 'lockstep operator level take' takes a level at once")
+		bad("level_soak: must be at least 1s; 'lockstep operator level take' finalizes an upgrade immediately")
 	}
 	return errors.Join(errs...)
 }
@@ -133,32 +134,32 @@ func (c *Node) Validate() error {
 func (c *Node) validateAudit(bad func(string, ...any)) {
 	a := &c.Audit
 	if a.File == "" {
-		bad("audit.file: name the file that takes the audit records; nothing is answered unaudited")
+		bad("audit.file: specify the audit log file; a node cannot serve requests without one")
 	} else if c.DataDir != "" && isInsideDir(c.DataDir, a.File) {
-		bad("audit.file: audit records are readable and may not be kept in data_dir, which holds ciphertext only")
+		bad("audit.file: audit records are unencrypted and must not be kept in data_dir, which holds ciphertext only")
 	}
 	if !utf8.ValidString(a.File) {
 		bad("audit.file: %q is not UTF-8", a.File)
 	}
 	validateOneOf(bad, "audit.durability", a.Durability, "write", "fsync")
 	if a.Timeout < 10*time.Millisecond || a.Timeout > time.Minute {
-		bad("audit.timeout: between 10ms and 1m")
+		bad("audit.timeout: must be between 10ms and 1m")
 	}
 	if sinks := 1 + len(a.Sinks); a.Require < 1 || a.Require > sinks {
-		bad("audit.require: from 1 to the number of sinks, %d", sinks)
+		bad("audit.require: must be from 1 to the number of sinks, %d", sinks)
 	}
 	c.validateSinks(bad)
 	if a.MaxSize != 0 && a.MaxSize < 1<<20 {
-		bad("audit.max_size: at least 1048576, or 0")
+		bad("audit.max_size: must be at least 1048576, or 0")
 	}
 	if a.MaxAge != 0 && a.MaxAge < time.Minute {
-		bad("audit.max_age: at least 1m, or 0")
+		bad("audit.max_age: must be at least 1m, or 0")
 	}
 	if a.Retain != 0 && a.Retain < time.Hour {
-		bad("audit.retain: at least 1h, or 0")
+		bad("audit.retain: must be at least 1h, or 0")
 	}
 	if a.RetainSize != 0 && a.RetainSize < max(a.MaxSize, 1<<20) {
-		bad("audit.retain_size: at least max_size, or 0")
+		bad("audit.retain_size: must be at least max_size, or 0")
 	}
 }
 
@@ -180,16 +181,17 @@ func (c *Node) validateSinks(bad func(string, ...any)) {
 				return isRotatedName(f, path) ||
 					isRotatedName(path, f)
 			}); other >= 0 {
-				bad("audit.sinks: %q: this file and %s collide: one has the name that the other gets when it is "+
-					"rotated", text, files[other])
+				bad("audit.sinks: %q: this file and %s collide: rotation would give one file the name "+
+					"of the other", text, files[other])
 			}
 			files = append(files, path)
 			if c.DataDir != "" && isInsideDir(c.DataDir, u.Path) {
-				bad("audit.sinks: %q: audit records are readable and may not be kept in data_dir, which holds ciphertext only", text)
+				bad("audit.sinks: %q: audit records are unencrypted and must not be kept in data_dir, which holds "+
+					"ciphertext only", text)
 			}
 		}
 		if names[name] {
-			bad("audit.sinks: %q stands twice", text)
+			bad("audit.sinks: %q is listed twice", text)
 		}
 		names[name] = true
 	}
@@ -209,7 +211,7 @@ func ParseProxy(text string) (netip.Prefix, error) {
 	}
 	p, err := netip.ParsePrefix(text)
 	if err == nil && p.Addr().Is4In6() {
-		err = errors.New("an IPv4 network is written as one")
+		err = errors.New("an IPv4 network must use IPv4 notation")
 	}
 	return p.Masked(), err
 }
@@ -231,11 +233,12 @@ func (c *Node) validateAPI(bad func(string, ...any)) {
 	}
 	switch {
 	case !transport.ValidText(c.APIAddr):
-		bad("api_addr: at most 255 characters of ASCII; the other nodes are told it")
+		bad("api_addr: can have at most 255 ASCII characters")
 	case c.Dev && !IsLoopback(host):
-		bad("dev: a development node serves plain HTTP and so listens on loopback only; %q is not", c.APIListen)
+		bad("dev: a development node serves plain HTTP and must listen on loopback only, not on %q", c.APIListen)
 	case !c.Dev && (c.APITLS.CertFile == "" || c.APITLS.KeyFile == ""):
-		bad("api_tls: cert_file and key_file are needed; the API is served over TLS only ('lockstep cert server' makes a certificate)")
+		bad("api_tls: cert_file and key_file are required; the API is served over TLS only ('lockstep cert server' " +
+			"creates a certificate)")
 	}
 }
 
@@ -247,9 +250,10 @@ func (c *Node) validateVault(bad func(string, ...any)) {
 	case err != nil:
 		bad("vault_listen: %q is not host:port", c.VaultListen)
 	case c.VaultListen == c.APIListen:
-		bad("vault_listen: choose another port than that of api_listen; the paths of the two APIs collide")
+		bad("vault_listen: must use a different port from api_listen; the paths of the two APIs collide")
 	case c.Dev && !IsLoopback(host):
-		bad("vault_listen: a development node serves plain HTTP and so listens on loopback only; %q is not", c.VaultListen)
+		bad("vault_listen: a development node serves plain HTTP and must listen on loopback only, not on %q",
+			c.VaultListen)
 	}
 }
 
@@ -266,7 +270,7 @@ func (c *Node) validateKMIP(bad func(string, ...any)) {
 	case slices.Contains([]string{c.APIListen, c.PeerListen, c.VaultListen, c.MetricsListen}, c.KMIPListen):
 		bad("kmip_listen: KMIP needs a port of its own, usually 5696")
 	case c.Dev && !IsLoopback(host):
-		bad("kmip_listen: a development node listens on loopback only; %q is not", c.KMIPListen)
+		bad("kmip_listen: a development node must listen on loopback only, not on %q", c.KMIPListen)
 	case c.Dev && c.APITLS.CertFile == "" && c.KMIPTLS.CertFile == "":
 		bad("kmip_listen: KMIP needs the certificate of api_tls or of kmip_tls")
 	}
@@ -279,10 +283,10 @@ func (c *Node) validateMetrics(bad func(string, ...any)) {
 		}
 	}
 	if c.MetricsToken != "" && len(c.MetricsToken) < 16 {
-		bad("metrics_token: a token has at least 16 characters")
+		bad("metrics_token: must have at least 16 characters")
 	}
 	if c.MetricsKeys < 0 || c.MetricsKeys > 1000 {
-		bad("metrics_keys: from 0 to 1000")
+		bad("metrics_keys: must be from 0 to 1000")
 	}
 }
 
@@ -300,10 +304,11 @@ func (c *Node) validatePeers(bad func(string, ...any)) {
 		bad("peer_addr: %q is not host:port", c.PeerAddr)
 	}
 	if c.PeerTLS.CAFile == "" || c.PeerTLS.CertFile == "" || c.PeerTLS.KeyFile == "" {
-		bad("peer_tls: ca_file, cert_file and key_file are needed ('lockstep cert ca' and 'lockstep cert node' make them)")
+		bad("peer_tls: ca_file, cert_file and key_file are required ('lockstep cert ca' and 'lockstep cert node' " +
+			"create them)")
 	}
 	if len(c.Peers) > cluster.MaxMembers {
-		bad("peers: a cluster has at most %d nodes, not %d", cluster.MaxMembers, len(c.Peers))
+		bad("peers: a cluster can have at most %d nodes, not %d", cluster.MaxMembers, len(c.Peers))
 		return
 	}
 	self := false
@@ -316,13 +321,13 @@ func (c *Node) validatePeers(bad func(string, ...any)) {
 		}
 		for _, q := range c.Peers[:i] {
 			if q.Name == p.Name || q.Addr == p.Addr {
-				bad("peers: %s stands twice or shares its address", p.Name)
+				bad("peers: %s is listed twice or shares its address", p.Name)
 			}
 		}
 		self = self || p.Name == c.Name
 	}
 	if !self && (!c.Replica || len(c.Peers) == 0) {
-		bad("peers: list the nodes of the cluster, %q itself included", c.Name)
+		bad("peers: list the nodes of the cluster, including %q", c.Name)
 	}
 }
 
@@ -338,9 +343,9 @@ func validateLog(c Log, bad func(string, ...any)) {
 		component, level, _ := strings.Cut(one, "=")
 		switch {
 		case !slices.Contains(logs.Components, component):
-			bad("%s: %q is none of the components %s", at, component, strings.Join(logs.Components, ", "))
+			bad("%s: %q is not one of the components %s", at, component, strings.Join(logs.Components, ", "))
 		case seen[component]:
-			bad("%s: %s has a level already", at, component)
+			bad("%s: %s already has a log level", at, component)
 		default:
 			validateOneOf(bad, at, level, logLevels...)
 		}
@@ -351,28 +356,30 @@ func validateLog(c Log, bad func(string, ...any)) {
 func (c *Node) validateBackup(bad func(string, ...any)) {
 	b := &c.Backup
 	if (b.Schedule == 0) != (b.To == "") {
-		bad("backup: schedule and to go together: how often, and where to")
+		bad("backup: 'schedule' and 'to' must be set together")
 	}
 	if b.Schedule != 0 && b.Schedule < time.Minute {
-		bad("backup.schedule: at least 1m, or 0 for none")
+		bad("backup.schedule: must be at least 1m, or 0 to disable backups")
 	}
 	if b.Retain != 0 && b.Retain < time.Hour {
-		bad("backup.retain: at least 1h, or 0 for ever")
+		bad("backup.retain: must be at least 1h, or 0 to keep backups forever")
 	}
 	to, err := store.At(b.To, func(string) string { return "" })
 	switch _, directory := to.(store.Directory); {
 	case err != nil:
 		bad("backup.to: %w", err)
 	case b.To == "-":
-		bad("backup.to: scheduled backups go to a directory or s3://BUCKET/PREFIX, not to standard output")
+		bad("backup.to: scheduled backups must go to a directory or s3://BUCKET/PREFIX, not to standard output")
 	case directory && b.To != "" && c.DataDir != "" && isInsideDir(c.DataDir, b.To):
-		bad("backup.to: a backup in data_dir is lost with it; name a directory elsewhere, best on another machine")
+		bad("backup.to: a backup in data_dir would be lost with the node's data; use another directory, preferably " +
+			"on another machine")
 	}
 }
 
 func (c *Node) validateSite(bad func(string, ...any)) {
 	if c.Site != "" && !nodeNamePattern().MatchString(c.Site) {
-		bad("site: up to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at each end")
+		bad("site: can have at most 63 lower-case letters, digits, hyphens and dots, with a letter or digit " +
+			"at each end")
 	}
 }
 
@@ -385,7 +392,8 @@ func (c *Node) validateAutoUnseal(bad func(string, ...any)) {
 		bad("auto_unseal: %w", err)
 	}
 	if scheme == provider.SchemeFile && c.DataDir != "" && isInsideDir(c.DataDir, path) {
-		bad("auto_unseal: a key file in data_dir opens every copy of it; keep it elsewhere, best on another disk")
+		bad("auto_unseal: a key file in data_dir lets anyone decrypt a copy of that directory; keep the file " +
+			"elsewhere, preferably on another disk")
 	}
 }
 

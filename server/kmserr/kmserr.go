@@ -46,7 +46,7 @@ func From(err error) error {
 	if !ok {
 		return kms.AsError(err)
 	}
-	message := "The cluster could not do this now."
+	message := "The cluster is temporarily unable to complete the request."
 	var e *rpc.Error
 	if errors.As(err, &e) && e.Msg != "" {
 		message = e.Msg

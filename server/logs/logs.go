@@ -16,7 +16,7 @@ import (
 // Config configures the node's log on standard error.
 type Config struct {
 	Level  string   `yaml:"level" help:"debug, info, warn or error"`
-	Levels []string `yaml:"levels" help:"levels of single components, as component=level"`
+	Levels []string `yaml:"levels" help:"log levels of individual components, as component=level"`
 	Format string   `yaml:"format" help:"text or json"`
 }
 

@@ -130,8 +130,8 @@ func (m *Monitor) CheckGrowth() error {
 	}
 	m.refused.Add(1)
 	m.shortUntil.Store(int64(time.Since(m.started) + shortAfterRefusal))
-	return kms.Errorf(kms.CodeThrottled, "The node is short of memory and stores nothing new. Try again later. "+
-		"If this lasts, an operator has to give it more memory.").RetryIn(maxFullAge)
+	return kms.Errorf(kms.CodeThrottled, "The node is short of memory and cannot store new data. Try again later. If "+
+		"this continues, an operator must give the node more memory.").RetryIn(maxFullAge)
 }
 
 // Short reports whether the node has no spare memory, or has lately refused to store something. The memory of a full

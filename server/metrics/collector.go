@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
@@ -118,9 +119,9 @@ var nodeMetrics = []metricDef{
 	gauge("unseal_progress_shares", "Key shares given in the current unseal attempt.", number(func(s *State) int { return s.UnsealProgress })),
 	gauge("unseal_threshold_shares", "Key shares needed to unseal; 0 before init.", number(func(s *State) int { return s.UnsealThreshold })),
 	gauge("can_serve_crypto",
-		"1 while this node can serve cryptography: it is unsealed, has a lease and can write audit records.",
+		"1 while this node can serve cryptographic requests: it is unsealed, has a lease and can write audit records.",
 		boolean(func(s *State) bool { return s.CanServeCrypto })),
-	gauge("can_write", "1 while this node can accept changes: it knows a leader and has no fault that blocks writes.",
+	gauge("can_write", "1 while this node can accept writes: it knows a leader and has no fault that blocks writes.",
 		boolean(func(s *State) bool { return s.CanWrite })),
 	gauge("audit_blocked", "1 while too few audit sinks accept records, so that all requests are refused.",
 		boolean(func(s *State) bool { return s.AuditBlocked })),
@@ -141,19 +142,37 @@ var nodeMetrics = []metricDef{
 	gauge("deletions_held",
 		"Held deletions of keys and imported material, which an operator must release; 0 while sealed.",
 		number(func(s *State) int { return s.Held })),
+	gauge("approvals_waiting", "Unapproved changes: request, deletion (before its date) or due_deletion; "+
+		"omitted while approvals are off or this node is sealed.",
+		func(s *State, _ time.Time, to emit) {
+			if a := s.Approvals; a != nil {
+				to(float64(a.Pending), "request")
+				to(float64(a.Held-a.Overdue), "deletion")
+				to(float64(a.Overdue), "due_deletion")
+			}
+		}, "kind"),
+	gauge("approvers", "Number of configured approvers and of required approvals; omitted while approvals are off or "+
+		"this node is sealed.",
+		func(s *State, _ time.Time, to emit) {
+			if a := s.Approvals; a != nil {
+				to(float64(a.Approvers), "configured")
+				to(float64(a.Required), "required")
+			}
+		}, "kind"),
 	gauge("key_versions_waiting", "Key versions that do not encrypt until other sites have them; 0 while sealed.",
 		number(func(s *State) int { return s.Waiting })),
 	gauge("lease_remaining_seconds",
 		"Time until this node's lease expires unless it is renewed; 0 without a lease or while sealed.",
 		seconds(func(s *State) time.Duration { return s.LeaseLeft })),
 	gauge("revocation_bound_seconds",
-		"How long this node's lease lasts: the bound of its site, or else the setting revocation_bound.",
+		"This node's lease duration: the revocation bound of its site if set, or revocation_bound.",
 		seconds(func(s *State) time.Duration { return s.RevocationBound })),
 	gauge("lag_seconds", "Age of this node's view of the state, as last confirmed by the leader.", seconds(func(s *State) time.Duration { return s.Lag })),
 	gauge("applied_index", "Raft index of the last command that this node has applied.", number(func(s *State) uint64 { return s.Applied })),
 	gauge("opened_index", "Raft index up to which this node has decrypted the state; 0 while it is sealed.",
 		number(func(s *State) uint64 { return s.Opened })),
-	gauge("unreadable_records", "Live records that this node cannot decrypt; left out while it is sealed.", number(func(s *State) int { return s.Unreadable })),
+	gauge("unreadable_records", "Live records that this node cannot decrypt; omitted while it is sealed.",
+		number(func(s *State) int { return s.Unreadable })),
 	gauge("old_key_records", "Live records still encrypted under keys that a rekey has replaced; omitted while sealed.",
 		number(func(s *State) int { return s.OldKeys })),
 	gauge("certificate_not_after_timestamp_seconds",
@@ -179,7 +198,8 @@ var clusterMetrics = []metricDef{
 	gauge("voters", "Members of the cluster with a vote.", number(func(s *State) int { return s.Cluster.Voters })),
 	gauge("members_healthy", "Members that recently reported to the leader as healthy; exported by the leader only.", number(func(s *State) int { return s.Cluster.Healthy })),
 	gauge("voters_healthy", "Members with a vote that recently reported to the leader as healthy; exported by the leader only.", number(func(s *State) int { return s.Cluster.HealthyVoters })),
-	gauge("members_sealed", "Members that say they are sealed; exported by the leader only.", number(func(s *State) int { return s.Cluster.Sealed })),
+	gauge("members_sealed", "Members that report that they are sealed; exported by the leader only.",
+		number(func(s *State) int { return s.Cluster.Sealed })),
 	gauge("gossip_members", "Nodes that gossip believes to be up, this one included.", number(func(s *State) int { return s.Gossip.Members })),
 	gauge("gossip_health_score", "This node's gossip health score: 0 is healthy, higher is worse.", number(func(s *State) int { return s.Gossip.Score })),
 	gauge("raft_state", "1 for the current Raft state of this node, 0 for the other states.",
@@ -189,7 +209,8 @@ var clusterMetrics = []metricDef{
 			}
 		}, "state"),
 	gauge("raft_term", "Raft's current term.", number(func(s *State) uint64 { return s.Raft.Term })),
-	counter("raft_leader_changes_total", "Changes of the leader that this node has seen.", number(func(s *State) uint64 { return s.Raft.LeaderChanges })),
+	counter("raft_leader_changes_total",
+		"Leader changes seen by this node.", number(func(s *State) uint64 { return s.Raft.LeaderChanges })),
 	gauge("raft_last_contact_seconds",
 		"Time since the last contact with the leader; 0 on the leader, omitted before the first contact.",
 		seconds(func(s *State) time.Duration { return s.Raft.LastContact })),
@@ -198,26 +219,37 @@ var clusterMetrics = []metricDef{
 		number(func(s *State) uint64 { return s.Raft.Commit })),
 	gauge("raft_applied_index", "Index of the last entry that Raft gave to the state machine.", number(func(s *State) uint64 { return s.Raft.Applied })),
 	gauge("raft_last_snapshot_index", "Index of the last entry in this node's newest snapshot.", number(func(s *State) uint64 { return s.Raft.LastSnapshot })),
-	gauge("raft_fsm_pending_batches", "Batches of entries that wait for the state machine.", number(func(s *State) int { return s.Raft.FSMPending })),
+	gauge("raft_fsm_pending_batches",
+		"Batches of entries queued for the state machine.", number(func(s *State) int { return s.Raft.FSMPending })),
 }
 
 var storageMetrics = []metricDef{
-	gauge("bolt_file_bytes", "Size of the Raft log's file.", number(func(s *State) int64 { return s.Bolt.FileBytes })),
-	gauge("bolt_free_pages", "Free pages in the Raft log's file.", number(func(s *State) int { return s.Bolt.FreePages })),
-	gauge("bolt_pending_pages", "Pages in the Raft log's file that are free once older readers end.", number(func(s *State) int { return s.Bolt.PendingPages })),
-	gauge("bolt_freelist_bytes", "Memory that the list of free pages takes.", number(func(s *State) int { return s.Bolt.FreelistBytes })),
-	counter("bolt_read_transactions_total", "Read transactions on the Raft log's file.", number(func(s *State) int { return s.Bolt.Reads })),
-	gauge("bolt_open_read_transactions", "Read transactions on the Raft log's file that are open.", number(func(s *State) int { return s.Bolt.OpenReads })),
-	counter("bolt_writes_total", "Writes to the Raft log's file.", number(func(s *State) int64 { return s.Bolt.Writes })),
-	counter("bolt_write_seconds_total", "Time spent writing to the Raft log's file.", seconds(func(s *State) time.Duration { return s.Bolt.WriteTime })),
-	counter("bolt_spill_seconds_total", "Time spent splitting pages of the Raft log's file.", seconds(func(s *State) time.Duration { return s.Bolt.SpillTime })),
-	counter("bolt_rebalance_seconds_total", "Time spent merging pages of the Raft log's file.", seconds(func(s *State) time.Duration { return s.Bolt.RebalanceTime })),
-	counter("bolt_page_allocated_bytes_total", "Bytes of pages allocated in the Raft log's file.", number(func(s *State) int64 { return s.Bolt.PageBytes })),
+	gauge("bolt_file_bytes", "Size of the Raft log file.", number(func(s *State) int64 { return s.Bolt.FileBytes })),
+	gauge("bolt_free_pages",
+		"Free pages in the Raft log file.", number(func(s *State) int { return s.Bolt.FreePages })),
+	gauge("bolt_pending_pages", "Pages in the Raft log file that are free once older readers end.",
+		number(func(s *State) int { return s.Bolt.PendingPages })),
+	gauge("bolt_freelist_bytes",
+		"Memory used by the list of free pages.", number(func(s *State) int { return s.Bolt.FreelistBytes })),
+	counter("bolt_read_transactions_total",
+		"Read transactions on the Raft log file.", number(func(s *State) int { return s.Bolt.Reads })),
+	gauge("bolt_open_read_transactions", "Read transactions on the Raft log file that are open.",
+		number(func(s *State) int { return s.Bolt.OpenReads })),
+	counter("bolt_writes_total", "Writes to the Raft log file.", number(func(s *State) int64 { return s.Bolt.Writes })),
+	counter("bolt_write_seconds_total",
+		"Time spent writing to the Raft log file.", seconds(func(s *State) time.Duration { return s.Bolt.WriteTime })),
+	counter("bolt_spill_seconds_total", "Time spent splitting pages of the Raft log file.",
+		seconds(func(s *State) time.Duration { return s.Bolt.SpillTime })),
+	counter("bolt_rebalance_seconds_total", "Time spent merging pages of the Raft log file.",
+		seconds(func(s *State) time.Duration { return s.Bolt.RebalanceTime })),
+	counter("bolt_page_allocated_bytes_total",
+		"Bytes of pages allocated in the Raft log file.", number(func(s *State) int64 { return s.Bolt.PageBytes })),
 	gauge("disk_free_bytes", "Free bytes of the file system that holds the directory.",
 		each(disks, func(d Disk) float64 { return float64(d.Free) }, diskLabels), "directory"),
 	gauge("disk_size_bytes", "Size of the file system that holds the directory.",
 		each(disks, func(d Disk) float64 { return float64(d.Size) }, diskLabels), "directory"),
-	gauge("disk_remaining_seconds", "Time until the file system that holds the directory is full at the pace of the last 6 hours; +Inf when it does not fill, NaN in the first half hour.",
+	gauge("disk_remaining_seconds", "Time until the file system that holds the directory is full at the rate of the "+
+		"last 6 hours; +Inf if usage is not growing, NaN in the first half hour.",
 		each(disks, func(d Disk) float64 { return d.Left }, diskLabels), "directory"),
 }
 
@@ -267,7 +299,7 @@ var workMetrics = []metricDef{
 	gauge("queue_limit", "Capacity of a queue.", each(queues, func(q Queue) float64 { return float64(q.Limit) }, queueLabels), "queue"),
 	counter("queue_refused_total", "Requests refused because a queue was full.", each(queues, func(q Queue) float64 { return float64(q.Refused) }, queueLabels), "queue"),
 	gauge("memory_limit_bytes",
-		"Memory that this node may have in use before it stores nothing new; 0 without a limit.",
+		"Memory use above which this node refuses to store new data; 0 without a limit.",
 		number(func(s *State) int64 { return s.Memory.Limit })),
 	gauge("memory_used_bytes", "Memory in use after the last garbage collection.",
 		number(func(s *State) int64 { return s.Memory.Used })),
@@ -280,11 +312,16 @@ var workMetrics = []metricDef{
 		each(dueWork, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
 	gauge("scheduler_overdue_seconds", "How long the oldest scheduled work has been due; 0 when no work is due.",
 		each(dueWork, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
-	gauge("account_used_ratio", "Share of a limit of bytes that an account uses; left out below a half.",
+	gauge("account_used_ratio", "Fraction of a storage limit that an account uses; omitted below 0.5.",
 		each(func(s *State) []AccountUse { return s.Accounts }, func(a AccountUse) float64 { return a.Share },
 			func(a AccountUse) []string { return []string{a.Account, a.Limit} }), "account", "limit"),
-	gauge("keys", "Keys by spec and state; left out while this node is sealed.", each(func(s *State) []KeyCount { return s.Keys },
-		func(k KeyCount) float64 { return float64(k.Keys) }, func(k KeyCount) []string { return []string{k.Spec, k.State} }), "key_spec", "key_state"),
+	gauge("limit_used_ratio",
+		"Highest fraction of a limit used by anything that it applies to; omitted while this node is sealed.",
+		each(func(s *State) []limits.Use { return s.Limits }, limits.Use.Ratio,
+			func(u limits.Use) []string { return []string{u.Limit.Name, u.Limit.Code} }), "limit", "warning"),
+	gauge("keys",
+		"Keys by spec and state; omitted while this node is sealed.", each(func(s *State) []KeyCount { return s.Keys },
+			func(k KeyCount) float64 { return float64(k.Keys) }, func(k KeyCount) []string { return []string{k.Spec, k.State} }), "key_spec", "key_state"),
 }
 
 var auditMetrics = []metricDef{
@@ -292,7 +329,8 @@ var auditMetrics = []metricDef{
 		each(sinks, func(k Sink) float64 { return float64(k.Records) }, sinkLabels), "sink"),
 	counter("audit_missed_records_total", "Records that an audit sink has missed.",
 		each(sinks, func(k Sink) float64 { return float64(k.Missed) }, sinkLabels), "sink"),
-	gauge("audit_queue_records", "Records that wait for an audit sink.", each(sinks, func(k Sink) float64 { return float64(k.Queue) }, sinkLabels), "sink"),
+	gauge("audit_queue_records", "Records queued for an audit sink.",
+		each(sinks, func(k Sink) float64 { return float64(k.Queue) }, sinkLabels), "sink"),
 	gauge("audit_sink_healthy", "1 while an audit sink accepts records.",
 		each(sinks, func(k Sink) float64 { return oneIf(k.Healthy) }, sinkLabels), "sink"),
 	gauge("audit_sink_trouble", "1 while an audit sink's last write has failed, or its files cannot be synced, rotated, compressed or removed.", each(sinks, func(k Sink) float64 { return oneIf(k.Trouble) }, sinkLabels), "sink"),

@@ -85,7 +85,8 @@ func New(o Options) *Metrics {
 		requests: newRequests(o.Doors), crypto: newCryptoCounters(), uses: newKeyUses(o.Keys, o.Now),
 		pending: newPendingUses(min(o.Keys, 1)*maxPendingDeletionSeries, o.ToBeDeleted),
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
-			Help: "Requests refused before they reached an operation, by door and outcome."}, []string{"door", "outcome"}),
+			Help: "Requests refused before they reached an operation, by API (the door label) " +
+				"and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
 			Help: "Scheduled work on keys done by this node as leader, by CloudTrail event name and outcome."},
 			[]string{"event", "outcome"}),
@@ -93,14 +94,14 @@ func New(o Options) *Metrics {
 			"Time to append a batch of entries to the Raft log and make it durable.", diskBuckets)),
 		appendEntries: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_log_append_entries_total", Help: "Entries appended to the Raft log."}),
 		auditDuration: prometheus.NewHistogramVec(histogram("lockstep_audit_write_duration_seconds",
-			"Time that an audit sink took to write a batch of records with its durability, or to fail.",
+			"Time that an audit sink took to write a batch of records at the configured durability, or to fail.",
 			diskBuckets), []string{"sink"}),
 		auditFailed: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_audit_write_errors_total",
 			Help: "Batches of records that an audit sink could not write."}, []string{"sink"}),
 		pendingRefused: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_pending_deletion_requests_total",
 			Help: "Authorized requests that were refused because the key is pending deletion."}),
 		withoutSite: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_key_versions_without_site_total",
-			Help: "Key versions that this node put to use although a site that was away may lack them."}),
+			Help: "Key versions that this node activated although an unreachable site may lack them."}),
 	}
 	// Create the series up front, so that the first event shows as an increase.
 	for _, event := range kms.ScheduledEvents {

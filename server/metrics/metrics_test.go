@@ -14,6 +14,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -184,7 +185,9 @@ func TestTable(t *testing.T) {
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute),
 			Anchor: now.Add(time.Minute)},
 		Site: "a", Sites: []kms.Site{{Name: "a"}}, Accounts: []AccountUse{{"1", "a", 1}},
+		Limits:       []limits.Use{limits.Users.Use(1)},
 		KMIPClients:  []KMIPClient{{"1", "db", now}},
+		Approvals:    &ceremony.ApprovalStatus{},
 		Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
 	for i := range stateMetrics {

@@ -85,7 +85,8 @@ func newRequests(doors []string) *requests {
 		operations: operations(),
 		doors:      newLabelIndex(doors, func(s string) string { return s }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_requests_total",
-			Help: "Completed requests, by operation (AWS's name), door and outcome (ok or error class)."}, labels),
+			Help: "Completed requests, by operation (AWS name), API (the door label) and outcome (ok or " +
+				"error class)."}, labels),
 		duration: prometheus.NewHistogramVec(histogram("lockstep_request_duration_seconds",
 			"Time to serve a request, including its audit record and any wait for other nodes.",
 			requestBuckets), labels),

@@ -18,12 +18,13 @@ func siteGauge[N int | int64 | float64](name, help string, read func(kms.Site) N
 }
 
 var siteMetrics = []metricDef{
-	gauge("site_info", "1, with the site of this node.", func(s *State, _ time.Time, to emit) {
+	gauge("site_info", "Always 1. The label gives this node's site.", func(s *State, _ time.Time, to emit) {
 		if s.Site != "" {
 			to(1, s.Site)
 		}
 	}, "site"),
-	gauge("cut_off", "1 while this node hears no leader and serves on its lease; omitted without a site.",
+	gauge("cut_off",
+		"1 while this node has no contact with a leader and serves until its lease expires; omitted without a site.",
 		func(s *State, _ time.Time, to emit) {
 			if s.Site != "" {
 				to(oneIf(s.CutOff))
@@ -36,10 +37,10 @@ var siteMetrics = []metricDef{
 	siteGauge("members", "Members at a site", func(s kms.Site) int { return len(s.Nodes) }),
 	siteGauge("members_healthy", "Healthy members at a site", func(s kms.Site) int { return s.Up }),
 	siteGauge("voters", "Members at a site that have a vote", func(s kms.Site) int { return s.Voters }),
-	siteGauge("critical", "1 if the loss of a site would cost the majority",
+	siteGauge("critical", "1 if losing a site would cause a loss of quorum",
 		func(s kms.Site) float64 { return oneIf(s.Critical) }),
 	siteGauge("away", "1 while no member at a site is in contact", func(s kms.Site) float64 { return oneIf(s.Away) }),
-	siteGauge("behind_entries", "Log entries that the furthest member at a site lacks, if known",
+	siteGauge("behind_entries", "Log entries that the most up-to-date member at a site lacks, if known",
 		func(s kms.Site) int64 { return s.BehindEntries }),
 	siteGauge("behind_seconds", "Time since a site had every change, at most the time since the election",
 		func(s kms.Site) float64 { return s.BehindSeconds }),
@@ -47,7 +48,7 @@ var siteMetrics = []metricDef{
 		func(s kms.Site) float64 { return s.BoundSeconds }),
 	siteGauge("left_behind_nodes", "Nodes that a failover left out, and that have not joined again",
 		func(s kms.Site) int { return len(s.LeftBehind) }),
-	siteGauge("unmerged_nodes", "Nodes that were left behind, and whose changes were neither merged nor given up",
+	siteGauge("unmerged_nodes", "Nodes that were left behind, and whose changes were neither merged nor abandoned",
 		func(s kms.Site) int { return len(s.Unmerged) }),
 	siteGauge("unfenced_nodes", "Left-behind nodes that may not know of the failover",
 		func(s kms.Site) int { return len(s.Unfenced) }),

@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -39,9 +40,12 @@ type State struct {
 	Scheduler []Due
 	Keys      []KeyCount
 	Accounts  []AccountUse
+	Limits    []limits.Use
 	Held      int           // number of held deletions, which wait for an operator
 	Waiting   int           // number of key versions that wait for other sites
 	TimeAhead time.Duration // lead of the log's timestamps over the voters' clocks; 0 if at most a minute
+
+	Approvals *ceremony.ApprovalStatus // nil while approvals are off or the node is sealed
 
 	OpenItems  int // changes that a rejoin did not apply
 	Uncompared int // former states whose merge could not record open items

@@ -148,7 +148,8 @@ func Recover(path string, do bool) (State, Recovery, error) {
 	}
 	r, err := consensus.Recover(dir, do, membership.AfterRecovery)
 	if asides, _ := dir.Asides(); err != nil && len(asides) > 0 {
-		err = fmt.Errorf("%w; what the node had before it rejoined is the data directory %s", err, asides[0].Path)
+		err = fmt.Errorf("%w; the node's state from before it rejoined is in the data directory %s",
+			err, asides[0].Path)
 	}
 	return kept, r, errors.Join(err, dir.Close())
 }

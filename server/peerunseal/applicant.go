@@ -90,7 +90,7 @@ func (a *Applicant) Decrypt(ctx context.Context, _, name string, grant []byte) (
 		refusals = append(refusals, others[i]+": "+errorMessage(err))
 	}
 	slices.Sort(refusals)
-	return nil, fmt.Errorf("no peer unseals this node (%s)", strings.Join(refusals, "; "))
+	return nil, fmt.Errorf("no peer has unsealed this node (%s)", strings.Join(refusals, "; "))
 }
 
 func (a *Applicant) apply(ctx context.Context, sponsor string, grant []byte) (secret.Bytes, error) {
@@ -131,7 +131,7 @@ func (a *Applicant) serveProbe(_ context.Context, _ transport.Peer, message []by
 	return slices.Concat(a.bootID[:], token), nil
 }
 
-var errUnknownTicket = errors.New("another process of the node answers at its address")
+var errUnknownTicket = errors.New("another process of the node responds at its address")
 
 // serveProve decrypts a sponsor's challenge with the TPM. It does so only for applications that this process has made.
 func (a *Applicant) serveProve(ctx context.Context, _ transport.Peer, message []byte) ([]byte, error) {
@@ -151,7 +151,7 @@ func (a *Applicant) serveProve(ctx context.Context, _ transport.Peer, message []
 	defer a.mu.Unlock()
 	if a.pending[ticket] == nil {
 		challenge.Wipe()
-		return nil, errors.New("the TPM answered too late")
+		return nil, errors.New("the TPM responded too late")
 	}
 	app.challenge.Wipe()
 	if app.challenge, app.err = challenge, err; err != nil {

@@ -37,9 +37,9 @@ var (
 	errNotSeen = fmt.Errorf("it has not seen the node unsealed in the last %.0f minutes",
 		maxSightingAge.Minutes())
 	errWasSealed      = errors.New("the node was sealed while it ran")
-	errOtherDisk      = errors.New("the node has another data directory than when it was last unsealed")
-	errAddressChanged = errors.New("the node has another address than when it was last unsealed")
-	errSameBoot       = errors.New("it has unsealed this process of the node once already")
+	errOtherDisk      = errors.New("the node has a different data directory than when it was last unsealed")
+	errAddressChanged = errors.New("the node has a different address than when it was last unsealed")
+	errSameBoot       = errors.New("it has already unsealed the node once since the node started")
 	errManyBoots      = fmt.Errorf("it has unsealed the node %d times without seeing it come up", maxBoots)
 	errWrongProof     = errors.New("the node did not prove that it has its TPM")
 )

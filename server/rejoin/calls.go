@@ -174,7 +174,7 @@ func (n *Node) formerView(ctx context.Context, id string) (*fsm.View, error) {
 	states, _ := keptIn(n.Dir)
 	i := slices.IndexFunc(states, func(k kept) bool { return k.aside.NodeID == id })
 	if i < 0 {
-		return nil, rpc.Errorf(rpc.KindNotFound, "it has no such state")
+		return nil, rpc.Errorf(rpc.KindNotFound, "the node has no such state")
 	}
 	return n.readKept(states[i])
 }
@@ -190,7 +190,7 @@ func (n *Node) fetch(ctx context.Context, name, id string) (data []byte, _ error
 			return data, nil
 		}
 	}
-	return nil, rpc.Errorf(rpc.KindRefused, "its state is larger than 4 GiB")
+	return nil, rpc.Errorf(rpc.KindRefused, "the node's state is larger than 4 GiB")
 }
 
 func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRequest) (done struct{}, _ error) {
@@ -202,7 +202,7 @@ func (n *Node) serveSetAside(ctx context.Context, p transport.Peer, q setAsideRe
 		return done, err
 	}
 	if v == nil || reach != q.Reach {
-		return done, rpc.Errorf(rpc.KindRefused, "its state is not the one that was read")
+		return done, rpc.Errorf(rpc.KindRefused, "the node's state is not the one that was read")
 	}
 	note, err := json.Marshal(kept{Since: q.Now, Reach: reach, Sponsor: cluster.Peer{Name: p.Name, Addr: p.PeerAddr}})
 	if err != nil {

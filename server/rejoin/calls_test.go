@@ -113,8 +113,8 @@ func TestOnlyTheStateThatWasOfferedIsRead(t *testing.T) {
 		return err
 	}
 	check(t, open(reach.Epoch, reach.Index))
-	wantRefusal(t, open(reach.Epoch+1, reach.Index), "changed meanwhile")
-	wantRefusal(t, open(reach.Epoch, reach.Index+1), "changed meanwhile")
+	wantRefusal(t, open(reach.Epoch+1, reach.Index), "changed during the operation")
+	wantRefusal(t, open(reach.Epoch, reach.Index+1), "changed during the operation")
 	for _, offset := range []int{-1, partSize} {
 		_, err := n.serveRead(t.Context(), transport.Peer{}, readRequest{ID: n.Dir.NodeID(), Offset: offset})
 		wantRefusal(t, err, "no such part")

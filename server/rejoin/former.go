@@ -132,12 +132,12 @@ func (n *Node) RemoveExpired() (removed []string, err error) {
 func (n *Node) OpenFormer(ctx context.Context, id string) (*ceremony.SnapshotAnswer, error) {
 	name, _ := findFormer(n.FSM.View(), id)
 	if name == "" {
-		return nil, kms.Errorf(kms.CodeNotFound, "No node has such a state; 'lockstep operator destruction status' "+
-			"lists those that are kept.")
+		return nil, kms.Errorf(kms.CodeNotFound, "No node has this saved state; 'lockstep operator destruction "+
+			"status' lists the saved states.")
 	}
 	data, err := n.fetch(ctx, name, id)
 	if err != nil {
-		return nil, kms.Errorf(kms.CodeUnavailable, "That state is kept on %s, which does not send it: %v.", name, err)
+		return nil, kms.Errorf(kms.CodeUnavailable, "The saved state could not be fetched from node %s: %v.", name, err)
 	}
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
 		_, err := w.Write(data)

@@ -49,11 +49,11 @@ func (r *run) mergeStates(ctx context.Context, a *ceremony.RejoinSiteAnswer, com
 		case len(s.offer.SealConfig) == 0 || slices.ContainsFunc(covering(v, s), isComplete):
 		case furthest < i && isMergedWhole(all[furthest].record):
 		case r.Prove(s.offer.SealConfig, r.request.KeyShares) != nil:
-			o = outcome{stays: true, problem: "needs the key shares that it had, because one site was rekeyed: " +
-				"run this again with those"}
+			o = outcome{stays: true, problem: "needs its own set of key shares, because one site was rekeyed: run " +
+				"this again with those shares"}
 		case furthest < i:
-			o.problem = fmt.Sprintf("has no more than %s, but may also keep what is not merged from there. Merge "+
-				"that and run this again, or add --give-up %s", r.states[furthest].node, s.node)
+			o.problem = fmt.Sprintf("has no more than %s has in its log, but may also hold that node's unmerged "+
+				"data. Merge that data and run this again, or add --give-up %s", r.states[furthest].node, s.node)
 		default:
 			var err error
 			if o.problem, err = r.mergeState(ctx, a, s, commit); err != nil {
@@ -110,12 +110,13 @@ func (r *run) mergeState(ctx context.Context, a *ceremony.RejoinSiteAnswer, s *s
 		}
 		a.Merges = append(a.Merges, *m)
 		if m.Incomplete || m.Unreadable > 0 {
-			problem = fmt.Sprintf("keeps keys or secrets that are not merged. Once it has joined, name those that "+
-				"you need to 'lockstep operator snapshot merge %s', and run this again; --give-up %s gives up the rest",
+			problem = fmt.Sprintf("has keys or secrets that are not merged. Once the node has joined, pass the names "+
+				"of those that you need to 'lockstep operator snapshot merge %s', and run this again; --give-up %s "+
+				"abandons the rest",
 				s.offer.Path, s.node)
 		} else if from.State().DeletionsHeld() && from.RestoreEpoch() != v.RestoreEpoch() {
-			problem = fmt.Sprintf("was restored from a backup. Once its site is unsealed, merge the state from before "+
-				"that, which 'lockstep operator destruction status' lists. Then add --give-up %s", s.node)
+			problem = fmt.Sprintf("was restored from a backup. Once its site is unsealed, merge the state from "+
+				"before the restore, which 'lockstep operator destruction status' lists. Then add --give-up %s", s.node)
 		}
 		return r.noteStrangers(ctx, s, from.State(), commit)
 	})
@@ -172,7 +173,7 @@ func (r *run) recall(ctx context.Context, a *ceremony.RejoinSiteAnswer) error {
 func (r *run) read(ctx context.Context, s *state, use func(*catalog.View) error) error {
 	f, err := r.open(ctx, s)
 	if err != nil {
-		return kms.Errorf(kms.CodeUnavailable, "The state of %s could not be read (%v). Run the command again.",
+		return kms.Errorf(kms.CodeUnavailable, "The state of node %s could not be read (%v). Run the command again.",
 			s.node, err)
 	}
 	return r.Read(ctx, f, r.request.KeyShares, use)
@@ -192,7 +193,7 @@ func (r *run) open(ctx context.Context, s *state) (*archive.File, error) {
 		return nil, err
 	}
 	if f.Manifest.Epoch != s.reach().Epoch || f.Manifest.Index != s.reach().Index {
-		return nil, errors.New("it has changed meanwhile")
+		return nil, errors.New("it changed during the operation")
 	}
 	r.files[s.offer.ID] = f
 	return f, nil

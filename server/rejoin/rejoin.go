@@ -63,7 +63,7 @@ type Node struct {
 }
 
 // Rejoin carries out the request. Unless the request agrees to everything, it first makes a dry run.
-func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge) (
+func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge gate.Merge, approve gate.Approve) (
 	*ceremony.RejoinSiteAnswer, error) {
 	states, err := n.survey(ctx, q.Site)
 	if err != nil {
@@ -74,7 +74,7 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 			return nil, kms.Errorf(kms.CodeNotFound, "No node called %s was left behind%s.", name, sitename.At(q.Site))
 		}
 	}
-	r := &run{Node: n, request: q, merge: merge, states: states, files: map[string]*archive.File{}}
+	r := &run{Node: n, request: q, merge: merge, approve: approve, states: states, files: map[string]*archive.File{}}
 	for _, s := range states {
 		s.uncompared = isMergedWhole(s.record) && !s.record.Compared && (s.offer != nil || r.givesUp(s)) &&
 			level.Taken(n.FSM.View(), level.OpenItems)
@@ -88,6 +88,15 @@ func (n *Node) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge 
 			return preview, err
 		}
 	}
+	if _, on := n.FSM.View().Get(fsm.KindApprovers, fsm.ApproversID); on && len(q.GiveUp) > 0 {
+		outcomes, err := r.mergeStates(ctx, r.newAnswer(), false) // Ask before anything changes.
+		if err == nil {
+			err = r.approveLosses(ctx, outcomes)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	return r.pass(ctx, true)
 }
 
@@ -98,9 +107,33 @@ type run struct {
 	merge   gate.Merge
 	states  []*state
 	files   map[string]*archive.File // the states that were fetched, by node id
+
+	approve  gate.Approve
+	approved []string // the effects whose approval this run has used
 }
 
 func (r *run) givesUp(s *state) bool { return slices.Contains(r.request.GiveUp, s.node) }
+
+// approveLosses uses the approval for the states that the outcomes give up.
+func (r *run) approveLosses(ctx context.Context, outcomes []outcome) error {
+	var effects []string
+	for i, s := range r.states {
+		f, extent := outcomes[i].record, "all"
+		if f.Merged != (membership.Reach{}) {
+			extent = "the unmerged part"
+		}
+		effect := fmt.Sprintf("Give up %s of former state %s: node %s", extent, kms.Printable(f.ID), s.node)
+		if f.GivenUp && !s.record.GivenUp && !slices.Contains(r.approved, effect) {
+			effects = append(effects, effect)
+		}
+	}
+	if len(effects) == 0 {
+		return nil
+	}
+	slices.Sort(effects)
+	r.approved = append(r.approved, effects...)
+	return r.approve(ctx, effects...)
+}
 
 func (r *run) newAnswer() *ceremony.RejoinSiteAnswer {
 	set, _ := seal.DecodeConfig(cluster.SealConfigOf(r.FSM.View())) // An unsealed node has decoded it before.
@@ -117,6 +150,12 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 	outcomes, err := r.mergeStates(ctx, a, commit)
 	if err != nil {
 		return nil, err
+	}
+	if commit { // The merge may have turned approvals on, or have left more than its dry run.
+		if err := r.approveLosses(ctx, outcomes); err != nil {
+			return nil, kms.Errorf(kms.CodeOf(err), "The readable data was merged, but nothing was given up. %s",
+				kms.AsError(err).Message)
+		}
 	}
 	var joining []*state
 	changes := len(a.Merges) > 0
@@ -142,8 +181,8 @@ func (r *run) pass(ctx context.Context, commit bool) (*ceremony.RejoinSiteAnswer
 		changes = true
 		if commit {
 			if err := r.store(ctx, s, o.record); err != nil {
-				return nil, kms.Errorf(kms.CodeOutcomeUnknown, "The rejoin stopped before its end (%v). "+
-					"What it has merged stays; run it again.", err)
+				return nil, kms.Errorf(kms.CodeOutcomeUnknown,
+					"The rejoin did not finish (%v). Changes that were already merged are kept; run it again.", err)
 			}
 		}
 	}
@@ -230,8 +269,8 @@ func (r *run) join(ctx context.Context, a *ceremony.RejoinSiteAnswer, states []*
 		}
 	}
 	for _, s := range states {
-		leave(a, s.node, "has not joined and caught up yet: 'lockstep status' shows how far it is. "+
-			"Upgrade it if it runs an earlier release, and run this again")
+		leave(a, s.node, "has not joined and caught up yet: 'lockstep status' shows its progress. Upgrade it if it "+
+			"runs an earlier release, and run this again")
 	}
 	return joined
 }

@@ -115,28 +115,30 @@ func (n *Node) ask(ctx context.Context, v *fsm.View, record membership.Node, sit
 	return all
 }
 
-const stepsByHand = "Without it, stop each node that was left behind, move its data directory aside, " +
-	"give that to 'lockstep operator snapshot merge', and start the node empty."
+const stepsByHand = "Instead of a rejoin, stop each node that was left behind, move its data directory aside, pass " +
+	"the directory to 'lockstep operator snapshot merge', and start the node with an empty directory."
 
 func errNothingBehind(v *fsm.View, site string) error {
 	if sites := slices.Sorted(maps.Keys(membership.Unmerged(v, membership.All(v)))); len(sites) > 0 {
-		return kms.Errorf(kms.CodeConflict, "No node of %s is left behind. Name the site that comes back: %s, as in "+
-			"'%s'.", sitename.Or(site, "the unnamed site"), strings.Join(sites, " or "), sitename.Rejoin(sites[0]))
+		return kms.Errorf(kms.CodeConflict, "No node of %s is left behind. Specify the returning site: %s, "+
+			"as in '%s'.",
+			sitename.Or(site, "the unnamed site"), strings.Join(sites, " or "), sitename.Rejoin(sites[0]))
 	}
 	if last, _ := v.Restored(); last.Epoch == v.Began() {
-		return kms.Errorf(kms.CodeConflict, "After a restore into empty nodes there is no rejoin. %s", stepsByHand)
+		return kms.Errorf(kms.CodeConflict, "A rejoin is not possible after a backup was restored into "+
+			"empty nodes. %s", stepsByHand)
 	}
-	return kms.Errorf(kms.CodeConflict, "This node knows of no failover that left %s behind. If there was one, "+
-		"ask the nodes that took over. A node that was only cut off catches up by itself.",
+	return kms.Errorf(kms.CodeConflict, "This node has no record of a failover that left %s behind. If there was a "+
+		"failover, send the command to the nodes that took over. A node that was only cut off catches up by itself.",
 		sitename.Or(site, "a node without a site"))
 }
 
 // whyUnread says why a state was not read, and what the operator can do.
 func (s *state) whyUnread() string {
 	byHand := fmt.Sprintf("merge its old data directory with 'lockstep operator snapshot merge DIR "+
-		"--repeat-revocations'. Only if that is lost for good, add --give-up %s", s.node)
+		"--repeat-revocations'. Only if the directory is permanently lost, add --give-up %s", s.node)
 	if s.record.Name != "" {
-		return "joined the old site after the sites parted, and is not known here: stop it, and " + byHand
+		return "joined the old site after the sites diverged, and is unknown to this cluster: stop it, and " + byHand
 	}
 	if s.silent == nil {
 		return "has no readable state from before it was left behind: " + byHand
@@ -152,7 +154,7 @@ func describe(err error) string {
 	if e, ok := errors.AsType[*transport.RemoteError](err); ok {
 		return "refuses: " + e.Message
 	}
-	return "does not respond: start it with this release, and check the link"
+	return "does not respond: start it with this release, and check the network"
 }
 
 // ShareSets returns the seal configurations of the site's former states.

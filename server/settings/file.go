@@ -51,7 +51,7 @@ func (f *settingsFile) fill(n *yaml.Node, v reflect.Value, group string) {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		f.addProblem(n, "%s: settings are written NAME: VALUE, each on a line of its own below it",
+		f.addProblem(n, "%s: write each setting on its own line, as NAME: VALUE",
 			strings.TrimSuffix(cmp.Or(group, "configuration."), "."))
 		return
 	}
@@ -67,7 +67,7 @@ func (f *settingsFile) fill(n *yaml.Node, v reflect.Value, group string) {
 			continue
 		}
 		if line := lines[key.Value]; line > 0 {
-			f.addProblem(key, "%s%s stands in line %d already", group, key.Value, line)
+			f.addProblem(key, "%s%s is already set in line %d", group, key.Value, line)
 			continue
 		}
 		lines[key.Value] = key.Line
@@ -120,7 +120,7 @@ func fieldOf(v reflect.Value, name string) (reflect.Value, bool) {
 func setNode(v reflect.Value, n *yaml.Node) error {
 	if v.Kind() != reflect.Slice {
 		if n.Kind != yaml.ScalarNode {
-			return errors.New("it has one value, not a list or a group")
+			return errors.New("must be one value, not a list or a group")
 		}
 		if n.Decode(v.Addr().Interface()) == nil {
 			return nil
@@ -160,7 +160,7 @@ func itemsOf(n *yaml.Node) (items []string, err error) {
 		name, value := n.Content[i].Value, resolveAlias(n.Content[i+1])
 		switch {
 		case value.Kind != yaml.ScalarNode:
-			return nil, fmt.Errorf("%s has one value, not a list or a group", name)
+			return nil, fmt.Errorf("%s must be one value, not a list or a group", name)
 		case value.Tag == "!!null": // YAML parses an unquoted "stdout:" as a key without a value.
 			items = append(items, name+":")
 		default:
@@ -170,7 +170,7 @@ func itemsOf(n *yaml.Node) (items []string, err error) {
 	}
 	if name, ok := pairs["name"]; ok { // {name: node-0, addr: host:port}
 		if addr, ok := pairs["addr"]; !ok || len(pairs) != 2 {
-			return nil, fmt.Errorf("%s needs name and addr, and has nothing else", cmp.Or(name, addr, "each"))
+			return nil, fmt.Errorf("%s must have name and addr, and no other fields", cmp.Or(name, addr, "each"))
 		}
 		return []string{name + "=" + pairs["addr"]}, nil
 	}

@@ -7,6 +7,7 @@
 package settings
 
 import (
+	"cmp"
 	"encoding"
 	"fmt"
 	"reflect"
@@ -27,19 +28,22 @@ type Setting struct {
 }
 
 // Of lists the settings of the struct t, in the order of its fields.
-func Of(t reflect.Type) []Setting { return collectSettings(t, "", nil) }
+func Of(t reflect.Type) []Setting { return collectSettings(t, "", "", nil) }
 
-func collectSettings(t reflect.Type, prefix string, path []int) (all []Setting) {
+// collectSettings lists the settings of a group. Groups can share a type, so the group's tag can supply the help of a
+// setting, under the setting's name.
+func collectSettings(t reflect.Type, prefix string, group reflect.StructTag, path []int) (all []Setting) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name := prefix + f.Tag.Get("yaml")
 		at := append(slices.Clone(path), i)
 		if f.Type.Kind() == reflect.Struct {
-			all = append(all, collectSettings(f.Type, name+"_", at)...)
+			all = append(all, collectSettings(f.Type, name+"_", f.Tag, at)...)
 			continue
 		}
 		all = append(all, Setting{
-			Flag: strings.ReplaceAll(name, "_", "-"), Env: "LOCKSTEP_" + strings.ToUpper(name), Help: f.Tag.Get("help"),
+			Flag: strings.ReplaceAll(name, "_", "-"), Env: "LOCKSTEP_" + strings.ToUpper(name),
+			Help: cmp.Or(group.Get(f.Tag.Get("yaml")), f.Tag.Get("help")),
 			Bool: f.Type.Kind() == reflect.Bool, Secret: f.Tag.Get("secret") != "", Path: at,
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -19,8 +20,9 @@ type builder struct {
 	session      *session
 	partition    string
 	log          *slog.Logger
-	previousView *View                 // previous view, whose decrypted material is reused; nil on the first load
-	published    *fsm.View             // the state of the last View
+	previousView *View     // previous view, whose decrypted material is reused; nil on the first load
+	published    *fsm.View // the state of the last View
+	changes      *changeTable
 	keptHandles  map[*handles]struct{} // the keys' caches of decrypted material reused from previousView
 
 	accounts       map[string]*account
@@ -34,6 +36,9 @@ type builder struct {
 	unreadable     ordered.Map[struct{}]
 	due            ordered.Set[dueItem]
 	waiting        ordered.Set[dueItem]
+	crowded        ordered.Set[limits.Use]
+	uses           map[fsm.Ref][]limits.Use // the entries of crowded, by record
+	grantCounts    map[regionalKey]int
 	classes        map[keyClass]*keyClass
 	kinds          map[countedKind]int // number of keys of each kind
 	publishedKinds map[countedKind]int // the copy of kinds shared by views; nil once kinds has changed
@@ -60,6 +65,7 @@ type account struct {
 func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *builder {
 	return &builder{
 		session: s, partition: partition, log: log, previousView: inherit, keptHandles: map[*handles]struct{}{},
+		changes:     new(changeTable),
 		accounts:    map[string]*account{},
 		credentials: ordered.NewMap[*Credential](treeDegree),
 		tenants:     ordered.NewMap[*tenant](treeDegree),
@@ -71,6 +77,9 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		unreadable:  ordered.NewMap[struct{}](treeDegree),
 		due:         ordered.New(dueLess, treeDegree),
 		waiting:     ordered.New(dueLess, treeDegree),
+		crowded:     ordered.New(fullerFirst, treeDegree),
+		uses:        map[fsm.Ref][]limits.Use{},
+		grantCounts: map[regionalKey]int{},
 		classes:     map[keyClass]*keyClass{},
 		kinds:       map[countedKind]int{},
 		grants:      map[fsm.ID]*Grant{},
@@ -90,6 +99,7 @@ func (b *builder) load(state *fsm.View) error {
 func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	b.session.follow(state)
 	b.followCutoff(state)
+	b.noteChanges(state, changes)
 	var refs []fsm.Ref
 	for _, c := range changes {
 		for _, r := range c.Refs {
@@ -127,6 +137,7 @@ func logUnreadable(log *slog.Logger, ref fsm.Ref, err error) {
 
 // put applies the result of reading one record to the working trees.
 func (b *builder) put(f *loadedRecord) {
+	b.measureRecord(f)
 	switch {
 	case errors.Is(f.err, ErrNotFound), f.err != nil && f.record.Deleted:
 		KindOf(f.ref.Kind).drop(b, f.ref.ID)
@@ -337,6 +348,7 @@ func (b *builder) putGrant(f *loadedRecord, body *kms.Grant) {
 	g.size = textSize(f.record.Body)
 	b.charge(r, b.cutoff.grant(g))
 	r.grants.set(g)
+	b.countGrant(r, g, 1)
 	b.grants[g.Record] = g
 }
 
@@ -349,12 +361,14 @@ func (b *builder) dropGrant(record fsm.ID) {
 	delete(b.grants, record)
 	r := b.account(g.Scope.Account).region(g.Scope.Region)
 	r.grants.delete(g)
+	b.countGrant(r, g, -1)
 	b.charge(r, b.cutoff.grant(g).negated())
 }
 
 func (b *builder) dropAlias(r *region, a *Alias) {
 	r.byTarget.Delete(targetPivot(a.Target, a.Name))
 	r.aliases.Delete(a.Name)
+	b.countAlias(r, a, -1)
 	b.charge(r, b.cutoff.alias(&a.Alias).negated())
 }
 
@@ -380,6 +394,7 @@ func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	item := targetPivot(target, body.Name)
 	item.alias = alias
 	r.byTarget.Set(item)
+	b.countAlias(r, alias, 1)
 }
 
 // publish returns an immutable snapshot of the working trees.
@@ -405,7 +420,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		b.publishedKinds = maps.Clone(b.kinds)
 	}
 	v := &View{snapshot: &snapshot{
-		session: b.session, state: state,
+		session: b.session, state: state, changes: b.changes,
 		tenants:     b.tenants.Copy(),
 		credentials: b.credentials.Copy(),
 		settings:    b.settings.Copy(),
@@ -416,6 +431,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		unreadable:  b.unreadable.Copy(),
 		due:         b.due.Copy(),
 		waiting:     b.waiting.Copy(),
+		crowded:     b.crowded.Copy(),
 		kinds:       b.publishedKinds,
 		keyBytes:    b.keyBytes,
 	}}

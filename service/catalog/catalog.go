@@ -137,6 +137,7 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 	}
 	s.view.Store(b.publish(batch.View))
 	c.wake(nil)
+	s.caches.sweepIfDue(s.view.Load(), batch)
 	return b, nil
 }
 

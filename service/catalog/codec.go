@@ -193,6 +193,8 @@ func encryptRecord(b *seal.Barrier, ref fsm.Ref, revision uint64, plain []byte, 
 // WipeBody overwrites the credential or value in a record's body, if it has one.
 func WipeBody(body any) {
 	switch body := body.(type) {
+	case *Material:
+		body.Wipe()
 	case *kms.Credential:
 		secret.Wipe(body.Secret)
 	case *kms.KeyStore:

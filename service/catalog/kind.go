@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -44,7 +45,7 @@ type Merge struct {
 // Limit says what keeps the records of a kind from filling a node. It has one of the first three fields.
 type Limit struct {
 	CountedIn *kms.Operation // an operation that writes the kind, and adds to the account's bytes
-	Cap       string         // words of docs/reference/limits.md that state the cap
+	Cap       *limits.Limit  // the limit on the number of such records
 	Few       string         // why no tenant can add such records at will
 
 	FewTombstones string // why the state machine need not cap the kind's tombstones

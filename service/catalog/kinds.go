@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -26,7 +27,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindIdentity,
 		Merge: Merge{Adds: "the root of an added account"},
-		Limit: Limit{Cap: "users, groups and roles of an account"},
+		Limit: Limit{Cap: limits.Users},
 	}, body[kms.Identity]{
 		put:     (*builder).putIdentity,
 		drop:    (*builder).dropIdentity,
@@ -37,7 +38,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindCredential,
 		Merge: Merge{Adds: "the active ones of an added root"},
-		Limit: Limit{Cap: "access keys of a user"},
+		Limit: Limit{Cap: limits.AccessKeys},
 	}, body[kms.Credential]{
 		put:     (*builder).putCredential,
 		drop:    (*builder).dropCredential,
@@ -48,7 +49,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindManagedPolicy,
 		Merge: Merge{Adds: never},
-		Limit: Limit{Cap: "managed policies of an account"},
+		Limit: Limit{Cap: limits.Policies},
 	}, body[kms.ManagedPolicy]{
 		put:     (*builder).putManagedPolicy,
 		drop:    (*builder).dropManagedPolicy,
@@ -59,7 +60,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindProvider,
 		Merge: Merge{Adds: never},
-		Limit: Limit{Cap: "providers and trust anchors of an account"},
+		Limit: Limit{Cap: limits.Providers},
 	}, body[kms.Provider]{
 		put:     (*builder).putProvider,
 		drop:    (*builder).dropProvider,
@@ -70,7 +71,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindKeyStore,
 		Merge: Merge{Adds: "with its keys"},
-		Limit: Limit{Cap: "key stores of an account"},
+		Limit: Limit{Cap: limits.KeyStores},
 	}, body[kms.KeyStore]{
 		put:     (*builder).putStore,
 		drop:    (*builder).dropStore,
@@ -149,7 +150,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindMount,
 		Merge: Merge{Adds: "unless it was deleted here and is not named"},
-		Limit: Limit{Cap: "mounts of an account"},
+		Limit: Limit{Cap: limits.Mounts},
 	}, body[kms.Mount]{
 		foundByName: true,
 		put:         (*builder).putMount,
@@ -174,7 +175,7 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindAuthMount,
 		Merge: Merge{Adds: never},
-		Limit: Limit{Cap: "auth mounts of the cluster"},
+		Limit: Limit{Cap: limits.AuthMounts},
 	}, body[kms.AuthMount]{
 		name:    func(r *kms.AuthMount) (_, _ string) { return "auth mount", r.Path },
 		lost:    lostIfMissing[kms.AuthMount],
@@ -183,17 +184,25 @@ var kinds = []*Kind{
 	encrypted(Kind{
 		ID:    fsm.KindSecretID,
 		Merge: Merge{Adds: never},
-		Limit: Limit{Cap: "secret ids of a role"},
+		Limit: Limit{Cap: limits.RoleSecretIDs},
 	}, body[kms.SecretID]{
 		name:    func(r *kms.SecretID) (_, _ string) { return "secret id", r.Role + " " + r.Accessor },
 		lost:    describeMissingSecretID(notInBackup),
 		revived: describeMissingSecretID(existsAgain),
 	}),
 	encrypted(Kind{
+		ID:    fsm.KindSuspension,
+		Merge: Merge{Adds: "by repeating them"},
+		Limit: Limit{Cap: limits.Suspensions},
+	}, body[kms.Suspension]{
+		name: func(r *kms.Suspension) (_, _ string) { return "suspension of", SuspendedName(r) },
+		lost: describeSuspensionLoss,
+	}),
+	encrypted(Kind{
 		ID:         fsm.KindStoredToken,
 		Unreported: "package backup compares their validity",
 		Merge:      Merge{Adds: never},
-		Limit:      Limit{Cap: "renewable tokens of a role"},
+		Limit:      Limit{Cap: limits.RoleTokens},
 	}, body[kms.StoredToken]{}),
 	encrypted(Kind{
 		ID:         fsm.KindMaterial,
@@ -211,7 +220,7 @@ var kinds = []*Kind{
 		ID:         fsm.KindRevocations,
 		Unreported: "a restore ends all sealed sessions",
 		Merge:      Merge{Adds: "by repeating them"},
-		Limit:      Limit{Cap: "revoked sessions of an account"},
+		Limit:      Limit{Cap: limits.Revocations},
 	}, body[kms.Revocations]{
 		check: checkRevocations,
 	}),
@@ -219,7 +228,7 @@ var kinds = []*Kind{
 		ID:         fsm.KindUsage,
 		Unreported: "nobody decides it",
 		Merge:      Merge{Adds: never, Uncompared: "nobody decides it"},
-		Limit:      Limit{Few: "one for each key and access key"},
+		Limit:      Limit{Few: "one for each key, access key, KMIP object and KMIP client"},
 	}, body[kms.Usage]{}),
 	encrypted(Kind{
 		ID:         fsm.KindAuditAnchor,
@@ -243,6 +252,12 @@ var kinds = []*Kind{
 		name: func(r *kms.OpenItem) (_, _ string) { return "open item", r.What + " " + r.Name },
 		lost: lostIfMissing[kms.OpenItem],
 	}),
+	encrypted(Kind{
+		ID:         fsm.KindApproval,
+		Unreported: "a restore drops it",
+		Merge:      Merge{Adds: never, Uncompared: "it is valid in one epoch only"},
+		Limit:      Limit{Cap: limits.AccountApprovals},
+	}, body[kms.Approval]{}),
 
 	// These are in clear text, and other packages read them.
 	{
@@ -255,7 +270,13 @@ var kinds = []*Kind{
 		ID:         fsm.KindNode,
 		Unreported: "a restore keeps the members",
 		Merge:      Merge{Adds: never},
-		Limit:      Limit{Cap: "A cluster has at most", FewTombstones: "never deleted"},
+		Limit:      Limit{Cap: limits.Members, FewTombstones: "never deleted"},
+	},
+	{
+		ID:         fsm.KindApprovers,
+		Unreported: "package backup reports the setting",
+		Merge:      Merge{Adds: never},
+		Limit:      Limit{Few: "one", FewTombstones: "one"},
 	},
 	{
 		ID:         fsm.KindLevel,

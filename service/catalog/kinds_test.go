@@ -19,8 +19,9 @@ func TestEveryKindHasAWholeRow(t *testing.T) {
 			"both put and drop, or neither":           (k.put == nil) == (k.drop == nil),
 			"what a restore reports, or else why not": (k.Lost == nil) != (k.Unreported == ""),
 			"what a merge adds":                       k.Merge.Adds != "",
-			"a limit":                                 k.Limit.CountedIn != nil || k.Limit.Cap+k.Limit.Few != "",
-			"a place before key policies":             !k.isIndexed() || k.row <= KindOf(fsm.KindPolicy).row,
+			"a limit": k.Limit.CountedIn != nil || k.Limit.Cap != nil ||
+				k.Limit.Few != "",
+			"a place before key policies": !k.isIndexed() || k.row <= KindOf(fsm.KindPolicy).row,
 		} {
 			if !met {
 				t.Errorf("the row of %q in kinds.go needs %s", id, need)

@@ -145,23 +145,43 @@ func (v *View) holdsKeys(s kms.Scope, path string) bool {
 	return false
 }
 
-// firstSecret returns the lowest name of a scope's secrets that is not below from, or "".
-func (v *View) firstSecret(s kms.Scope, from string) (name string) {
+// firstSecret returns the lowest name of a scope's secrets that counts and is not below from, or "".
+func (v *View) firstSecret(s kms.Scope, from string, counts func(secretEntry) bool) (name string) {
 	scope := secretIndexKey(s, "")
-	v.secrets.Ascend(scope+from, func(place string, _ secretEntry) bool {
-		if rest, inScope := strings.CutPrefix(place, scope); inScope {
+	v.secrets.Ascend(scope+from, func(place string, e secretEntry) bool {
+		rest, inScope := strings.CutPrefix(place, scope)
+		if inScope && counts(e) {
 			name = rest
 		}
-		return false
+		return inScope && name == ""
 	})
 	return name
 }
 
 // HoldsSecrets reports whether a secret belongs to a mount at path, or would if there were one. Secrets of mounts
-// further inside do not count.
-func (v *View) HoldsSecrets(s kms.Scope, path string) bool {
+// further inside do not count, nor do those that are kept only for undo.
+func (v *View) HoldsSecrets(s kms.Scope, path string) bool { return v.holds(s, path, isLive) }
+
+// HoldsEntries is like HoldsSecrets, but omits the secrets whose newest version is deleted or destroyed.
+func (v *View) HoldsEntries(s kms.Scope, path string) bool { return v.holds(s, path, isEntry) }
+
+// HoldsNewEntries is like HoldsEntries, but also omits the secrets whose newest version was undeleted.
+func (v *View) HoldsNewEntries(s kms.Scope, path string) bool {
+	return v.holds(s, path, func(e secretEntry) bool { return isEntry(e) && !e.undeleted })
+}
+
+func isEntry(e secretEntry) bool { return e.hasValue || !e.hasHistory && !e.undoOnly }
+
+// WasMount reports whether a mount at path is known to have been disabled.
+func (v *View) WasMount(account, path string) bool {
+	ref := v.IDs().Mount(account, path)
+	revision, _ := v.state.Revision(ref.Kind, ref.ID)
+	return !v.Has(ref) && revision > 0
+}
+
+func (v *View) holds(s kms.Scope, path string, counts func(secretEntry) bool) bool {
 	inner := v.Peek("the scope of all mounts is read instead")
-	for name := v.firstSecret(s, path+"/"); strings.HasPrefix(name, path+"/"); {
+	for name := v.firstSecret(s, path+"/", counts); strings.HasPrefix(name, path+"/"); {
 		v.readScope(func(ids IDs) fsm.ScopeID { return ids.MountsOf(s.Account) })
 		m, err := inner.MountOf(s, name[:strings.LastIndexByte(name, '/')])
 		if err != nil || len(m.Path) <= len(path) || m.Type != kms.MountKV {
@@ -169,7 +189,7 @@ func (v *View) HoldsSecrets(s kms.Scope, path string) bool {
 			v.read(fsm.KindSecret, entry.record)
 			return true
 		}
-		name = v.firstSecret(s, m.Path+"/"+afterFolder)
+		name = v.firstSecret(s, m.Path+"/"+afterFolder, counts)
 	}
 	v.readFolder(s, path)
 	return false
@@ -246,7 +266,7 @@ func (v *View) Mounts(s kms.Scope, after string, limit int) []*kms.Mount {
 		after += "/"
 		from = after[:strings.IndexByte(after, '/')+1] + afterFolder
 	}
-	for name, n := v.firstSecret(s, from), 0; name != "" && n < limit; name = v.firstSecret(s, from) {
+	for name, n := v.firstSecret(s, from, isLive), 0; name != "" && n < limit; name = v.firstSecret(s, from, isLive) {
 		path, _, _ := strings.Cut(name, "/")
 		if from = path + "/" + afterFolder; v.HoldsSecrets(s, path) {
 			paths[path] = true

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -51,8 +52,8 @@ func (n Numbering) After(highest int, epoch uint64) (int, error) {
 		next += minGap + n.first%gapSpread
 	}
 	if next > math.MaxInt32 {
-		return 0, kms.Errorf(kms.CodeLimitExceeded, "There is no version number left after %d. The versions keep "+
-			"working; for a new one, use a new key or secret.", highest)
+		return 0, limits.VersionNumbers.Errorf("There is no version number left after %d. Existing versions still "+
+			"work. To continue, create a new key or secret.", highest)
 	}
 	return int(next), nil
 }

@@ -135,7 +135,8 @@ func (v *View) holdsName(o *kms.Object) bool {
 
 // ObjectSize returns an upper bound on the bytes of an object's record.
 func ObjectSize(o *kms.Object) int {
-	size := recordSize + len(o.Value) + len(o.Attributes.Name) + len(o.Revocation.Message)
+	size := recordSize + len(o.Value) + len(o.Attributes.Name) + len(o.Revocation.Message) +
+		len(o.ImportedID) + len(o.Replaces)
 	for _, a := range o.Attributes.Others {
 		size += tagSize + len(a.Name) + len(a.Value)
 	}

@@ -3,6 +3,8 @@ package catalog
 import (
 	"crypto/x509"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/lockstep-kms/lockstep/auth"
@@ -54,12 +56,39 @@ type Identity struct {
 	Record   fsm.ID
 	Revision uint64
 
-	inline map[string]*Document
+	arn    string
+	inline []inlinePolicy // sorted by name
 	trust  *Document
+}
+
+// inlinePolicy has the ID by which decisions name the policy, so that all principals of an identity share that string.
+type inlinePolicy struct {
+	id string
+	*Document
 }
 
 func (i *Identity) ref() auth.Ref {
 	return auth.Ref{Kind: uint8(fsm.KindIdentity), ID: string(i.Record), Revision: i.Revision}
+}
+
+// MapsTag reports whether a role takes the session tag with the given key from a claim.
+func (i *Identity) MapsTag(key string) bool {
+	var names auth.Names
+	_, mapped := names.Find(i.ClaimTags, key)
+	return mapped
+}
+
+// CheckNewClaimTags refuses a claim tag that is not in old and has the key of a role tag. Live sessions would lose that
+// tag, and escape every Deny that depends on it.
+func CheckNewClaimTags(role *kms.Identity, old map[string]string) error {
+	for key := range role.ClaimTags {
+		_, had := new(auth.Names).Find(old, key)
+		if _, tagged := new(auth.Names).Find(role.Tags, key); tagged && !had {
+			return kms.Errorf(kms.CodeInvalidTag, "The role already has the tag %s, so it cannot also take that tag "+
+				"from a token claim. Choose another tag key, or remove the role's tag.", key)
+		}
+	}
+	return nil
 }
 
 // TrustPolicy returns the compiled trust policy of a role, or nil if the policy does not parse.
@@ -126,11 +155,10 @@ func (b *builder) putIdentity(f *loadedRecord, body *kms.Identity) {
 		return
 	}
 	i := &Identity{Identity: *body, Record: f.ref.ID, Revision: f.record.Revision, trust: newDocument(policy.TrustPolicy, body.Trust)}
-	if len(body.Inline) > 0 {
-		i.inline = make(map[string]*Document, len(body.Inline))
-		for name, text := range body.Inline {
-			i.inline[name] = newDocument(policy.IdentityPolicy, text)
-		}
+	i.arn = body.ARN(b.partition)
+	for _, name := range slices.Sorted(maps.Keys(body.Inline)) {
+		document := newDocument(policy.IdentityPolicy, body.Inline[name])
+		i.inline = append(i.inline, inlinePolicy{i.arn + " " + name, document})
 	}
 	p.identities.Set(body.Key(), i)
 }

@@ -2,14 +2,9 @@ package catalog
 
 import (
 	"crypto/x509"
-	"encoding/base64"
-	"hash/maphash"
 	"maps"
-	"math"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/builtin"
@@ -18,26 +13,33 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// A principal is assembled on demand from the records of its identity, groups and policies, and is cached with the
-// view. Changing a policy therefore writes a single record, however many identities use the policy.
+// A principal is assembled on demand from the records of its identity, groups and policies, and is then cached.
+// Changing a policy therefore writes a single record, however many identities use the policy.
 
 func lower(name string) string { return strings.ToLower(name) }
-
-// slotSeed seeds the hash that spreads client-chosen strings over cache slots. It is immutable.
-var slotSeed = maphash.MakeSeed()
 
 // Credential implements auth.Directory. An access key is not found if its own record, or the record of its identity or
 // account, cannot be decrypted.
 func (v *View) Credential(accessKeyID string) (*auth.Credential, bool) {
-	c, ok := v.credential(accessKeyID)
-	if !ok {
+	key := strings.Clone(accessKeyID)
+	c, err := v.session.caches.credentials.get(v, key, func(v *View) (*auth.Credential, int, error) {
+		c, ok := v.credential(accessKeyID)
+		if !ok {
+			return nil, 0, ErrNotFound
+		}
+		v.readPrincipal(&c.Principal)
+		return c, principalBytes(&c.Principal), nil
+	})
+	if err != nil {
 		v.readNoPrincipal()
 		return nil, false
 	}
 	v.readPrincipal(&c.Principal)
+	if p := &c.Principal; v.reads != nil && v.state.Count(fsm.KindSuspension) > 0 { // See isSuspended.
+		v.read(fsm.KindSuspension, v.IDs().Suspension(p.Account, "", kms.IdentityKey(p.Type, p.Name)).ID)
+	}
 	return c, true
 }
 
@@ -45,10 +47,6 @@ func (v *View) Credential(accessKeyID string) (*auth.Credential, bool) {
 func (v *View) readNoPrincipal() { v.ReadUnguarded("why there is no such principal") }
 
 func (v *View) credential(accessKeyID string) (*auth.Credential, bool) {
-	place := &v.recentCredentials[maphash.String(slotSeed, accessKeyID)%uint64(len(v.recentCredentials))]
-	if c := place.Load(); c != nil && c.AccessKeyID == accessKeyID {
-		return c, true
-	}
 	c, ok := v.credentials.Get(accessKeyID)
 	if !ok {
 		return nil, false
@@ -62,26 +60,25 @@ func (v *View) credential(accessKeyID string) (*auth.Credential, bool) {
 		return nil, false
 	}
 	known := &auth.Credential{AccessKeyID: c.AccessKeyID, Secret: secret.Bytes(c.Secret),
-		Disabled: c.Disabled || who.Disabled || t.account.Disabled}
+		Disabled: c.Disabled || v.isSuspended(who) || t.account.Stopped()}
 	v.describe(&known.Principal, t, who)
 	p := &known.Principal
 	p.AccessKeyID = c.AccessKeyID
 	p.Refs = append([]auth.Ref{{Kind: uint8(fsm.KindCredential), ID: string(c.Record), Revision: c.Revision}}, p.Refs...)
 	p.Complete(nil)
-	place.Store(known)
 	return known, true
 }
 
 // describe fills p with an identity's details and permissions, and the records they come from.
 func (v *View) describe(p *auth.Principal, t *tenant, who *Identity) {
-	p.Account, p.ARN, p.UserID, p.Type, p.Name = who.Account, who.ARN(v.session.partition), who.ID, who.Type, who.Name
+	p.Account, p.ARN, p.UserID, p.Type, p.Name = who.Account, who.arn, who.ID, who.Type, who.Name
 	p.Operator, p.Tags = t.account.Operator, who.Tags
 	p.Refs = append(p.Refs, who.ref(), auth.Ref{Kind: uint8(fsm.KindAccount), ID: string(t.account.Record), Revision: t.account.Revision})
 	v.addPolicies(p, t, who)
 	for _, name := range who.Groups {
-		group, ok := t.iam.identities.Get(kms.IdentityKey(kms.TypeGroup, name))
+		group, err := v.Identity(who.Account, kms.IdentityKey(kms.TypeGroup, name))
 		// The group's record cannot be decrypted and might contain a deny, so add a policy that denies everything.
-		if !ok {
+		if err != nil {
 			p.Identity = append(p.Identity, auth.Policy{ID: "group " + name})
 			continue
 		}
@@ -96,13 +93,9 @@ func (v *View) describe(p *auth.Principal, t *tenant, who *Identity) {
 
 // addPolicies adds the inline and attached policies of an identity or group, in a fixed order.
 func (v *View) addPolicies(p *auth.Principal, t *tenant, of *Identity) {
-	names := make([]string, 0, len(of.inline))
-	for name := range of.inline {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		p.Identity = append(p.Identity, auth.Policy{ID: of.ARN(v.session.partition) + " " + name, Document: of.inline[name].Policy()})
+	p.Identity = slices.Grow(p.Identity, len(of.inline)+len(of.Attached))
+	for _, one := range of.inline {
+		p.Identity = append(p.Identity, auth.Policy{ID: one.id, Document: one.Policy()})
 	}
 	for _, arn := range of.Attached {
 		p.Identity = append(p.Identity, v.managedPolicyFor(p, t, arn))
@@ -126,8 +119,8 @@ func (v *View) managedPolicyFor(p *auth.Principal, t *tenant, arn string) auth.P
 
 // policyOf finds a managed policy of a tenant by its ARN.
 func (v *View) policyOf(t *tenant, arn string) (*ManagedPolicy, bool) {
-	one, ok := t.iam.policies.Get(lower(arn[strings.LastIndexByte(arn, '/')+1:]))
-	if !ok || one.ARN(v.session.partition) != arn {
+	one, err := v.ManagedPolicy(t.account.ID, arn[strings.LastIndexByte(arn, '/')+1:])
+	if err != nil || one.ARN(v.session.partition) != arn {
 		return nil, false
 	}
 	return one, true
@@ -155,15 +148,18 @@ func (v *View) PrincipalOf(who *Identity) *auth.Principal {
 func (v *View) assume(p *auth.Principal, role *Identity, s *auth.Session) {
 	p.Type, p.Session = auth.TypeAssumedRole, s
 	p.Role = p.ARN
+	p.Origin = s.KnownOrigin()
 	p.ARN = "arn:" + v.session.partition + ":sts::" + role.Account + ":assumed-role/" + role.Name + "/" + s.Name
 	p.UserID = role.ID + ":" + s.Name
 	p.AccessKeyID = s.AccessKeyID
-	if len(s.Tags) > 0 {
+	if len(s.Tags) > 0 || len(role.ClaimTags) > 0 {
 		var names auth.Names
-		tags := maps.Clone(s.Tags)
-		// Session tags override role tags, and tag names are compared case-insensitively.
+		tags := make(map[string]string, len(s.Tags))
+		maps.Copy(tags, s.Tags)
+		// Session tags override role tags, and tag names are compared case-insensitively. A role tag never stands in
+		// for a claim.
 		for k, value := range role.Tags {
-			if _, given := names.Find(s.Tags, k); !given {
+			if _, given := names.Find(s.Tags, k); !given && !role.MapsTag(k) {
 				tags[k] = value
 			}
 		}
@@ -171,10 +167,17 @@ func (v *View) assume(p *auth.Principal, role *Identity, s *auth.Session) {
 	}
 }
 
-// Assumed implements auth.Directory. The principal is cached in the session until the state changes.
+// Assumed implements auth.Directory.
 func (v *View) Assumed(s *auth.Session) (*auth.Principal, bool) {
-	p, ok := v.assumed(s)
-	if !ok {
+	p, err := v.session.caches.principals.get(v, s, func(v *View) (*auth.Principal, int, error) {
+		p, ok := v.assumed(s)
+		if !ok {
+			return nil, 0, ErrNotFound
+		}
+		v.readPrincipal(p)
+		return p, principalBytes(p), nil
+	})
+	if err != nil {
 		v.readNoPrincipal()
 		return nil, false
 	}
@@ -184,9 +187,6 @@ func (v *View) Assumed(s *auth.Session) (*auth.Principal, bool) {
 }
 
 func (v *View) assumed(s *auth.Session) (*auth.Principal, bool) {
-	if p := s.CachedPrincipal(v.Epoch(), v.Index()); p != nil {
-		return p, true
-	}
 	if s.OfKey != "" {
 		return v.ownSession(s)
 	}
@@ -196,7 +196,7 @@ func (v *View) assumed(s *auth.Session) (*auth.Principal, bool) {
 	}
 	p := new(auth.Principal)
 	v.describe(p, t, role)
-	if !v.unrevoked(p, s) {
+	if !v.unrevoked(p, s) || !v.unsuspended(p, s) {
 		return nil, false
 	}
 	v.assume(p, role, s)
@@ -205,29 +205,28 @@ func (v *View) assumed(s *auth.Session) (*auth.Principal, bool) {
 		limits = append(limits, v.managedPolicyFor(p, t, arn))
 	}
 	p.Complete(limits)
-	s.CachePrincipal(v.Epoch(), v.Index(), p)
 	return p, true
 }
 
 // ownSession returns the principal of a session that a user or root created for itself, without assuming a role.
 func (v *View) ownSession(s *auth.Session) (*auth.Principal, bool) {
-	c, ok := v.Credential(s.OfKey)
+	c, ok := v.credential(s.OfKey)
 	if !ok || c.Disabled || c.Principal.Account != s.Account {
 		return nil, false
 	}
 	p := c.Principal
-	if !v.unrevoked(&p, s) {
+	if !v.unrevoked(&p, s) || !v.unsuspended(&p, s) {
 		return nil, false
 	}
 	p.AccessKeyID, p.Session = s.AccessKeyID, s
-	s.CachePrincipal(v.Epoch(), v.Index(), &p)
+	p.Origin = s.Origin
 	return &p, true
 }
 
 // roleOf returns the named role and its tenant, provided that both the role and the account exist and are enabled.
 func (v *View) roleOf(account, name string) (*Identity, *tenant, bool) {
 	t, _ := v.tenants.Get(account)
-	if t == nil || t.account == nil || t.account.Disabled {
+	if t == nil || t.account == nil || t.account.Stopped() {
 		return nil, nil, false
 	}
 	role, ok := t.iam.identities.Get(kms.IdentityKey(kms.TypeRole, name))
@@ -270,6 +269,10 @@ func (v *View) AssumedByCertificate(account string, a *auth.Anchor, name string,
 	v.describe(p, t, role)
 	v.assume(p, role, &auth.Session{Account: account, Role: role.Name, RoleID: role.ID, Name: cert.SerialNumber.Text(16), Tags: tags,
 		Issued: v.LogTime(), Issuer: a.ARN, Certificate: true})
+	if !v.unsuspended(p, p.Session) {
+		v.readNoPrincipal()
+		return nil, false
+	}
 	p.Refs = append(p.Refs, a.Ref)
 	p.Complete(nil)
 	v.readPrincipal(p)
@@ -278,128 +281,6 @@ func (v *View) AssumedByCertificate(account string, a *auth.Anchor, name string,
 
 // SigningKeys implements auth.Directory.
 func (v *View) SigningKeys() *sigv4.Keys { return v.session.signingKeys }
-
-const sessionPurpose = "session"
-
-// SealSession encrypts a session and returns its token in URL-safe base64. The caller must wipe the session's secret.
-func (v *View) SealSession(s *auth.Session) (string, error) {
-	plain, err := s.Encode()
-	defer secret.Wipe(plain)
-	if err != nil {
-		return "", err
-	}
-	token, err := v.SealToken(sessionPurpose, nil, plain)
-	return base64.RawURLEncoding.EncodeToString(token), err
-}
-
-// longestSession is an upper bound on the duration of a session, in ms: 36 hours plus one hour for clock skew. It
-// limits tokens forged by someone who has the cluster's keys and so could write any expiry time.
-const longestSession = 37 * 3600 * 1000
-
-// issuedUntil returns the latest valid issue time, in Unix ms, for session tokens under the given term (generation) of
-// the keyring. After a rekey, the old key shares can still decrypt the old terms. The limit keeps their holders from
-// forging new sessions.
-func (v *View) issuedUntil(term uint32) int64 {
-	for _, t := range v.termEnds() {
-		if t.Term == term {
-			return t.Until
-		}
-	}
-	if term == v.session.barrier.Term() {
-		return math.MaxInt64
-	}
-	return 0 // All sessions of this term have ended.
-}
-
-// Session implements auth.Directory.
-func (v *View) Session(token string) (*auth.Session, bool) {
-	if strings.Contains(token, " ") { // It could name an earlier revision in the cache: see revisionKey.
-		return nil, false
-	}
-	if id, ok := auth.StoredTokenID(token); ok {
-		return v.storedSession(id, token)
-	}
-	s, ok := v.sealedSession(token)
-	if ok && s.Stored {
-		return v.childSession(s, token)
-	}
-	return s, ok
-}
-
-func (v *View) sealedSession(token string) (*auth.Session, bool) {
-	if s := v.session.tokens.get(token); s != nil {
-		return s, true
-	}
-	raw, err := base64.RawURLEncoding.Strict().DecodeString(token)
-	if err != nil {
-		return nil, false
-	}
-	plain, err := v.OpenToken(sessionPurpose, nil, raw)
-	if err != nil {
-		return nil, false
-	}
-	defer secret.Wipe(plain)
-	s, err := auth.DecodeSession(plain)
-	if err != nil || s.OwnsRecord() {
-		return nil, false
-	}
-	sealed := s.Issued
-	if s.Stored { // Its parent may be of any age.
-		sealed = max(sealed, s.Born)
-	}
-	if sealed > v.issuedUntil(seal.TokenTerm(raw)) || s.Expires-sealed > longestSession {
-		return nil, false
-	}
-	v.session.tokens.put(token, s)
-	return s, true
-}
-
-// tokenCache caches the sessions of decrypted tokens, so that a token is not decrypted on every request.
-type tokenCache struct {
-	slots [1024]atomic.Pointer[openedToken]
-
-	mu  sync.Mutex
-	all map[*openedToken]struct{} // the tokens now in slots, for wiping; guarded by mu
-}
-
-type openedToken struct {
-	token   string
-	session *auth.Session
-}
-
-func (t *tokenCache) get(token string) *auth.Session {
-	if one := t.slot(token).Load(); one != nil && one.token == token {
-		return one.session
-	}
-	return nil
-}
-
-func (t *tokenCache) slot(token string) *atomic.Pointer[openedToken] {
-	return &t.slots[maphash.String(slotSeed, token)%uint64(len(t.slots))]
-}
-
-// put caches a session and evicts the previous session in its slot. The evicted session's secret may still be in use,
-// so it is left to the garbage collector instead of being wiped.
-func (t *tokenCache) put(token string, s *auth.Session) {
-	one := &openedToken{token, s}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.all == nil {
-		t.all = map[*openedToken]struct{}{}
-	}
-	if old := t.slot(token).Swap(one); old != nil {
-		delete(t.all, old)
-	}
-	t.all[one] = struct{}{}
-}
-
-func (t *tokenCache) wipe() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for one := range t.all {
-		secret.Wipe(one.session.Secret)
-	}
-}
 
 // Identities returns up to limit identities of the given account and type, in ascending order of kms.IdentityKey, with
 // keys greater than the parameter after.

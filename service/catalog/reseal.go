@@ -90,7 +90,7 @@ func (v *View) TermsEnd() (end int64, unused bool) {
 	if deleted > 0 {
 		return replaced + fsm.TombstoneAge, false
 	}
-	return replaced + longestSession, live == 0
+	return replaced + LongestSession, live == 0
 }
 
 // RetireTerms returns the writes that remove all terms (generations) from the keyring except the active term. The

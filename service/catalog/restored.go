@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -17,7 +18,7 @@ import (
 const (
 	notInBackup = "is not in the backup"
 	existsAgain = "exists again"
-	asItWas     = "is as it was then"
+	asItWas     = "is as it was in the backup"
 )
 
 // lostIfMissing describes the loss of a record whose later changes can be made again.
@@ -41,8 +42,17 @@ func existsAgainOr[T any](now *T, how string) string {
 }
 
 func describeAccountRevival(was, now *kms.Account) string {
-	if was.Disabled || now != nil && !now.Disabled {
+	switch {
+	case was.Disabled:
 		return ""
+	case now != nil && now.Disabled && was.Suspended:
+		return "is suspended instead of disabled, so it can be resumed"
+	case now != nil && !now.Disabled && now.Suspended == was.Suspended:
+		return ""
+	case now != nil && !now.Disabled && now.Suspended:
+		return "is no longer suspended"
+	case now != nil && !now.Disabled:
+		return "is suspended again"
 	}
 	return existsAgainOr(now, "is enabled again")
 }
@@ -58,14 +68,27 @@ func describeIdentityLoss(is, was *kms.Identity) string {
 }
 
 func describeIdentityRevival(was, now *kms.Identity) string {
-	const policies = "has the policies of then"
 	if now == nil {
 		return existsAgain
 	}
+	policies := "has the policies from the backup"
+	if now.Disabled && !was.Disabled {
+		policies = "is no longer suspended, " + policies
+	}
 	if revoked := CertificatesOnlyIn(was, now); revoked != nil {
-		return policies + ", and again the revoked KMIP certificate " + strings.Join(revoked, ", ")
+		return policies + ", and regains the revoked KMIP certificate " + strings.Join(revoked, ", ")
+	}
+	if !maps.Equal(was.ClaimTags, now.ClaimTags) {
+		return "has the policies and claim tags from the backup"
 	}
 	return policies
+}
+
+func describeSuspensionLoss(is, was *kms.Suspension) string {
+	if is.Since == 0 || was != nil && was.Since != 0 {
+		return ""
+	}
+	return notInBackup + ", so that identity can sign in again"
 }
 
 func describeCredentialRevival(was, now *kms.Credential) string {
@@ -100,7 +123,7 @@ func describeSettingRevival(was, now *kms.Setting) string {
 }
 
 func describeStoreRevival(was, now *kms.KeyStore) string {
-	return existsAgainOr(now, "is "+string(was.State)+", with the address and credential of then")
+	return existsAgainOr(now, "is "+string(was.State)+", with the address and credential from the backup")
 }
 
 func describeKeyLoss(is, was *kms.Key) string {
@@ -139,6 +162,9 @@ func describeSecretLoss(is, was *kms.Secret) string {
 }
 
 func describeObjectLoss(is, was *kms.Object) string {
+	if was != nil && !secret.Equal(is.Value, was.Value) { // Its id was imported twice.
+		return "has another value in the backup"
+	}
 	if was != nil && was.Destroyed != 0 && is.Destroyed == 0 {
 		return "is destroyed again"
 	}
@@ -147,14 +173,14 @@ func describeObjectLoss(is, was *kms.Object) string {
 
 func describeObjectRevival(was, now *kms.Object) string {
 	switch {
-	case now == nil:
+	case now == nil || !secret.Equal(was.Value, now.Value):
 		return existsAgain
 	case was.Destroyed != 0:
 		return ""
 	case now.Destroyed != 0:
 		return "is no longer destroyed"
 	}
-	return "has the name, state and attributes of then"
+	return "has the name, state and attributes from the backup"
 }
 
 func describeLostVersions(versions []string) string {
@@ -185,7 +211,7 @@ func describeKeyRevival(was, now *kms.Key) string {
 		"has older versions enabled again")
 	note(was.DefaultPolicy && !now.DefaultPolicy, "has the default policy again")
 	// A policy may allow access based on a tag that was removed, or deny it based on a tag that was added.
-	note(!maps.Equal(was.Tags, now.Tags), "has the tags of then")
+	note(!maps.Equal(was.Tags, now.Tags), "has the tags from the backup")
 	note(slices.ContainsFunc(was.AllMaterials(), func(m kms.Material) bool { return !m.Missing && !now.Holds(m.ID) }),
 		"has material again that the cluster no longer has")
 	return strings.Join(all, " and ")
@@ -214,5 +240,5 @@ func describeSecretRevival(was, now *kms.Secret) string {
 		!maps.Equal(was.Metadata, now.Metadata) {
 		all = append(all, "has its earlier settings and metadata again")
 	}
-	return cmp.Or(strings.Join(all, " and "), "is as it was in the backup")
+	return cmp.Or(strings.Join(all, " and "), asItWas)
 }

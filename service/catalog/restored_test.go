@@ -48,6 +48,8 @@ func TestWhatARestoreSaysOfOneRecord(t *testing.T) {
 		"a deleted access key":      {nil, &kms.Credential{}, "", "exists again"},
 		"inactive in the backup":    {nil, &kms.Credential{Disabled: true}, "", ""},
 		"an enabled account":        {&kms.Account{}, &kms.Account{}, "", ""},
+		"a suspended account":       {&kms.Account{Suspended: true}, &kms.Account{}, "", "is no longer suspended"},
+		"a resumed account":         {&kms.Account{}, &kms.Account{Suspended: true}, "", "is suspended again"},
 		"a disabled account":        {&kms.Account{Disabled: true}, &kms.Account{}, "", "is enabled again"},
 		"a lost account":            {nil, &kms.Account{}, "", "exists again"},
 		"disabled in the backup":    {nil, &kms.Account{Disabled: true}, "", ""},

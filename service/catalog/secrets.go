@@ -2,6 +2,8 @@ package catalog
 
 import (
 	"iter"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -11,9 +13,27 @@ import (
 // The catalog keeps only the names of secrets, for listings. Their records are decrypted on demand.
 
 type secretEntry struct {
-	record   fsm.ID
-	hasValue bool
+	record    fsm.ID
+	hasValue  bool
+	undoOnly  bool
+	undeleted bool // whether the newest version was ever undeleted
+	// hasHistory is set if an overwritten or deleted version is not marked UndoOnly.
+	hasHistory bool
 }
+
+func newSecretEntry(record fsm.ID, s *kms.Secret) secretEntry {
+	e := secretEntry{record: record, hasValue: s.HasValue(), undoOnly: s.IsUndoOnly()}
+	e.undeleted = s.Current().Undeleted != 0
+	for i, v := range s.Versions {
+		isNewest := i == len(s.Versions)-1
+		if !v.UndoOnly && (isNewest && !e.hasValue || !isNewest && !v.Destroyed) {
+			e.hasHistory = true
+		}
+	}
+	return e
+}
+
+func isLive(e secretEntry) bool { return !e.undoOnly }
 
 // secretIndexKey returns a secret's key in the cluster-wide index of secrets.
 func secretIndexKey(s kms.Scope, name string) string { return s.Account + " " + s.Region + " " + name }
@@ -22,7 +42,7 @@ func (b *builder) putSecret(f *loadedRecord, body *kms.Secret) {
 	if place := secretIndexKey(body.Scope, body.Name); f.record.Deleted {
 		b.secrets.Delete(place)
 	} else {
-		b.secrets.Set(place, secretEntry{f.ref.ID, body.HasValue()})
+		b.secrets.Set(place, newSecretEntry(f.ref.ID, body))
 	}
 }
 
@@ -35,12 +55,42 @@ func (b *builder) dropSecret(record fsm.ID) {
 	}
 }
 
+// valueKey identifies a version of a secret.
+type valueKey struct {
+	scope   kms.Scope
+	name    string
+	version int
+}
+
 // Secret returns a copy of a secret that the caller may modify. The error is ErrNotFound, or CodeUnavailable if the
 // record cannot be decrypted.
 func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
-	if recent := v.recentSecret(s, name); recent != nil {
-		return CloneSecret(recent.secret), nil
+	if v.reads != nil {
+		return v.openSecret(s, name)
 	}
+	shared, err := v.session.caches.secrets.get(v, secretIndexKey(s, name), func(v *View) (*kms.Secret, int, error) {
+		opened, err := v.openSecret(s, name)
+		if err != nil {
+			return nil, 0, err
+		}
+		return opened, secretBytes(opened), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return CloneSecret(shared), nil
+}
+
+// CloneSecret returns a copy that shares no memory with s.
+func CloneSecret(s *kms.Secret) *kms.Secret {
+	clone := *s
+	clone.Versions = slices.Clone(s.Versions)
+	clone.Gaps = slices.Clone(s.Gaps)
+	clone.Metadata = maps.Clone(s.Metadata)
+	return &clone
+}
+
+func (v *View) openSecret(s kms.Scope, name string) (*kms.Secret, error) {
 	ref := v.IDs().Secret(s, name)
 	if !v.Has(ref) {
 		return nil, ErrNotFound
@@ -49,27 +99,24 @@ func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.keepSecret(body.(*kms.Secret))
 	return body.(*kms.Secret), nil
 }
 
 // SecretValue returns the ciphertext of an existing version of a secret. It returns CodeUnavailable if the record
 // cannot be read. The caller must not change the ciphertext.
 func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
-	recent := v.recentSecret(s.Scope, s.Name)
-	if ciphertext := recent.ciphertext(version); ciphertext != nil {
-		return ciphertext, nil
-	}
 	if v.reads != nil {
 		v.read(fsm.KindSecret, v.IDs().Secret(s.Scope, s.Name).ID)
 	}
 	values := v.Peek("every change of a value also writes its secret's record")
-	body, err := values.Open(v.IDs().SecretValue(s.Scope, s.Name, version))
-	if err != nil {
-		return nil, unavailable(err)
-	}
-	recent.keepValue(body.(*kms.SecretValue))
-	return body.(*kms.SecretValue).Ciphertext, nil
+	return v.session.caches.values.get(values, valueKey{s.Scope, s.Name, version}, func(v *View) ([]byte, int, error) {
+		body, err := v.Open(v.IDs().SecretValue(s.Scope, s.Name, version))
+		if err != nil {
+			return nil, 0, unavailable(err)
+		}
+		ciphertext := body.(*kms.SecretValue).Ciphertext
+		return ciphertext, len(s.Name) + cap(ciphertext), nil
+	})
 }
 
 // afterFolder, appended to a folder's name, sorts after all of the folder's contents. It never occurs in UTF-8.
@@ -82,15 +129,32 @@ const afterFolder = "\xff"
 // SecretNames returns CodeUnavailable if any secret of the account cannot be decrypted. Omitting the secret would be
 // unsafe, because a client such as a database would conclude that its key does not exist.
 func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (iter.Seq[string], error) {
-	return v.secretNames(s, prefix, after, folders, false)
+	return v.secretNames(s, prefix, after, folders, func(secretEntry) bool { return true })
+}
+
+// LiveNames lists a folder like SecretNames, but omits the secrets that are kept only for undo.
+func (v *View) LiveNames(s kms.Scope, folder, after string) (iter.Seq[string], error) {
+	return v.secretNames(s, folder, after, true, isLive)
+}
+
+// SecretsWithHistory returns the secrets below path that have an overwritten or deleted version that is not UndoOnly.
+func (v *View) SecretsWithHistory(s kms.Scope, path string) ([]string, error) {
+	v.readFolder(s, path)
+	names, err := v.Peek("the folder's scope is read instead").secretNames(s, path+"/", "", false,
+		func(e secretEntry) bool { return e.hasHistory })
+	if err != nil {
+		return nil, err
+	}
+	return slices.Collect(names), nil
 }
 
 // NamesWithValues lists a folder like SecretNames, but only counts secrets whose newest version can be read.
 func (v *View) NamesWithValues(s kms.Scope, folder, after string) (iter.Seq[string], error) {
-	return v.secretNames(s, folder, after, true, true)
+	return v.secretNames(s, folder, after, true, func(e secretEntry) bool { return e.hasValue })
 }
 
-func (v *View) secretNames(s kms.Scope, prefix, after string, folders, withValue bool) (iter.Seq[string], error) {
+func (v *View) secretNames(s kms.Scope, prefix, after string, folders bool, counts func(secretEntry) bool) (
+	iter.Seq[string], error) {
 	v.readScope(func(ids IDs) fsm.ScopeID { return ids.SecretsOf(s.Account) })
 	if v.hasUnreadable(fsm.KindSecret, s.Account, IDs.SecretsOf) {
 		return nil, errUnavailable()
@@ -108,7 +172,7 @@ func (v *View) secretNames(s kms.Scope, prefix, after string, folders, withValue
 				if !inScope || !strings.HasPrefix(name, prefix) {
 					return false
 				}
-				if withValue && !entry.hasValue {
+				if !counts(entry) {
 					return true
 				}
 				slash := strings.IndexByte(name[len(prefix):], '/')

@@ -37,24 +37,30 @@ type session struct {
 	latest          *fsm.View             // guarded by mu; material is decrypted from this state, never an older one
 	handlesByRecord map[fsm.ID][]*handles // guarded by mu; handles to wipe, by material record ID
 
+	searches sync.Map // see View.Searches
+
 	keysRevision uint64 // revision of the seal configuration whose keys the barrier holds; see followKeys
 	rekeying     bool   // a new seal configuration is pending; see followKeys
 
 	usedKeys usedKeyQueue // keys waiting for DrainUse
-	tokens   tokenCache   // decrypted session tokens
+	caches   caches
 
-	accessKeys  sync.Map // access key ID -> *accessKeyUse; read and updated without a lock
-	fetches     Fetches
-	signingKeys *sigv4.Keys // cache of derived SigV4 signing keys
+	accessKeys sync.Map // access key ID -> *accessKeyUse; read and updated without a lock
+	fetches    Fetches
+
+	certificates CertificateEvents
+	signingKeys  *sigv4.Keys // cache of derived SigV4 signing keys
 }
 
 // maxSigningKeys is the size of the signing key cache. Each combination of access key, day, region and service takes
 // one entry.
-const maxSigningKeys = 4096
+const maxSigningKeys = 16384
 
 func newSession(b *seal.Barrier, partition string, log *slog.Logger) *session {
-	return &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1),
+	s := &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1),
 		handlesByRecord: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys)}
+	s.caches.followMemoryLimit()
+	return s
 }
 
 // Pin prevents the decrypted state from being wiped while a request reads it. Unpin promptly: sealing waits
@@ -139,7 +145,7 @@ func (s *session) wipe() {
 		})
 		return true
 	})
-	s.tokens.wipe()
+	s.caches.wipe()
 	s.signingKeys.Wipe()
 	s.barrier.Wipe()
 }
@@ -208,7 +214,7 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 	defer s.mu.Unlock()
 	record, ok := s.latest.Get(ref.Kind, ref.ID)
 	if _, was := state.Get(ref.Kind, ref.ID); was && !ok {
-		e := kms.Errorf(kms.CodeUnavailable, "The key material was deleted just now; try again.")
+		e := kms.Errorf(kms.CodeUnavailable, "The key material was just deleted; try again.")
 		e.Reason, e.RetryAfter = "changing", time.Second
 		return nil, e // The next view will reflect the deletion.
 	}
@@ -257,5 +263,5 @@ func (s *session) readMaterial(ref fsm.Ref, r fsm.Record, k *Key, entry kms.Mate
 }
 
 func errSealed() error {
-	return kms.Errorf(kms.CodeSealed, "This node is sealed; 'lockstep operator unseal --cluster' unseals it.")
+	return kms.Errorf(kms.CodeSealed, "This node is sealed; run 'lockstep operator unseal --cluster' to unseal it.")
 }

@@ -2,14 +2,13 @@ package catalog
 
 import (
 	"bytes"
-	"fmt"
 	"iter"
+	"sync"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -58,14 +57,13 @@ func linkedEpoch(link []byte, epoch uint64) uint64 {
 	return epoch
 }
 
-// LiveTokens yields, by access key ID, the stored sessions that have not ended. It includes those of disabled accounts
-// and roles, which can be enabled again.
+// LiveTokens yields, by access key ID, the stored sessions that have not ended. It includes those of disabled accounts.
 func (v *View) LiveTokens(now int64) iter.Seq2[string, *auth.Session] {
 	state := v.State()
 	return func(yield func(string, *auth.Session) bool) {
 		state.Ascend(fsm.KindStoredToken, "", func(id fsm.ID, _ fsm.Record) bool {
 			t, s, err := v.StoredToken(fsm.Ref{Kind: fsm.KindStoredToken, ID: id})
-			if err != nil || s.Expires <= now || s.Counted && t.UsesLeft == 0 {
+			if err != nil || s.Expires <= now || s.Counted && t.UsesLeft == 0 || v.CheckSuspensions(s) != nil {
 				return true
 			}
 			role, err := v.Identity(s.Account, kms.IdentityKey(kms.TypeRole, s.Role))
@@ -112,56 +110,13 @@ func (v *View) StoredToken(ref fsm.Ref) (*kms.StoredToken, *auth.Session, error)
 	return t, s, nil
 }
 
-// storedSession is Session for a stored token. A renewal changes the session, so it is cached by revision.
-func (v *View) storedSession(id, token string) (*auth.Session, bool) {
-	ref := v.IDs().StoredToken(id)
-	record, live := v.get(ref)
-	if !live {
-		return nil, false
-	}
-	key := v.revisionKey(token, record.Revision)
-	if s := v.session.tokens.get(key); s != nil {
-		return s, true
-	}
-	_, s, err := v.StoredToken(ref)
-	if err != nil || !s.HasToken(token) {
-		return nil, false
-	}
-	v.session.tokens.put(key, s)
-	return s, true
-}
-
-func (v *View) revisionKey(token string, revision uint64) string {
-	return fmt.Sprintf("%s %d %d", token, v.Epoch(), revision)
-}
-
-// childSession returns a copy of s that ends no later than its stored ancestor, which a renewal may have shortened.
-func (v *View) childSession(s *auth.Session, token string) (*auth.Session, bool) {
-	ref := v.IDs().StoredToken(s.Parents[0])
-	record, live := v.get(ref)
-	if !live {
-		return s, true // keepsRecord refuses it as revoked.
-	}
-	key := v.revisionKey(token, record.Revision)
-	if child := v.session.tokens.get(key); child != nil {
-		return child, true
-	}
-	parent, _, err := v.StoredToken(ref)
+// TokenRecord returns a stored token's record or tombstone, whether or not the token is valid.
+func (v *View) TokenRecord(accessKeyID string) (*kms.StoredToken, error) {
+	body, err := v.Open(v.IDs().StoredToken(accessKeyID))
 	if err != nil {
-		return nil, false
+		return nil, err
 	}
-	plain, err := s.Encode()
-	defer secret.Wipe(plain)
-	if err != nil {
-		return nil, false
-	}
-	child, err := auth.DecodeSession(plain)
-	if err != nil {
-		return nil, false
-	}
-	child.Expires = min(child.Expires, parent.Expires)
-	v.session.tokens.put(key, child)
-	return child, true
+	return body.(*kms.StoredToken), nil
 }
 
 // keepsRecord reports whether the record is still there on which a stored session or its child depends.
@@ -192,3 +147,6 @@ func (v *View) SecretID(ref fsm.Ref, now int64) (*kms.SecretID, error) {
 	}
 	return s, nil
 }
+
+// Searches caches the searches for ended tokens and secret ids, by scope, until the node is sealed.
+func (v *View) Searches() *sync.Map { return &v.session.searches }

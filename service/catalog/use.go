@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -87,14 +88,10 @@ func (u *useTracker) record(one *kms.KeyUse) bool {
 	}
 	put(u.operations, one.Operation)
 	put(u.callers, one.Principal)
-	if len(u.callers) > maxTrackedCallers {
-		oldest := one
-		for _, other := range u.callers {
-			if compareUses(other, oldest) > 0 {
-				oldest = other
-			}
+	if len(u.callers) > maxTrackedCallers { // Dropping many at once spares a key with many callers a scan for each use.
+		for _, old := range slices.SortedFunc(maps.Values(u.callers), compareUses)[kms.MaxCallers:] {
+			delete(u.callers, old.Principal)
 		}
-		delete(u.callers, oldest.Principal)
 	}
 	first := !u.dirty
 	u.dirty = true
@@ -154,7 +151,10 @@ func latest(name func(*kms.KeyUse) string, lists ...[]kms.KeyUse) []kms.KeyUse {
 
 // compareUses orders uses from latest to earliest. Distinct uses never compare equal.
 func compareUses(a, b *kms.KeyUse) int {
-	return cmp.Or(-cmp.Compare(a.At, b.At), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation),
+	if a.At != b.At {
+		return cmp.Compare(b.At, a.At)
+	}
+	return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation),
 		cmp.Compare(a.EventID, b.EventID), cmp.Compare(a.RequestID, b.RequestID))
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/ordered"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog/compact"
@@ -30,6 +31,7 @@ type View struct {
 type snapshot struct {
 	session         *session
 	state           *fsm.View
+	changes         *changeTable
 	tenants         ordered.Map[*tenant]
 	credentials     ordered.Map[*Credential]
 	settings        ordered.Map[*Setting]
@@ -40,6 +42,7 @@ type snapshot struct {
 	unreadable      ordered.Map[struct{}]    // live records that cannot be decrypted, by refKey
 	due             ordered.Set[dueItem]     // keys on which the scheduler must act
 	waiting         ordered.Set[dueItem]     // keys with versions that wait for sites, all at time 0
+	crowded         ordered.Set[limits.Use]  // see Crowded
 	kinds           map[countedKind]int      // number of keys of each kind
 	keyBytes        int64                    // see AllKeyBytes
 	revocationBound time.Duration
@@ -47,10 +50,6 @@ type snapshot struct {
 	// recentKeys caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
 	// lookup therefore takes constant time regardless of the number of keys.
 	recentKeys [256]atomic.Pointer[Key]
-	// recentCredentials caches the access keys that were looked up in this view, with their identities' permissions.
-	recentCredentials [256]atomic.Pointer[auth.Credential]
-	// recentSecrets is nil until a secret is read in this view.
-	recentSecrets atomic.Pointer[recentSecrets]
 }
 
 var _ auth.Directory = (*View)(nil)

@@ -231,7 +231,7 @@ func TestBatchHasABudgetForItsDecisions(t *testing.T) {
 					"d": servicetest.LongContext["d"]}})
 	}
 	results := batchOn(t, w.Node, dora, kms.OpEncrypt, &q, slices.Repeat([]kms.Code{kms.CodeLimitExceeded}, 6)...)
-	if last := results[5].Error.Message; !strings.Contains(last, "in one batch") {
+	if last := results[5].Error.Message; !strings.Contains(last, "in another batch") {
 		t.Errorf("the last item was still decided: %s", last)
 	}
 }

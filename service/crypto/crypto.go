@@ -149,8 +149,8 @@ func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 	}
 	version := k.PinnedVersion()
 	if _, ok := k.MaterialVersion(version); !ok || int(version) < k.MinDecryption {
-		return nil, kms.Errorf(kms.CodeKeyDisabled, "This API uses version %d of %s, which is below the key's "+
-			"min_decryption_version or lost. Only Vault's API uses the newer versions.", version, k.ARN)
+		return nil, kms.Errorf(kms.CodeKeyDisabled, "This API uses version %d of %s, but that version is missing or "+
+			"below the key's min_decryption_version. Only the Vault API uses the newer versions.", version, k.ARN)
 	}
 	return r.View.Material(k, version)
 }
@@ -359,9 +359,9 @@ func reEncryptSource(q *kms.ReEncryptRequest) decryptInput {
 func checkDecryptInput(r *gate.Request, s decryptInput) error {
 	switch {
 	case s.ignoreCiphertext && !r.DryRun:
-		return kms.Errorf(kms.CodeValidation, "DryRunModifiers go with DryRun only.")
+		return kms.Errorf(kms.CodeValidation, "DryRunModifiers requires DryRun.")
 	case s.ignoreCiphertext && s.key == "":
-		return kms.Errorf(kms.CodeValidation, "A key is required: with IGNORE_CIPHERTEXT the ciphertext does not name it.")
+		return kms.Errorf(kms.CodeValidation, "A key is required when IGNORE_CIPHERTEXT is set.")
 	case s.ignoreCiphertext && len(s.ciphertext) == 0:
 		return nil
 	}
@@ -374,7 +374,8 @@ func checkDecryptInput(r *gate.Request, s decryptInput) error {
 	}
 	switch {
 	case s.algorithm != kms.AlgorithmSymmetricDefault && s.key == "":
-		return kms.Errorf(kms.CodeValidation, "A key is required: ciphertexts of algorithm %s do not name theirs.",
+		return kms.Errorf(kms.CodeValidation,
+			"A key is required: ciphertexts of algorithm %s do not identify their key.",
 			s.algorithm)
 	case s.algorithm != kms.AlgorithmSymmetricDefault, s.ignoreCiphertext:
 		return nil
@@ -510,7 +511,8 @@ func checkRandom(r *gate.Request, q *kms.GenerateRandomRequest) error {
 	}
 	if id := q.CustomKeyStoreID; id != "" {
 		return cmp.Or(validate.Named("StoreText").CheckText("customKeyStoreId", id),
-			error(kms.Errorf(kms.CodeUnsupported, "Key stores make no random bytes: leave CustomKeyStoreId out.")))
+			error(kms.Errorf(kms.CodeUnsupported,
+				"Custom key stores cannot generate random bytes. Omit CustomKeyStoreId.")))
 	}
 	r.NoteInt("numberOfBytes", *q.NumberOfBytes)
 	return validate.Named("NumberOfBytes").CheckNumber("numberOfBytes", *q.NumberOfBytes)

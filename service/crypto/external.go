@@ -13,8 +13,8 @@ import (
 // encryptExternal encrypts with both layers of a key in an external key store that passed checkUsable.
 func encryptExternal(r *gate.Request, k *catalog.Key, context map[string]string, plaintext []byte) ([]byte, error) {
 	if len(plaintext) > material.MaxExternalPlaintext {
-		return nil, kms.Errorf(kms.CodeValidation, "A key in an external key store encrypts at most %d bytes. "+
-			"Use a data key for more.", material.MaxExternalPlaintext)
+		return nil, kms.Errorf(kms.CodeValidation, "A key in an external key store can encrypt at most %d bytes. Use "+
+			"a data key for larger data.", material.MaxExternalPlaintext)
 	}
 	if err := keys.CheckArrived(r, k); err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func parseVaultText(text []byte) (version uint32, inside []byte, err error) {
 // once re-encrypted, because the result could not be decrypted.
 func checkVaultText(s decryptInput, maxSize int) error {
 	if s.key == "" {
-		return kms.Errorf(kms.CodeInvalidCiphertext, "A key is required: Vault's ciphertexts do not name theirs.")
+		return kms.Errorf(kms.CodeInvalidCiphertext, "A key is required: Vault ciphertexts do not identify their key.")
 	}
 	_, inside, err := parseVaultText(s.ciphertext)
 	if err != nil {
@@ -47,8 +47,8 @@ func checkVaultText(s decryptInput, maxSize int) error {
 		size += material.Overhead - material.VaultOverhead
 	}
 	if size > maxSize {
-		return kms.Errorf(kms.CodeValidation, "The ciphertext holds more than %d bytes; the nodes' setting "+
-			"limits.max_plaintext_bytes allows more.", maxSize-material.Overhead)
+		return kms.Errorf(kms.CodeValidation, "The ciphertext holds more than %d bytes. To decrypt it, raise "+
+			"limits.max_plaintext_bytes on the nodes.", maxSize-material.Overhead)
 	}
 	return nil
 }

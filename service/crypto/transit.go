@@ -199,7 +199,7 @@ func checkTransitContext(k *catalog.Key, q *TransitRequest) error {
 
 func errMissingContext() error {
 	return kms.Errorf(kms.CodeValidation,
-		"missing 'context' for key derivation: the key is derived, so every use needs one")
+		"missing 'context' for key derivation: the key is derived, so every request must include a context")
 }
 
 // errNoVersion returns the error for a version that a request names and k lacks.
@@ -211,8 +211,10 @@ func errNoVersion(r *gate.Request, k *catalog.Key, version int) error {
 	case version < k.MinDecryption:
 		return errVersionTooOld(k)
 	case k.Moved() && k.Spec != kms.SymmetricDefault && version < int(k.Materials[0].Version):
-		return kms.Errorf(kms.CodeValidation, "Version %d was not moved into this key: run 'lockstep migrate vault' "+
-			"again at level 3. An earlier run may have made it the key %s-v%[1]d.", version,
+		return kms.Errorf(kms.CodeValidation, "Version %d was not migrated into this key: run "+
+			"'lockstep migrate vault' again at cluster level 3 or higher. An earlier migration "+
+			"may have imported the version as a "+
+			"separate key, %s-v%[1]d.", version,
 			kms.TransitName(r.Key.Alias))
 	}
 	return kms.Errorf(kms.CodeValidation, "The key has no version %d; its latest version is %d.", version,

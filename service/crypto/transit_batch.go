@@ -87,7 +87,8 @@ func (q *TransitRequest) parameters(maxPlaintext int) (itemParameters, error) {
 		}
 	}
 	if pairs != len(q.EncryptionContext) { // Another pair would escape the policies and the audit record.
-		return p, kms.Errorf(kms.CodeValidation, "The encryption context has a pair that Vault's API does not know.")
+		return p, kms.Errorf(kms.CodeValidation,
+			"The encryption context has a pair that the Vault API does not support.")
 	}
 	return p, q.CheckSizes(maxPlaintext)
 }

@@ -19,6 +19,7 @@ type (
 	TransitPublicKeys struct {
 		KeyARN   string
 		Spec     kms.KeySpec
+		Type     string            // kms.Transit.Type, if the key has one
 		Versions map[uint32][]byte // DER SubjectPublicKeyInfo
 	}
 )
@@ -46,6 +47,9 @@ func transitPublicKeys(r *gate.Request, q *TransitPublicKeysRequest) (any, error
 	}
 	publicKey := func(m *material.Key) ([]byte, error) { return withSigner(m, context, (*material.Key).PublicKey) }
 	answer := &TransitPublicKeys{KeyARN: k.ARN, Spec: k.Spec, Versions: map[uint32][]byte{}}
+	if k.Transit != nil {
+		answer.Type = k.Transit.Type
+	}
 	for _, entry := range k.ListedVersions() {
 		if n := int(entry.Version); n < k.MinDecryption || entry.Waits() || wanted != 0 && n != wanted {
 			continue

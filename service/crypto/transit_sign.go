@@ -105,7 +105,8 @@ func (q *TransitSignRequest) message(a kms.SigningAlgorithm, t kms.MessageType, 
 		// For Ed25519, Vault signs the input unchanged even if it is marked as prehashed. The exception is prehashed
 		// SHA-512, which means Ed25519ph.
 		if q.Prehashed && (a != kms.Ed25519SHA512 || q.Hash == crypto.SHA512) {
-			return nil, kms.Errorf(kms.CodeUnsupported, "Such a key signs the message itself: send that, without prehashed.")
+			return nil, kms.Errorf(kms.CodeUnsupported,
+				"This key type signs the full message. Send the message without prehashed.")
 		}
 		return q.Input, nil
 	}
@@ -257,7 +258,8 @@ func macDetails(k *catalog.Key, q *TransitSignRequest) []audit.Pair {
 func transitMac(r *gate.Request, k *catalog.Key, q *TransitSignRequest) (answer TransitAnswer, err error) {
 	h := q.macHash(k)
 	if h == NoHash || len(q.EncryptionContext) > 0 {
-		return answer, kms.Errorf(kms.CodeValidation, "An HMAC needs a hash, and takes no context.")
+		return answer, kms.Errorf(kms.CodeValidation,
+			"An HMAC requires a hash algorithm and does not accept a context.")
 	}
 	if err := material.CheckHash(h); err != nil {
 		return answer, err

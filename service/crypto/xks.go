@@ -241,7 +241,7 @@ func xksEncryptBlob(m *material.Key, id [16]byte, version uint32, q *XKSEncryptR
 		err = errors.New("another plaintext")
 	}
 	if err != nil {
-		return nil, kms.Errorf(kms.CodeInternal, "The ciphertext that was made does not decrypt.").WithCause(err)
+		return nil, kms.Errorf(kms.CodeInternal, "The new ciphertext failed its decryption check.").WithCause(err)
 	}
 	return answer, nil
 }

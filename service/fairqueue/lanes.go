@@ -43,7 +43,8 @@ func (l *Lanes) Busy(ref fsm.Ref) bool {
 // change is done. Enter fails immediately if too many changes are waiting, and it fails if ctx ends first.
 func (l *Lanes) Enter(ctx context.Context, account string, ref fsm.Ref) (leave func(), err error) {
 	if !l.slots.Enter(account) {
-		return nil, kms.Errorf(kms.CodeThrottled, "Too many changes wait for others of the same records; try again later.").RetryIn(time.Second)
+		return nil, kms.Errorf(kms.CodeThrottled,
+			"Too many changes to the same records are queued; try again later.").RetryIn(time.Second)
 	}
 	turn := make(chan struct{})
 	l.mu.Lock()
@@ -60,7 +61,8 @@ func (l *Lanes) Enter(ctx context.Context, account string, ref fsm.Ref) (leave f
 		return leave, nil
 	case <-ctx.Done():
 		leave()
-		return nil, kms.Errorf(kms.CodeUnavailable, "The changes that came before this one did not end in time; nothing was changed.").RetryIn(time.Second)
+		return nil, kms.Errorf(kms.CodeUnavailable,
+			"The request timed out waiting for earlier changes; nothing was changed.").RetryIn(time.Second)
 	}
 }
 

@@ -87,8 +87,8 @@ func (r *Request) CheckSecondSite(ctx context.Context) error {
 	if ok, err := r.twoSitesHave(ctx, 0, contactWait); ok || err != nil {
 		return err
 	}
-	return kms.Errorf(kms.CodeUnavailable, "New keys, key material and secrets need a second site, and none is in "+
-		"contact; nothing was changed. %s", SecondSiteRemedy).RetryIn(time.Second)
+	return kms.Errorf(kms.CodeUnavailable, "New keys, key material and secrets need a second site, and none is "+
+		"reachable; nothing was changed. %s", SecondSiteRemedy).RetryIn(time.Second)
 }
 
 func (r *Request) twoSitesHave(ctx context.Context, index uint64, wait time.Duration) (bool, error) {
@@ -102,7 +102,7 @@ func (r *Request) acknowledge(ctx context.Context, answer any) error {
 	if h.irreplaceable && r.NeedsTwoSites() {
 		if ok, err := r.twoSitesHave(ctx, r.index, acknowledgeWait); !ok {
 			return kms.Errorf(kms.CodeOutcomeUnknown, "The change was made, but no second site has confirmed it, so "+
-				"it may be lost with this one. %s Then repeat the request with the same idempotency key.",
+				"it may be lost if this site fails. %s Then repeat the request with the same idempotency key.",
 				SecondSiteRemedy).WithCause(err)
 		}
 	}

@@ -3,21 +3,18 @@ package gate
 import (
 	"context"
 	"time"
-
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // awaitMembers waits until the other members have applied the request's change. Call.Wait selects whether and how long
-// it waits. With WaitAll it returns the members that have not applied the change yet. In every mode that waits, it
-// returns the sites that may still serve without the change.
-func (r *Request) awaitMembers(ctx context.Context) ([]string, []kms.AwaitedSite) {
+// it waits. It notes in result which members and sites may still serve without the change.
+func (r *Request) awaitMembers(ctx context.Context, result *Result) {
 	var limit time.Duration
 	switch r.Call.Wait {
 	case WaitNone:
-		return nil, nil
+		return
 	case WaitDefault:
 		if !r.Op.Revokes {
-			return nil, nil
+			return
 		}
 		limit = revokeWait
 	case WaitPresent:
@@ -33,16 +30,12 @@ func (r *Request) awaitMembers(ctx context.Context) ([]string, []kms.AwaitedSite
 		defer cancel()
 	}
 	if r.Call.Wait != WaitAll {
-		if r.gate.Node.AwaitPresent(ctx, r.index) {
-			return nil, nil
+		if unconfirmed, all := r.gate.Node.AwaitPresent(ctx, r.index); !all {
+			result.Unconfirmed, result.AwaitingSites = unconfirmed, r.absentSites(ctx)
 		}
-		return nil, r.absentSites(ctx)
+	} else if awaiting, err := r.awaitAll(ctx); err != nil || len(awaiting) > 0 {
+		result.Awaiting, result.AwaitingSites = append([]string{}, awaiting...), r.awaitedSites(ctx, awaiting)
 	}
-	awaiting, err := r.awaitAll(ctx)
-	if err == nil && len(awaiting) == 0 {
-		return nil, nil
-	}
-	return append([]string{}, awaiting...), r.awaitedSites(ctx, awaiting)
 }
 
 // awaitAll waits until every member has applied the request's change or ctx ends, and returns the members that are

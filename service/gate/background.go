@@ -88,7 +88,7 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 			continue
 		}
 		if err := r.admit(c); err != nil {
-			return false, err
+			return false, r.fileRequest(ctx, err)
 		}
 		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.basedAt(), Writes: c.Writes}
 		if err := r.View.Guard(&txn); err != nil {

@@ -12,7 +12,7 @@ type WaitMode uint8
 
 // The wait modes.
 const (
-	// WaitDefault waits up to 2 s for every member if the change revokes permissions, and otherwise does not wait.
+	// WaitDefault waits up to 2 s for the members in contact, but only if the change revokes permissions.
 	WaitDefault WaitMode = iota
 	WaitAll              // WaitAll waits until no member can act on the old state any more.
 	WaitNone             // WaitNone does not wait.
@@ -75,9 +75,16 @@ type Result struct {
 	// AwaitingSites describes the sites of those members. After a revocation without WaitAll, it describes the sites
 	// that are out of contact and may still serve.
 	AwaitingSites []kms.AwaitedSite
+	// Unconfirmed names the members that a wait other than WaitAll skipped or gave up on, and that may still serve.
+	Unconfirmed []string
 	// SkippedVersions lists the versions that a change named but that do not exist.
 	SkippedVersions []int
+	// Warning tells a REST caller that the request may not have done what was meant.
+	Warning string
 }
 
 // ReportSkipped sets Result.SkippedVersions.
 func (r *Request) ReportSkipped(versions []int) { r.skipped = versions }
+
+// Warn sets Result.Warning.
+func (r *Request) Warn(text string) { r.warning = text }

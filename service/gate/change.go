@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -20,10 +21,17 @@ type Change struct {
 	Event  string
 	Writes []fsm.Write
 	Answer any
+	// AnswerAfter, if set, replaces Answer once the change is applied. Request.View then includes the change.
+	AnswerAfter func() any
 	// Audit holds the audit events of a change that is passed to Commit. The default is Request.StateChanged.
 	Audit []*audit.Record
 
 	BeyondLimit bool // whether the change may add to the keys of a full account
+
+	// MergedWithShares lets a merge that key shares have authorized bring another history's settings without approval.
+	MergedWithShares bool
+
+	effects []string // see UseApproval
 }
 
 // Put adds a write that stores body in the record ref, encrypted with the keyring of r.View. The record becomes a
@@ -64,13 +72,12 @@ func RequireAbsent(err error, format string, args ...any) error {
 	return err
 }
 
-// RequireBelow returns CodeLimitExceeded unless a scope (a set of records) has fewer members than the limit. The
-// message names the owner and the kind of items.
-func (r *Request) RequireBelow(scope fsm.ScopeID, limit uint64, owner, items string) error {
-	if r.View.HasFewer(scope, limit) {
-		return nil
+// RequireBelow returns CodeLimitExceeded unless a scope (a set of records) has fewer members than the limit.
+func (r *Request) RequireBelow(scope fsm.ScopeID, l *limits.Limit, holder string) error {
+	if most := r.Limits().Max(l); !r.View.HasFewer(scope, uint64(most)) {
+		return l.Reached(holder, most)
 	}
-	return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", owner, limit, items)
+	return nil
 }
 
 // leaseOrConfirm switches to a view from which a change may start: the latest under a valid lease, or a confirmed one.
@@ -127,7 +134,7 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 		var txn fsm.Txn
 		answer, err := r.decide(ctx, func(r *Request) (any, error) { return r.plan(&txn) })
 		if err != nil {
-			return nil, err
+			return nil, r.fileRequest(ctx, err)
 		}
 		if len(txn.Writes) > 0 && r.gate.Handlers[r.Op].irreplaceable {
 			err := r.CheckSecondSite(ctx)
@@ -172,6 +179,9 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 			if outcome.Status == fsm.Repeated && r.Call.IdempotencyKey != "" {
 				return r.replayResponse(ctx, outcome.Refs, len(txn.Writes) > 0)
 			}
+			if r.answerAfter != nil {
+				answer = r.answerAfter()
+			}
 			return answer, nil // Without an idempotency key, Repeated means that this very txn was applied.
 		case fsm.Full:
 			// The table in which the cluster remembers recent transaction ids is full. It has spare room for changes
@@ -198,14 +208,15 @@ func (r *Request) runChange(ctx context.Context) (any, error) {
 // blocks the transaction or the node is being sealed, because every retry would then conflict too.
 func (r *Request) checkRetryable(txn *fsm.Txn) error {
 	if r.View.State().Fences(txn) {
-		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
-			"now. Try again in a minute.").RetryIn(time.Second)
+		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so key material and secrets cannot be "+
+			"written. Try again in a minute.").RetryIn(time.Second)
 	}
 	return r.pin.Sealing()
 }
 
 func errContended() error {
-	return kms.Errorf(kms.CodeConflict, "Other changes came first each time; nothing was changed.")
+	return kms.Errorf(kms.CodeConflict,
+		"The request repeatedly conflicted with concurrent changes; nothing was changed.")
 }
 
 // replayResponse responds to a request whose idempotency key was used before. It rebuilds the response from refs, the
@@ -222,7 +233,8 @@ func (r *Request) replayResponse(ctx context.Context, refs []fsm.Ref, sent bool)
 	}
 	// An unavailable error would wrongly tell the caller that nothing was changed.
 	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable {
-		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot answer for the change now. Repeat the request with the same idempotency key.").WithCause(err)
+		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot confirm whether the change was applied. "+
+			"Repeat the request with the same idempotency key.").WithCause(err)
 	}
 	return answer, err
 }
@@ -233,7 +245,8 @@ func outcomeError(o fsm.Outcome) error {
 	case fsm.Mismatch:
 		return kms.Errorf(kms.CodeIdempotencyMismatch, "The idempotency key was used for another request.")
 	case fsm.Full:
-		return kms.Errorf(kms.CodeThrottled, "The cluster remembers as many recent changes as it can; try again later.").RetryIn(10 * time.Second)
+		return kms.Errorf(kms.CodeThrottled,
+			"The cluster has reached its limit on recent idempotency keys; try again later.").RetryIn(10 * time.Second)
 	default:
 		return kms.Errorf(kms.CodeInternal, "The change was refused: %s.", o.Status)
 	}
@@ -268,6 +281,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	}
 	txn.Event = c.Event
 	txn.Writes = c.Writes
+	r.answerAfter = c.AnswerAfter
 	return c.Answer, nil
 }
 
@@ -332,7 +346,8 @@ func canonicalFields(request any) ([]string, error) {
 		}
 		text, err := json.Marshal(v.Field(i).Interface()) // json.Marshal sorts map keys.
 		if err != nil {
-			return nil, kms.Errorf(kms.CodeInvalidRequest, "The field %s cannot be represented.", v.Type().Field(i).Name)
+			return nil, kms.Errorf(kms.CodeInvalidRequest, "The request field %s cannot be encoded as JSON.",
+				v.Type().Field(i).Name)
 		}
 		fields = append(fields, string(text))
 	}
@@ -360,7 +375,7 @@ func Record[T any](rs *Records, kind fsm.Kind) (*T, error) {
 		}
 		body, err := rs.request.View.Open(ref)
 		if err != nil {
-			return nil, NotFound(err, "The resource that the first request created no longer exists.")
+			return nil, NotFound(err, "The resource that the original request created no longer exists.")
 		}
 		if t, ok := body.(*T); ok {
 			return t, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -193,7 +194,7 @@ func (f *Facts) lookupKey(name, sub string) (v policy.Values, ok, known bool) {
 }
 
 // MaxAliasesOfKey is the maximum number of aliases of one key.
-const MaxAliasesOfKey = 50
+const MaxAliasesOfKey = limits.MaxAliasesOfKey
 
 // aliases returns the names of the key's aliases. If an alias cannot be decrypted, aliases sets f.Err, which fails the
 // authorization.

@@ -32,9 +32,9 @@ type Node interface {
 	// AwaitAll blocks until every member has reached the index in its catalog, has sealed itself, or can no longer hold
 	// a lease. If ctx ends first, it returns the members that are still awaited and no error.
 	AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error)
-	// AwaitPresent is like AwaitAll, but does not wait for the nodes of a site that are out of contact.
-	// It reports whether no node was left out.
-	AwaitPresent(ctx context.Context, index uint64) (all bool)
+	// AwaitPresent is like AwaitAll, but skips nodes that are out of contact or cannot apply changes. Unless all nodes
+	// were covered, it names those that may still serve without the change, if they are known.
+	AwaitPresent(ctx context.Context, index uint64) (unconfirmed []string, all bool)
 	// CutOff reports whether this node has a site and serves without contact to the leader, and for how much longer.
 	CutOff() (leaseLeft time.Duration, cutOff bool)
 	// Clock returns the node's reading of the voters' median clock, in ms.
@@ -87,12 +87,13 @@ type Cluster interface {
 	// MergedUpTo returns the highest index of a state of the epoch that was left behind and merged whole, or 0.
 	MergedUpTo(epoch uint64) uint64
 	// Rejoin reads the states that were left behind at a site, passes them to merge, and lets their nodes join.
-	Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge Merge) (
+	Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, merge Merge, approve Approve) (
 		answer *ceremony.RejoinSiteAnswer, index uint64, err error)
 	// StageSnapshot uploads one part of a backup to the cluster. RestoreSnapshot replaces the cluster's state with the
 	// uploaded backup.
 	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
-	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
+	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve Approve) (
+		answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
 	// Copies reports the age of the oldest copies of records that this node keeps.
 	Copies() ceremony.Copies
 	// Ancestor describes the metadata that is kept for a rejoin, or returns nil if there is none.
@@ -103,6 +104,9 @@ type Cluster interface {
 	// Seal seals this node, or all nodes if cluster is true. It returns after this node's catalog has been wiped.
 	Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error)
 }
+
+// Approve is Request.UseApproval of the request that asks for an action.
+type Approve func(ctx context.Context, effects ...string) error
 
 // Merge merges a state that was left behind into the cluster's. Of the request, only the options count.
 // If record is true, it stores the changes that it does not apply as open items.
@@ -178,6 +182,8 @@ type Config struct {
 	KeyStores *keystore.Client // calls the proxies of external key stores; nil reaches none
 
 	KMIPServer func() kms.KMIPServer // describes this node's door for KMIP; may be nil
+
+	ClientCertificates bool // whether the Authenticator accepts certificates of trust anchors
 
 	Now    func() time.Time // default time.Now; for audit records only
 	Logger *slog.Logger     // nil discards all output

@@ -42,6 +42,9 @@ func (r *Request) Trail() Trail { return r.gate.Trail }
 // Watch returns the source of this node's status report.
 func (r *Request) Watch() Watch { return r.gate.Watch }
 
+// AcceptsCertificates reports whether this node accepts certificates of trust anchors.
+func (r *Request) AcceptsCertificates() bool { return r.gate.ClientCertificates }
+
 // KMIPServer describes this node's door for KMIP.
 func (r *Request) KMIPServer() kms.KMIPServer {
 	if r.gate.KMIPServer == nil {

@@ -71,6 +71,8 @@ func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []m
 	}
 	all = make([]messageField, 0, len(fields.([]validate.Field)))
 	for _, m := range fields.([]validate.Field) {
+		// Ignoring a recipient, even an empty one, would return the plaintext that was meant for an enclave.
+		m.NonEmpty = m.NonEmpty || m.ShapeName == "Recipient"
 		take := parserFor(m.ShapeName)
 		if take == nil {
 			take = ParseShape
@@ -115,9 +117,11 @@ func ParseShape(r *Request, m *validate.Field, v reflect.Value) error {
 func CheckSupportedValue(word string) error {
 	switch word {
 	case string(kms.SM2):
-		return kms.Errorf(kms.CodeUnsupported, "Key spec SM2 and its algorithms, which AWS KMS offers in China only, are not served.")
+		return kms.Errorf(kms.CodeUnsupported,
+			"Key spec SM2 and its algorithms, which AWS KMS offers in China only, are not supported.")
 	case "RSAES_PKCS1_V1_5":
-		return kms.Errorf(kms.CodeUnsupported, "RSAES_PKCS1_V1_5 is not served, as at AWS since 2023; use RSAES_OAEP_SHA_256.")
+		return kms.Errorf(kms.CodeUnsupported,
+			"RSAES_PKCS1_V1_5 is not supported (AWS KMS removed it in 2023); use RSAES_OAEP_SHA_256.")
 	}
 	return nil
 }
@@ -130,7 +134,7 @@ func parseSupportedValue(r *Request, m *validate.Field, v reflect.Value) error {
 }
 
 func refuseRecipient(*Request, *validate.Field, reflect.Value) error {
-	return kms.Errorf(kms.CodeUnsupported, "Delivery to an enclave (Recipient) is not served; leave it out.")
+	return kms.Errorf(kms.CodeUnsupported, "Delivery to an enclave (Recipient) is not supported; omit the parameter.")
 }
 
 // parseKeyField parses the identifier of the single key that the request refers to.

@@ -18,7 +18,8 @@ func (r *Request) finish(answer any, err error) (any, error) {
 	if kms.CodeOf(err) == kms.CodeSealed && r.isPinned && !r.gate.Catalog.Sealed() && r.pin.Err() == nil {
 		// Wiped key material reports CodeSealed, but the node is not sealed. So the material was wiped because the key
 		// was destroyed while this call was using it.
-		err = kms.Errorf(kms.CodeUnavailable, "The key material was taken away while it was used; try again.").RetryIn(time.Second)
+		err = kms.Errorf(kms.CodeUnavailable,
+			"The key material was removed during the request; try again.").RetryIn(time.Second)
 	}
 	blocked := r.audit(answer, err)
 	if blocked != nil && !(r.handler.urgent && r.applied) { // An applied Urgent change is audited later.
@@ -53,7 +54,8 @@ func (r *Request) checkStillValid() error {
 	}
 	err := r.pin.Err()
 	if err != nil && r.applied {
-		return kms.Errorf(kms.CodeOutcomeUnknown, "The change was made, but this node was sealed before it could answer. Another node answers a request with the same idempotency key.")
+		return kms.Errorf(kms.CodeOutcomeUnknown, "The change was made, but this node was sealed before it could "+
+			"respond. Retry on another node with the same idempotency key.")
 	}
 	return err
 }
@@ -69,7 +71,9 @@ func (r *Request) errAuditBlocked(err error) error {
 	if !r.applied {
 		return kms.AsError(err)
 	}
-	return kms.Errorf(kms.CodeAuditBlocked, "The change was made, but its audit record could not be written; the answer is withheld. Once records can be written again, a request with the same idempotency key gets it.").
+	return kms.Errorf(kms.CodeAuditBlocked, "The change was made, but its audit record could not be written, so the "+
+		"response is withheld. When the audit log is writable again, retry with the same idempotency key to get "+
+		"the response.").
 		RetryIn(kms.AsError(err).RetryAfter).WithCause(fmt.Errorf("%w: %w", ErrApplied, err))
 }
 

@@ -74,7 +74,7 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: traced})
 	op := c.Operation.For(c.Request)
 	if s.Handlers[op] == nil {
-		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
+		return nil, kms.Errorf(kms.CodeUnsupported, "This release does not support the operation.")
 	}
 	r := s.newRequest(ctx, c)
 	r.traceID = traced
@@ -125,6 +125,9 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	if err == nil {
 		r.noteUse()
 	}
+	if r.Call.Auth.KMIP {
+		r.noteCertificate(err)
+	}
 	r.Release()
 	r.spendShares()
 	if err = s.backOff(ctx, r, err); err != nil {
@@ -134,9 +137,9 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 		}
 		return &Result{Epoch: r.epoch, Index: r.index}, err
 	}
-	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index, SkippedVersions: r.skipped}
+	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index, SkippedVersions: r.skipped, Warning: r.warning}
 	if r.Op.Mutates && !r.handler.urgent {
-		result.Awaiting, result.AwaitingSites = r.awaitMembers(ctx)
+		r.awaitMembers(ctx, result)
 	}
 	return result, nil
 }
@@ -157,7 +160,8 @@ func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 	if wait == 0 || s.Backoff.Wait(ctx, c.Source, wait) {
 		return err
 	}
-	return kms.Errorf(kms.CodeThrottled, "Too many requests that are not authenticated come from this address; try again later.").RetryIn(wait)
+	return kms.Errorf(kms.CodeThrottled,
+		"Too many unauthenticated requests from this address; try again later.").RetryIn(wait)
 }
 
 // untilCanceled returns a context that ends when ctx is canceled, but ignores ctx's deadline. It is used for the delay

@@ -29,7 +29,7 @@ func (r *Request) SealGrantToken(g *kms.Grant) (string, error) {
 
 // OpenGrantToken decrypts a grant token and returns the account and region, key id and grant id in it.
 func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID string, err error) {
-	invalid := kms.Errorf(kms.CodeInvalidGrantToken, "A grant token is not one that this cluster gave.")
+	invalid := kms.Errorf(kms.CodeInvalidGrantToken, "A grant token was not issued by this cluster.")
 	raw, err := hex.DecodeString(token)
 	if err != nil {
 		return s, "", "", invalid
@@ -39,7 +39,8 @@ func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID stri
 		if errors.Is(err, seal.ErrOpen) {
 			err = invalid
 			if r.View.HasRetiredTerm(raw) {
-				err = kms.Errorf(kms.CodeInvalidGrantToken, "The grant token is from before a rekey, and too old: name the grant by its key and its id.")
+				err = kms.Errorf(kms.CodeInvalidGrantToken, "The grant token was issued before a rekey and is no "+
+					"longer valid. Specify the key and the grant ID instead.")
 			}
 		}
 		return s, "", "", err

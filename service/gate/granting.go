@@ -18,9 +18,8 @@ type grantFinder Request
 // Granted implements policy.Grants. It returns the grant whose grantee matches the caller most specifically.
 func (g *grantFinder) Granted(q *policy.Request) (id string, via policy.Via, ok bool) {
 	r := (*Request)(g)
-	name, isKMS := strings.CutPrefix(q.Action, "kms:")
-	operation := kms.GrantOperation(name)
-	if !isKMS || r.facts.Key == nil || operation == "RetireGrant" || !slices.Contains(kms.GrantOperations, operation) {
+	operation, grantable := GrantOperationOf(q.Action)
+	if !grantable || r.facts.Key == nil {
 		return "", policy.ViaNone, false
 	}
 	for _, as := range r.namesOf(r.Principal) {
@@ -29,6 +28,13 @@ func (g *grantFinder) Granted(q *policy.Request) (id string, via policy.Via, ok 
 		}
 	}
 	return "", policy.ViaNone, false
+}
+
+// GrantOperationOf returns the operation that a grant must have to allow an action on its key, if a grant can.
+func GrantOperationOf(action string) (kms.GrantOperation, bool) {
+	name, isKMS := strings.CutPrefix(action, "kms:")
+	operation := kms.GrantOperation(name)
+	return operation, isKMS && operation != "RetireGrant" && slices.Contains(kms.GrantOperations, operation)
 }
 
 // principalName is an ARN by which a grant can refer to a principal.

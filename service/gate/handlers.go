@@ -265,13 +265,12 @@ func typedCheck[Q any](check func(*Request, *Q) error) func(*Request) error {
 	return func(r *Request) error {
 		q, ok := r.Call.Request.(*Q)
 		if !ok || q == nil {
-			return kms.Errorf(kms.CodeInvalidRequest, "The request is not one of %s.", r.Op.Name)
+			return kms.Errorf(kms.CodeInvalidRequest, "The request type does not match the operation %s.", r.Op.Name)
 		}
 		var first error // Parse every field even after an error, so that the audit record shows the valid fields.
 		for i := range r.handler.fields {
 			m := &r.handler.fields[i]
-			// An empty optional field counts as omitted.
-			if v := reflect.ValueOf(q).Elem().FieldByIndex(m.Index); m.Required || !v.IsZero() {
+			if v := reflect.ValueOf(q).Elem().FieldByIndex(m.Index); !m.Omitted(v) {
 				if err := m.parse(r, &m.Field, v); first == nil {
 					first = err
 				}

@@ -48,7 +48,8 @@ func (r *Request) WaitForKeygenSlot(spec kms.KeySpec) (leave func(), err error) 
 	}
 	leave, ok := r.gate.rsaKeygenQueue.Wait(r.Ctx, r.Scope.Account)
 	if !ok {
-		return nil, kms.Errorf(kms.CodeThrottled, "Too many RSA keys are being made on this node; try again later.").RetryIn(5 * time.Second)
+		return nil, kms.Errorf(kms.CodeThrottled,
+			"Too many RSA keys are being generated on this node; try again later.").RetryIn(5 * time.Second)
 	}
 	if err := r.pin.Err(); err != nil { // The node was sealed during the wait.
 		leave()

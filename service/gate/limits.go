@@ -3,7 +3,9 @@ package gate
 import (
 	"cmp"
 	"fmt"
+	"math"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -44,6 +46,19 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
+// Max returns the value of a limit on this node.
+func (l Limits) Max(of *limits.Limit) int64 {
+	switch of.Setting {
+	case limits.Keys.Setting:
+		return int64(min(l.MaxKeys, math.MaxInt64))
+	case limits.KeyBytes.Setting:
+		return l.MaxKeyBytes
+	case limits.SecretBytes.Setting:
+		return l.MaxSecretBytes
+	}
+	return int64(of.Max)
+}
+
 // CountedKeyBytes returns the bytes of an account that count toward MaxKeyBytes.
 func (l Limits) CountedKeyBytes(v *catalog.View, account string) int64 {
 	size := v.KeyBytes(account)
@@ -60,7 +75,7 @@ func (l Limits) RaiseAbove(v *catalog.View, account string) string {
 	if exempt == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" above %d, because an explicit limit also counts data from before level 4",
+	return fmt.Sprintf(" above %d, because an explicit limit also counts data stored before cluster level 4",
 		l.MaxKeyBytes+exempt)
 }
 

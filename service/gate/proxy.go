@@ -30,7 +30,7 @@ func (r *Request) CallProxy(s *kms.KeyStore, call func(*keystore.Client, keystor
 			"at a time.", maxProxyWait).WithCause(kms.ErrKeyStore)
 	}
 	hadTurn, began := r.releaseTurn != nil, time.Now()
-	r.endTurn()
+	r.EndTurn()
 	err := call(r.gate.KeyStores, keystore.Call{Store: s, Principal: r.Principal.ARN, Operation: r.Op.Name,
 		RequestID: cmp.Or(r.Call.RequestID, "-")})
 	r.proxyWait += time.Since(began)

@@ -78,7 +78,7 @@ func (s *Gate) Answer(ctx context.Context, sealed []byte) ([]byte, error) {
 		}
 	}
 	// The question comes from a later release.
-	return nil, kms.Errorf(kms.CodeUnsupported, "The question is not known to this release.")
+	return nil, kms.Errorf(kms.CodeUnsupported, "This release does not support the request from another node.")
 }
 
 func sealMessage(v *catalog.View, purpose string, aad []byte, message any) ([]byte, error) {
@@ -101,5 +101,5 @@ func openMessage(v *catalog.View, purpose string, aad, sealed []byte, into any) 
 }
 
 func errUnreadableMessage(err error) error {
-	return kms.Errorf(kms.CodeInvalidRequest, "A message of another member cannot be read.").WithCause(err)
+	return kms.Errorf(kms.CodeInvalidRequest, "A message from another node cannot be decoded.").WithCause(err)
 }

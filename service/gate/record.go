@@ -2,6 +2,8 @@ package gate
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -69,6 +71,7 @@ func (r *Request) audit(answer any, err error) error {
 	if err != nil {
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
+		r.attributeRefusal(&rec, err)
 	} else {
 		rec.Response = r.responseElements(answer)
 	}
@@ -82,6 +85,37 @@ func (r *Request) audit(answer any, err error) error {
 	blocked := r.appendRecord(&rec, changed)
 	r.eventID = rec.EventID
 	return blocked
+}
+
+// attributeRefusal names the owner of a refused KMIP certificate, or of a suspended or inactive access key. The
+// caller's type stays unknown, so a flood of such requests still shares one record.
+func (r *Request) attributeRefusal(rec *audit.Record, err error) {
+	if f, ok := errors.AsType[*auth.Failure](err); ok && f.Client != nil {
+		p := f.Client
+		rec.Recipient, rec.ErrorMessage = p.Account, f.Message
+		rec.Identity = audit.Identity{PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account}
+	}
+	id := auth.DisabledKey(err)
+	if id == "" || r.View == nil {
+		return
+	}
+	if c, ok := r.View.Credential(id); ok {
+		p := &c.Principal
+		rec.Recipient = p.Account
+		rec.Identity = audit.Identity{PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account, AccessKeyID: id}
+	}
+}
+
+// noteCertificate records the use or refusal of a KMIP client's certificate. Strangers' certificates take no memory.
+func (r *Request) noteCertificate(err error) {
+	p, refused := r.Principal, err != nil && kms.CodeOf(err) == kms.CodeAccessDenied
+	if f, ok := errors.AsType[*auth.Failure](err); ok {
+		p, refused = f.Client, true
+	}
+	if p != nil && r.View != nil && (err == nil || refused) {
+		r.View.CertificateEvents().Note(catalog.CertificateEvent{Account: p.Account, Client: p.Name, Refused: refused,
+			SHA256: sha256.Sum256(r.Call.Auth.TLS.PeerCertificates[0].Raw)}, r.started.UnixMilli())
+	}
 }
 
 // concludeIntents writes the outcome in rec for each of the call's intents.
@@ -132,6 +166,7 @@ func identityOf(p *auth.Principal, at time.Time) audit.Identity {
 		_, i.Provider, _ = strings.Cut(p.Federated, "/")
 		i.UserName, i.ARN, i.AccountID = p.Name, "", ""
 	}
+	i.Origin = originOf(p)
 	s := p.Session
 	if s == nil {
 		return i
@@ -144,6 +179,20 @@ func identityOf(p *auth.Principal, at time.Time) audit.Identity {
 		i.Session.Issuer = audit.Issuer{Type: "Role", PrincipalID: s.RoleID, ARN: p.Role, AccountID: s.Account, UserName: s.Role}
 	}
 	return i
+}
+
+// originOf leaves out the names of another account's identity, because the session's account reads the record.
+func originOf(p *auth.Principal) audit.Origin {
+	switch o := p.Origin; {
+	case o == nil:
+		return audit.Origin{}
+	case o.Account == p.Account:
+		return audit.Origin{AccountID: o.Account, PrincipalID: o.ID, Name: o.Name, Issuer: o.Issuer}
+	case o.Issuer == "":
+		return audit.Origin{AccountID: o.Account, PrincipalID: o.ID}
+	default:
+		return audit.Origin{AccountID: o.Account}
+	}
 }
 
 // eventWithheld names the node event that is recorded when a response was audited but not sent.

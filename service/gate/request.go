@@ -38,6 +38,7 @@ type Request struct {
 	handler *Handler
 	route   *Route // set if the dialect has resolved the call to another operation
 	skipped []int  // see ReportSkipped
+	warning string // see Warn
 	traceID trace.ID
 	started time.Time
 
@@ -88,7 +89,8 @@ type decision struct {
 
 	sawContext bool // A policy or a grant has read the encryption context.
 
-	changing bool // Each attempt reads through a view that records.
+	changing    bool       // Each attempt reads through a view that records.
+	answerAfter func() any // see Change
 }
 
 // outcome is the result of the call.
@@ -127,7 +129,7 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 // Release ends the request's use of the catalog. Sealing the node waits up to a few seconds for all requests to do so.
 // Release may be called more than once.
 func (r *Request) Release() {
-	r.endTurn()
+	r.EndTurn()
 	if r.isPinned {
 		r.isPinned = false
 		r.pin.Unpin()

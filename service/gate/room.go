@@ -2,7 +2,7 @@ package gate
 
 import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
@@ -18,9 +18,12 @@ func (r *Request) sizes() *catalog.View {
 	return r.View.Peek("changes that are under way may exceed the limit of bytes")
 }
 
-// admit applies the limits on storage to a change. Every change passes through it, also those of background work. It
-// refuses a change that adds to the keys of a full account, and names the owner of the change's tombstones.
+// admit applies approvals and storage limits to a change. Every change passes through it, also those of background
+// work. It refuses a change that adds to the keys of a full account, and names the owner of the change's tombstones.
 func (r *Request) admit(c *Change) error {
+	if err := r.requireApproval(c); err != nil {
+		return err
+	}
 	r.View.NameOwner(c.Writes, r.Scope.Account)
 	limit := r.gate.Limits.MaxKeyBytes
 	if c.BeyondLimit || r.sizes().AllKeyBytes() < limit {
@@ -36,9 +39,9 @@ func (r *Request) admit(c *Change) error {
 				return err
 			}
 		} else if g.Record > smallRecord && used >= limit+limit/reserveDivisor {
-			return kms.Errorf(kms.CodeLimitExceeded, "The account %s is far above limits.max_key_bytes_per_account, "+
-				"so no key or key policy grows beyond %d bytes. To revoke access, put a policy that is no longer "+
-				"than the present one, put a Deny into an identity's policy, or disable the key.",
+			return limits.KeyBytes.Errorf("The account %s is far above limits.max_key_bytes_per_account, so no key "+
+				"or key policy can grow beyond %d bytes. To revoke access, set a key policy that is no larger than "+
+				"the current one, add a Deny to an identity policy, or disable the key.",
 				g.Account, smallRecord)
 		}
 	}
@@ -55,7 +58,7 @@ func (r *Request) checkKeyBytes(account string, used int64) error {
 	if used < r.gate.Limits.MaxKeyBytes {
 		return nil
 	}
-	return kms.Errorf(kms.CodeLimitExceeded, "The keys of account %s, with their versions, policies, aliases and "+
+	return limits.KeyBytes.Errorf("The keys of account %s, with their versions, policies, aliases and "+
 		"grants, have reached the limit of %d bytes. Remove grants, aliases or tags that are no longer needed, or "+
 		"have an operator raise limits.max_key_bytes_per_account%s.", account, r.gate.Limits.MaxKeyBytes,
 		r.gate.Limits.RaiseAbove(r.sizes(), account))

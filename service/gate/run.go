@@ -89,7 +89,8 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 			return err
 		}
 	}
-	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d.", c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
+	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d (epoch.index).",
+		c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
 }
 
 // confirm catches up with the leader. It switches to a view that includes every change that was committed before the
@@ -200,7 +201,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	if r.malformed != nil {
 		return nil, r.malformed
 	}
-	defer r.endTurn()
+	defer r.EndTurn()
 	answer, err := verdict(r)
 	if !r.viewOutdated {
 		return answer, err
@@ -237,7 +238,7 @@ func (r *Request) authenticate() error {
 	}
 	if s := p.Session; s != nil {
 		if s.Counted && (d == nil || !d.CountedUse()) && !r.handler.countsUse {
-			return auth.Rejected(s.AccessKeyID, "A token with counted uses works only with an API that counts them.")
+			return auth.Rejected(s.AccessKeyID, "A limited-use token works only with an API that counts token uses.")
 		}
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
 			// The session seems to have been issued in the future. It is rejected only if this node's clock and the
@@ -262,7 +263,8 @@ func (r *Request) takeQuota() error {
 	if ok {
 		return nil
 	}
-	return kms.Errorf(kms.CodeThrottled, "The identity makes more requests than it may; try again later.").RetryIn(retry)
+	return kms.Errorf(kms.CodeThrottled,
+		"The identity has exceeded its request rate limit; try again later.").RetryIn(retry)
 }
 
 // runAdmin authorizes and performs an operation on the cluster itself. It releases the catalog before it acts. The

@@ -59,7 +59,7 @@ func CheckTags(tags map[string]string) error {
 		case !utf8.ValidString(value):
 			return kms.Errorf(kms.CodeInvalidRequest, "A tag is not valid UTF-8.")
 		case utf8.RuneCountInString(value) > maxTagValue:
-			return kms.Errorf(kms.CodeInvalidTag, "A tag value has at most %d characters.", maxTagValue)
+			return kms.Errorf(kms.CodeInvalidTag, "A tag value can have at most %d characters.", maxTagValue)
 		}
 	}
 	return nil
@@ -70,7 +70,7 @@ func checkTagKey(key string) error {
 	case !utf8.ValidString(key):
 		return kms.Errorf(kms.CodeInvalidRequest, "A tag is not valid UTF-8.")
 	case n < 1 || n > maxTagKey:
-		return kms.Errorf(kms.CodeInvalidTag, "A tag key has 1 to %d characters.", maxTagKey)
+		return kms.Errorf(kms.CodeInvalidTag, "A tag key must have 1 to %d characters.", maxTagKey)
 	case strings.HasPrefix(auth.Fold(key), auth.Fold("aws:")):
 		return kms.Errorf(kms.CodeInvalidTag, "Tags beginning with aws: are reserved")
 	}

@@ -27,7 +27,7 @@ func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
 		if err := r.TakeTurn(); err != nil {
 			return auth.Decision{}, err
 		}
-		defer r.endTurn()
+		defer r.EndTurn()
 	}
 	return auth.Decide(q), nil
 }
@@ -35,8 +35,8 @@ func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
 // ErrPolicyTooExpensive returns the error for a request whose policy evaluation would use too much CPU time. The
 // message lists the causes that the caller or an administrator can fix.
 func ErrPolicyTooExpensive() error {
-	return kms.Errorf(kms.CodeLimitExceeded, "The policies that apply to this request take more work than one request may cost: "+
-		"use fewer values with wildcards and policy variables in them, or less context, fewer tags or claims in the request.")
+	return kms.Errorf(kms.CodeLimitExceeded, "The policies that apply to this request are too complex to evaluate. "+
+		"Use fewer wildcards and policy variables in the policies, or send fewer context pairs, tags or claims.")
 }
 
 // NextItem must be called before each item of a loop that authorizes many items. It waits for the account's turn on a
@@ -85,7 +85,7 @@ func (r *Request) StartItem(index int, message any, afterSlowItem bool) error {
 
 // renewTurn lets the account's other requests run, and then switches to the latest view.
 func (r *Request) renewTurn() error {
-	r.endTurn()
+	r.EndTurn()
 	var ok bool
 	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
 		return r.errContextEnded()
@@ -116,7 +116,8 @@ func (r *Request) TakeTurn() error {
 	return r.pin.Err() // The node may have been sealed during the wait.
 }
 
-func (r *Request) endTurn() {
+// EndTurn gives up the turn, if the request has one, so that the handler may block.
+func (r *Request) EndTurn() {
 	if r.releaseTurn != nil {
 		r.releaseTurn()
 		r.releaseTurn = nil
@@ -124,5 +125,6 @@ func (r *Request) endTurn() {
 }
 
 func (r *Request) errContextEnded() error {
-	return kms.Errorf(kms.CodeUnavailable, "The request ended before it was answered.").RetryIn(time.Second).WithCause(r.Ctx.Err())
+	return kms.Errorf(kms.CodeUnavailable,
+		"The request was cancelled or timed out before it completed.").RetryIn(time.Second).WithCause(r.Ctx.Err())
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -54,7 +55,7 @@ func findHolder(r *gate.Request, name string) (*catalog.Identity, error) {
 	}
 	root, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeRoot, ""))
 	if err != nil {
-		return nil, gate.NotFound(err, "The account has no root.")
+		return nil, gate.NotFound(err, "The account has no root user.")
 	}
 	arn := root.ARN(r.Partition)
 	if r.Principal.Type != kms.TypeRoot {
@@ -86,14 +87,15 @@ func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, err
 	}
 	ids := r.View.IDs()
 	scope := ids.CredentialsOf(i.Account, i.ID)
-	if len(r.View.Credentials(i.Account, i.ID)) >= maxAccessKeys {
-		return nil, kms.Errorf(kms.CodeLimitExceeded, "Cannot exceed quota for AccessKeysPerUser: %d", maxAccessKeys)
+	if len(r.View.Credentials(i.Account, i.ID)) >= limits.AccessKeys.Max {
+		return nil, limits.AccessKeys.Errorf("Cannot exceed quota for AccessKeysPerUser: %d", limits.AccessKeys.Max)
 	}
 	id, sec, err := auth.NewAccessKey(rand.Reader)
 	if err != nil {
 		return nil, err
 	}
 	body := &kms.Credential{Schema: 1, AccessKeyID: id, Account: i.Account, Identity: i.ID, Holder: i.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}
+	body.CreatedBy = creatorOf(r)
 	defer sec.Wipe()
 	c := &gate.Change{Event: "access_key.created"}
 	c.Answer = accessKeyAnswer(r, body, holderName(i), true)
@@ -128,7 +130,7 @@ func replayAccessKey(r *gate.Request, rs *gate.Records) (any, error) {
 func replayedCredential(r *gate.Request, rs *gate.Records) (*kms.Credential, error) {
 	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
 	if err == nil && (r.Op == kms.OpCreateAccessKey || r.Op == kms.OpCreateAccount) && len(c.Secret) == 0 {
-		return nil, kms.Errorf(kms.CodeNotFound, "The access key that the first request made was deleted.")
+		return nil, kms.Errorf(kms.CodeNotFound, "The access key that the original request created has been deleted.")
 	}
 	return c, err
 }
@@ -162,7 +164,7 @@ func findAccessKey(r *gate.Request, name, id string) (*catalog.Credential, *cata
 	if err == nil && (c.Account != i.Account || c.Identity != i.ID) {
 		err = catalog.ErrNotFound
 	}
-	return c, i, gate.NotFound(err, "The Access Key with id %s cannot be found.", kms.Printable(id))
+	return c, i, gate.NotFound(err, "The Access Key with ID %s cannot be found.", kms.Printable(id))
 }
 
 func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Change, error) {
@@ -192,7 +194,8 @@ func checkRootKeepsAccessKey(r *gate.Request, i *catalog.Identity, gone *catalog
 			return nil
 		}
 	}
-	return kms.Errorf(kms.CodeInvalidState, "It is the last active access key of the account's root; make another one first.")
+	return kms.Errorf(kms.CodeInvalidState,
+		"This is the last active access key of the root user. Create another access key first.")
 }
 
 func deleteAccessKey(r *gate.Request, q *kms.DeleteAccessKeyRequest) (*gate.Change, error) {
@@ -217,11 +220,11 @@ func getAccessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error)
 		if denied := r.AllowOperation(); denied != nil {
 			return nil, denied
 		}
-		return nil, gate.NotFound(err, "The Access Key with id %s cannot be found.", kms.Printable(q.AccessKeyID))
+		return nil, gate.NotFound(err, "The Access Key with ID %s cannot be found.", kms.Printable(q.AccessKeyID))
 	}
 	i, err := r.View.Identity(c.Account, c.Holder)
 	if err != nil {
-		return nil, gate.NotFound(err, "The holder of the access key cannot be found.")
+		return nil, gate.NotFound(err, "The owner of the access key cannot be found.")
 	}
 	if i.Type == kms.TypeRoot {
 		i, err = findHolder(r, kms.RootName)

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -19,7 +20,9 @@ func accountHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateAccount] = gate.Write(nil, createAccount, replayCreateAccount,
 		gate.AuditResponse(createAccountAudit))
 	all[kms.OpListAccounts] = gate.Read(nil, listAccounts)
-	all[kms.OpDisableAccount] = gate.Write(nil, disableAccount, replayAccount, gate.AuditResponse(accountAudit))
+	for _, op := range []*kms.Operation{kms.OpDisableAccount, kms.OpSuspendAccount, kms.OpResumeAccount} {
+		all[op] = gate.Write(nil, setAccountState, replayAccount, gate.AuditResponse(accountAudit))
+	}
 }
 
 func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
@@ -39,7 +42,8 @@ func accountAudit(_ *gate.Request, a *kms.AccountAnswer) []audit.Pair {
 }
 
 func accountEntry(a *kms.Account) kms.AccountEntry {
-	return kms.AccountEntry{AccountID: a.ID, Name: a.Name, Operator: a.Operator, Disabled: a.Disabled, CreatedAt: kms.Time(a.Created)}
+	return kms.AccountEntry{AccountID: a.ID, Name: a.Name, Operator: a.Operator, Disabled: a.Disabled,
+		Suspended: a.Suspended, CreatedAt: kms.Time(a.Created)}
 }
 
 // accountRecords holds the records of a new account: the account, its root and the root's first access key.
@@ -89,13 +93,14 @@ func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, 
 	ids := r.View.IDs()
 	c := &gate.Change{Event: "account.created"}
 	_, err := r.View.Account(id)
-	if err := gate.RequireAbsent(err, "The account %s exists already.", id); err != nil {
+	if err := gate.RequireAbsent(err, "The account %s already exists.", id); err != nil {
 		return nil, err
 	}
 	a, err := newAccount(id, q.Name, false, r.LogNow())
 	if err != nil {
 		return nil, err
 	}
+	a.credential.CreatedBy = creatorOf(r)
 	if err := a.write(ids, func(ref fsm.Ref, body any) error { return c.Put(r, ref, body) }); err != nil {
 		return nil, err
 	}
@@ -128,7 +133,7 @@ func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
 	return accountAnswer(r, a, c), nil
 }
 
-func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error) {
+func setAccountState(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
@@ -138,11 +143,22 @@ func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error
 	}
 	noteAccountResource(r, old.ID)
 	if old.Operator {
-		return nil, kms.Errorf(kms.CodeInvalidState, "The operator account cannot be disabled.")
+		return nil, kms.Errorf(kms.CodeInvalidState, "The operator account cannot be disabled or suspended.")
 	}
 	a := old.Account
-	a.Disabled = true
-	c := &gate.Change{Event: "account.disabled", Answer: &kms.AccountAnswer{Account: accountEntry(&a)}}
+	c := &gate.Change{Event: "account.disabled"}
+	if r.Op == kms.OpDisableAccount {
+		a.Disabled = true
+	} else if err := r.View.RequireLevel(level.SuspendedAccounts); err != nil {
+		return nil, err
+	} else if a.Disabled {
+		return nil, kms.Errorf(kms.CodeInvalidState, "The account %s is permanently disabled, so it cannot be "+
+			"suspended or resumed.", a.ID)
+	} else {
+		c.Event = "account.updated"
+		a.Suspended = r.Op == kms.OpSuspendAccount
+	}
+	c.Answer = &kms.AccountAnswer{Account: accountEntry(&a)}
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindAccount, ID: old.Record}, &a)
 }
 

@@ -29,7 +29,8 @@ func checkAppRoleLogin(r *gate.Request, _ *AppRoleLogin) error {
 func holderAt(m *kms.AuthMount, accessor string) *auth.Principal {
 	provider := "auth/" + kms.Printable(m.Path)
 	return &auth.Principal{Type: auth.TypeWebIdentity, Account: m.Account, ARN: provider, Federated: provider,
-		UserID: provider + ":" + accessor, Name: accessor}
+		UserID: provider + ":" + accessor, Name: accessor,
+		Origin: &auth.Origin{Account: m.Account, Issuer: provider, ID: accessor}}
 }
 
 // isAppRoleAt reports whether a role has a role id, and a trust policy that names the mount.
@@ -40,13 +41,13 @@ func isAppRoleAt(m *kms.AuthMount, i *catalog.Identity) bool {
 
 // verifySecretID returns the role and the secret id of a login. All failures look the same to the caller.
 func verifySecretID(r *gate.Request, m *kms.AuthMount, q *AppRoleLogin) (*catalog.Identity, *kms.SecretID, error) {
-	reason := "No role has the role id and a trust policy that names the auth mount."
+	reason := "No role has both this role ID and a trust policy that names the auth mount."
 	roles := r.View.Peek("the role that is found is read again")
-	for _, i := range roles.Identities(m.Account, kms.TypeRole, "", int(role.maxPerAccount)) {
+	for _, i := range roles.Identities(m.Account, kms.TypeRole, "", role.limit.Max) {
 		if i.LoginSettings().RoleID != q.RoleID || !isAppRoleAt(m, i) {
 			continue
 		}
-		reason = "The role " + i.Name + " is disabled, or has no such secret id that still works."
+		reason = "The role " + i.Name + " is suspended, or the secret ID is invalid or expired."
 		s, err := r.View.SecretID(secretIDRef(r, i, accessorOf(r, i, q.SecretID)), r.LogNow())
 		if errors.Is(err, catalog.ErrNotFound) {
 			continue
@@ -111,7 +112,7 @@ func findAppRole(r *gate.Request, name string) (*catalog.Identity, error) {
 	}
 	i, err := findIdentity(r, role, name)
 	if err == nil && !isAppRoleAt(m, i) {
-		return nil, kms.Errorf(kms.CodeNotFound, "The role %s has no AppRole logins at auth/%s.", i.Name,
+		return nil, kms.Errorf(kms.CodeNotFound, "The role %s does not allow AppRole logins at auth/%s.", i.Name,
 			kms.Printable(m.Path))
 	}
 	return i, err

@@ -8,11 +8,10 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
-
-const maxAuthMounts = 1000
 
 func authMountHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpPutAuthMount] = gate.Write(checkAuthMount, putAuthMount,
@@ -51,7 +50,7 @@ func putAuthMount(r *gate.Request, q *kms.PutAuthMountRequest) (*gate.Change, er
 	ref, scope := r.View.IDs().AuthMount(m.Path), r.View.IDs().AuthMounts()
 	c := &gate.Change{Event: "auth_mount.put", Answer: authMountAnswer(r, m)}
 	if !r.View.Has(ref) {
-		if err := r.RequireBelow(scope, maxAuthMounts, "The cluster", "auth mounts"); err != nil {
+		if err := r.RequireBelow(scope, limits.AuthMounts, "The cluster"); err != nil {
 			return nil, err
 		}
 	}
@@ -72,11 +71,12 @@ func authMountAnswer(r *gate.Request, m *kms.AuthMount) *kms.AuthMountAnswer {
 	}
 	p, err := r.View.Provider(m.Account, kms.ProviderOIDC, issuerName(m.Issuer))
 	if m.Issuer != "" && (err != nil || p.URL != m.Issuer) {
-		a.Warnings = append(a.Warnings, "No provider has this issuer yet: 'lockstep oidc-provider create'.")
+		a.Warnings = append(a.Warnings,
+			"No provider has this issuer yet. Create one with 'lockstep oidc-provider create'.")
 	}
 	name := m.RolePrefix + m.DefaultRole
 	if _, err := r.View.Identity(m.Account, kms.IdentityKey(kms.TypeRole, name)); m.DefaultRole != "" && err != nil {
-		a.Warnings = append(a.Warnings, "There is no role "+name+" yet: 'lockstep role create'.")
+		a.Warnings = append(a.Warnings, "There is no role "+name+" yet. Create it with 'lockstep role create'.")
 	}
 	return a
 }

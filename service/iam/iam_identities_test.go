@@ -223,7 +223,7 @@ func padded(kind string, characters, blanks int) kms.PolicyDocument {
 	return kms.PolicyDocument(head + strings.Repeat("x", characters-len(head)-len(tail)) + tail + strings.Repeat(" ", blanks))
 }
 
-// The limits on one identity or policy match those of AWS IAM, and sizes exclude whitespace.
+// The limits match those of AWS IAM, except for the total size of inline policies.
 func TestIdentityLimits(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	const everything = `"Resource":"*"`
@@ -236,15 +236,14 @@ func TestIdentityLimits(t *testing.T) {
 		}
 		servicetest.Want(t, "too large", put("a", padded(everything, size+1, 0)), kms.CodeLimitExceeded)
 		servicetest.Want(t, "the largest", put("a", padded(everything, size, 100)), "")
-		if k.Put == kms.OpPutUserPolicy { // A user has room for five of the largest.
-			for _, name := range []string{"v", "w", "x", "y"} {
-				servicetest.Want(t, "one more", put(name, padded(everything, size, 0)), "")
-			}
+		room := 100<<10 - len("a") - len(padded(everything, size, 100))
+		for i := 0; room > 0; i++ {
+			name := fmt.Sprint("p", i)
+			room -= len(name) + len(padded(everything, size, 0))
+			servicetest.Want(t, name, put(name, padded(everything, size, 0)),
+				map[bool]kms.Code{true: kms.CodeLimitExceeded}[room < 0])
 		}
-		servicetest.Want(t, "another", put("b", padded(everything, 200, 0)), kms.CodeLimitExceeded)
-		servicetest.Want(t, "smaller", put("a", padded(everything, size-200, 100)), "")
-		servicetest.Want(t, "another", put("b", padded(everything, 200, 100)), "")
-		servicetest.Want(t, "replaced", put("b", padded(everything, 199, 0)), "")
+		servicetest.Want(t, "replaced", put("a", padded(everything, size-1, 100)), "")
 		servicetest.Want(t, "no policy", put("c", `{"Version":"2012-10-17"}`), kms.CodeMalformedPolicy)
 		servicetest.Want(t, "with a principal",
 			put("c", servicetest.TrustPolicy(servicetest.IAMARN(servicetest.AliceID, "root"))), kms.CodeMalformedPolicy)

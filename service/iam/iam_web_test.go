@@ -136,7 +136,7 @@ func TestIssuerAway(t *testing.T) {
 	servicetest.Want(t, "back", login(good), "")
 }
 
-// Every invalid token gets the same response, whatever is wrong with it.
+// A refusal names the faults that show in the token itself. All other invalid tokens get the same response.
 func TestWebIdentityRefusals(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
@@ -165,12 +165,23 @@ func TestWebIdentityRefusals(t *testing.T) {
 	servicetest.Want(t, "the right one", err, "")
 	parts := strings.Split(right, ".")
 	none := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none","typ":"JWT"}`)) + "." + parts[1] + "."
-	flipped := []byte(right)
-	flipped[len(flipped)-20] ^= 1
+	otherSignature := strings.Split(issuer.Token(claims("sub", "other")), ".")[2]
 	hour := func(n int) int64 { return c.Now().Add(time.Duration(n) * time.Hour).Unix() }
 	public := []byte(issuer.Keys())
 	messages := map[string]string{}
+	named := map[string]string{
+		"no issuer": "no iss claim", "no subject": "no sub claim", "no audience": "no aud claim",
+		"without end": "no exp claim", "a stranger's, bare": "no aud or exp claim", "not yet": "token is not valid yet",
+		"expired": "token is expired", "a stranger's, expired": "token is expired",
+		"a stranger's, in leeway": "it is expired or not valid yet, its issuer",
+		"alg none":                "algorithm", "key confusion": "algorithm",
+		"no token": "not a JWT", "a session token": "not a JWT", "two dots": "header",
+	}
 	for what, row := range map[string]struct{ role, token string }{
+		"no issuer":               {"r", issuer.Token(claims("iss", nil))},
+		"a stranger's, bare":      {"none", stranger.Token(claims("aud", nil, "exp", nil))},
+		"a stranger's, expired":   {"none", stranger.Token(claims("exp", hour(-1)))},
+		"a stranger's, in leeway": {"none", stranger.Token(claims("exp", hour(0)-1))},
 		"another audience":        {"r", issuer.Token(claims("aud", "other"))},
 		"no audience":             {"r", issuer.Token(claims("aud", nil))},
 		"another party":           {"r", issuer.Token(claims("azp", "other"))},
@@ -180,7 +191,7 @@ func TestWebIdentityRefusals(t *testing.T) {
 		"no subject":              {"r", issuer.Token(claims("sub", nil))},
 		"alg none":                {"r", none},
 		"a signature taken off":   {"r", parts[0] + "." + parts[1] + "."},
-		"a broken signature":      {"r", string(flipped)},
+		"a broken signature":      {"r", parts[0] + "." + parts[1] + "." + otherSignature},
 		"key confusion":           {"r", issuer.Sign(fmt.Sprintf(`{"iss":%q,"aud":"lockstep","sub":"s","exp":%d}`, issuer.URL(), hour(1)), oidctest.Algorithm(jose.HS256), oidctest.Key(public), oidctest.Header("kid", issuer.KeyID(jose.RS256)))},
 		"an issuer nobody trusts": {"r", stranger.Token(claims())},
 		"signed by a stranger":    {"r", stranger.Token(claims("iss", issuer.URL()))},
@@ -194,7 +205,11 @@ func TestWebIdentityRefusals(t *testing.T) {
 	} {
 		_, err := w.Login(w.Node, row.role, row.token)
 		servicetest.Want(t, what, err, kms.CodeInvalidIdentityToken)
-		messages[err.Error()] = what
+		if want, ok := named[what]; !ok {
+			messages[err.Error()] = what
+		} else if !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", what, err, want)
+		}
 	}
 	if len(messages) != 1 {
 		t.Errorf("refusals differ: %v", messages)

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -23,36 +24,29 @@ import (
 
 // Limits of AWS IAM. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_iam-quotas.html
 const (
-	maxAttachedPolicies  = 10
-	maxGroupsOfUser      = 10
 	maxTrustPolicySize   = 4096
 	maxManagedPolicySize = 6144
-	maxPolicies          = 1500
-	maxVersions          = 5
-	maxAccessKeys        = 2
-	maxProviders         = 100
-	maxInlinePolicies    = 50 // number of inline policies
 	defaultPageSize      = 100
 )
 
 // Bind registers the operations on accounts, identities, policies, providers and sessions.
 func Bind(t *gate.Table) {
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
-		"UserName":         gate.ParseAs("userName"),
-		"GroupName":        gate.ParseAs("groupName"),
-		"RoleName":         gate.ParseAs("roleName"),
-		"PolicyName":       gate.ParseAs("policyName"),
-		"IdentityName":     gate.StringParser(parseHolderName),
-		"Path":             gate.StringParser(parsePath),
-		"PolicyARN":        gate.StringParser(parsePolicyARN),
-		"Issuer":           parseIssuer,
-		"Authorities":      gate.StringParser(parseCACertificates),
-		"Mappings":         parseMappings,
-		"RoleARN":          gate.StringParser(parseRoleField),
-		"SessionName":      parseSessionName,
-		"SessionPolicy":    gate.StringParser(parseSessionPolicy),
-		"TransitiveTags":   parseTransitiveTagKeys,
-		"SimulatedContext": parseSimulatedContext,
+		"UserName":       gate.ParseAs("userName"),
+		"GroupName":      gate.ParseAs("groupName"),
+		"RoleName":       gate.ParseAs("roleName"),
+		"PolicyName":     gate.ParseAs("policyName"),
+		"IdentityName":   gate.StringParser(parseHolderName),
+		"Path":           gate.StringParser(parsePath),
+		"PolicyARN":      gate.StringParser(parsePolicyARN),
+		"Issuer":         parseIssuer,
+		"Authorities":    gate.StringParser(parseCACertificates),
+		"Mappings":       parseMappings,
+		"RoleARN":        gate.StringParser(parseRoleField),
+		"SessionName":    parseSessionName,
+		"SessionPolicy":  gate.StringParser(parseSessionPolicy),
+		"TransitiveTags": parseTransitiveTagKeys,
+		"ClaimTags":      parseClaimTags,
 	})
 	accountHandlers(t.Handlers)
 	accountAliasHandlers(t.Handlers)
@@ -65,9 +59,10 @@ func Bind(t *gate.Table) {
 	tokenHandlers(t.Handlers)
 	authMountHandlers(t.Handlers)
 	secretIDHandlers(t.Handlers)
+	suspensionHandlers(t.Handlers)
 	awsHandlers(t.Handlers)
-	simulationHandlers(t.Handlers)
 	t.QuestionHandlers[questionAccessKey] = gate.NewQuestionHandler(handleAccessKeyQuestion)
+	t.QuestionHandlers[questionCertificates] = gate.NewQuestionHandler(handleCertificatesQuestion)
 }
 
 var maxPath = validate.Named("Path").Max
@@ -76,16 +71,19 @@ var maxPath = validate.Named("Path").Max
 type identityType struct {
 	kind, noun    string
 	prefix        string // prefix of unique ids
-	maxPerAccount uint64 // maximum number per account
+	limit         *limits.Limit
 	nameShape     *validate.Shape
 	maxInlineSize int    // maximum characters of an inline policy
 	resource      string // resource type in audit records
 }
 
 var (
-	user  = &identityType{kms.TypeUser, "user", "AIDA", 5000, validate.Named("UserName"), 2048, "AWS::IAM::User"}
-	group = &identityType{kms.TypeGroup, "group", "AGPA", 300, validate.Named("GroupName"), 5120, "AWS::IAM::Group"}
-	role  = &identityType{kms.TypeRole, "role", "AROA", 1000, validate.Named("RoleName"), 10240, "AWS::IAM::Role"}
+	user = &identityType{kms.TypeUser, "user", "AIDA", limits.Users,
+		validate.Named("UserName"), 2048, "AWS::IAM::User"}
+	group = &identityType{kms.TypeGroup, "group", "AGPA", limits.Groups,
+		validate.Named("GroupName"), 5120, "AWS::IAM::Group"}
+	role = &identityType{kms.TypeRole, "role", "AROA", limits.Roles,
+		validate.Named("RoleName"), 10240, "AWS::IAM::Role"}
 )
 
 // parsePath validates a path. An empty path stands for "/".
@@ -93,8 +91,8 @@ func parsePath(r *gate.Request, member, path string) error {
 	r.Note(member, path)
 	if !isPath(path) {
 		return validate.Refusal(member,
-			fmt.Sprintf("begin and end with '/', and hold names of letters, digits and _+=,.@- of at most %d "+
-				"characters", maxPath))
+			fmt.Sprintf("begin and end with '/', and contain names of letters, digits and _+=,.@- of at most "+
+				"%d characters", maxPath))
 	}
 	return nil
 }
@@ -193,7 +191,7 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	if err := gate.RequireAbsent(err, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
 		return nil, err
 	}
-	if err := r.RequireBelow(scope, s.maxPerAccount, "The account", s.noun+"s"); err != nil {
+	if err := r.RequireBelow(scope, s.limit, "The account"); err != nil {
 		return nil, err
 	}
 	if i.Boundary != "" {
@@ -204,6 +202,9 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	if i.ID, err = auth.NewUniqueID(rand.Reader, s.prefix); err != nil {
 		return nil, err
 	}
+	if err := releaseName(r, c, i); err != nil {
+		return nil, err
+	}
 	c.Answer = identityAnswer(r, i)
 	return c, c.Put(r, ref, i, scope)
 }
@@ -211,7 +212,9 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 // identityEntry describes an identity.
 func identityEntry(r *gate.Request, i *kms.Identity) kms.IdentityEntry {
 	return kms.IdentityEntry{Name: i.Name, ID: i.ID, ARN: i.ARN(r.Partition), Path: i.Path, CreatedAt: kms.Time(i.Created),
+		Suspended:           i.Disabled,
 		PermissionsBoundary: i.Boundary, Tags: i.Tags, Description: i.Description, AssumeRolePolicyDocument: i.Trust,
+		ClaimTags:          i.ClaimTags,
 		MaxSessionDuration: int(i.MaxSession), SessionsValidFrom: kms.When(i.ValidFrom), Logins: i.Logins}
 }
 
@@ -223,7 +226,7 @@ func identityAnswer(r *gate.Request, i *kms.Identity) any {
 	case kms.TypeGroup:
 		return &kms.GroupAnswer{Group: e}
 	default:
-		return &kms.RoleAnswer{Role: e}
+		return &kms.RoleAnswer{Role: e, Warnings: policy.OpenTrust(i.Trust)}
 	}
 }
 
@@ -294,6 +297,9 @@ func editAuthorizedIdentity(r *gate.Request, old *catalog.Identity, event string
 	if err := edit(c, &i); err != nil {
 		return nil, err
 	}
+	if err := checkIdentitySize(&old.Identity, &i); err != nil {
+		return nil, err
+	}
 	noteChangedParts(r, &old.Identity, &i)
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &i, r.View.IDs().IdentitiesOf(i.Account, i.Type))
 }
@@ -325,6 +331,14 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 			return nil, kms.Errorf(kms.CodeDeleteConflict, "The %s %s cannot be deleted yet: %s first.", s.noun, old.Name, left)
 		}
 		c := &gate.Change{Event: s.noun + ".deleted", Answer: &kms.Empty{}}
+		if err := releaseName(r, c, &old.Identity); err != nil {
+			return nil, err
+		}
+		if usage := r.View.IDs().ClientUsage(old.Account, old.ID); old.KMIP != nil && r.View.Has(usage) {
+			if err := c.Delete(r, usage, clientUsage(&old.Identity, nil)); err != nil {
+				return nil, err
+			}
+		}
 		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &old.Identity)
 	}
 }
@@ -336,7 +350,7 @@ func hasOnlyKMIPPolicy(i *kms.Identity) bool {
 
 // usersOf returns the users in the named group.
 func usersOf(r *gate.Request, name string) []*catalog.Identity {
-	all := r.View.Identities(r.Scope.Account, kms.TypeUser, "", int(user.maxPerAccount))
+	all := r.View.Identities(r.Scope.Account, kms.TypeUser, "", user.limit.Max)
 	return slices.DeleteFunc(all, func(i *catalog.Identity) bool { return !slices.Contains(i.Groups, name) })
 }
 
@@ -404,7 +418,7 @@ func parseDocument(r *gate.Request, key string, kind policy.Kind, document kms.P
 		if kind == policy.TrustPolicy {
 			field = "trust policy"
 		}
-		return kms.Errorf(kms.CodeLimitExceeded, "The %s has at most %d characters without blanks.", field, limit)
+		return kms.Errorf(kms.CodeLimitExceeded, "The %s can have at most %d non-space characters.", field, limit)
 	}
 	_, err := gate.ParsePolicy(kind, document)
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -19,9 +20,8 @@ import (
 )
 
 const (
-	kmipPath            = "/kmip/"
-	kmipPolicy          = "kmip" // the name of a client's inline policy
-	maxKMIPCertificates = 8
+	kmipPath   = "/kmip/"
+	kmipPolicy = "kmip" // the name of a client's inline policy
 )
 
 func kmipClientHandlers(all map[*kms.Operation]*gate.Handler) {
@@ -42,7 +42,7 @@ func kmipClientHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 func kmipClientEntry(r *gate.Request, i *kms.Identity) *kms.KMIPClientEntry {
-	return &kms.KMIPClientEntry{Name: i.Name, ARN: i.ARN(r.Partition), Scope: i.KMIP.Scope,
+	return &kms.KMIPClientEntry{Name: i.Name, ARN: i.ARN(r.Partition), Scope: i.KMIP.Scope, Suspended: i.Disabled,
 		Certificates: paging.Each(i.KMIP.Certificates, func(c kms.PinnedCertificate) kms.KMIPCertificateEntry {
 			return kms.KMIPCertificateEntry{SHA256: hex.EncodeToString(c.SHA256[:]), ExpiresAt: kms.Time(c.Expires)}
 		})}
@@ -72,24 +72,55 @@ func pin(r *gate.Request, i *kms.Identity, certificate string) error {
 		certs, err = text.Certificates(blocks)
 	}
 	if err != nil || len(certs) != 1 {
-		return kms.Errorf(kms.CodeValidation, "Give one certificate in PEM, without its private key.")
+		return kms.Errorf(kms.CodeValidation, "Provide one certificate in PEM format, without its private key.")
 	}
 	pinned := kms.PinnedCertificate{SHA256: sha256.Sum256(certs[0].Raw), Added: r.LogNow(),
-		Expires: certs[0].NotAfter.UnixMilli()}
+		Expires: certs[0].NotAfter.UnixMilli(), CreatedBy: creatorOf(r)}
 	r.Note("sha256", hex.EncodeToString(pinned.SHA256[:]))
-	switch account, name := auth.KMIPSubject(certs[0]); {
-	case account != r.Scope.Account || !strings.EqualFold(name, i.Name):
-		return kms.Errorf(kms.CodeValidation, "The certificate's subject must be CN=%s,O=%s.", i.Name, r.Scope.Account)
+	if err := checkKMIPSubject(r, i, certs[0]); err != nil {
+		return err
+	}
+	switch {
 	case pinned.Expires <= pinned.Added:
 		return kms.Errorf(kms.CodeValidation, "The certificate has expired.")
 	case slices.ContainsFunc(i.KMIP.Certificates, pinned.Is):
 		return nil
-	case len(i.KMIP.Certificates) >= maxKMIPCertificates:
-		return kms.Errorf(kms.CodeLimitExceeded, "The client has %d certificates, which is the limit. Name the one "+
-			"in use: 'lockstep kmip client revoke %s --keep CERTIFICATE'.", maxKMIPCertificates, i.Name)
+	case len(i.KMIP.Certificates) >= limits.KMIPCertificates.Max:
+		return limits.KMIPCertificates.Errorf("The client has %d certificates, which is the limit. To keep only the "+
+			"certificate in use, run "+
+			"'lockstep kmip client revoke %s --keep CERTIFICATE'.", limits.KMIPCertificates.Max, i.Name)
 	}
 	i.KMIP.Certificates = append(slices.Clip(i.KMIP.Certificates), pinned)
 	return nil
+}
+
+// checkKMIPSubject checks that the certificate will identify this client and no other. See auth.KMIPSubject.
+func checkKMIPSubject(r *gate.Request, i *kms.Identity, cert *x509.Certificate) error {
+	switch account, name := auth.KMIPSubject(cert); {
+	case account == r.Scope.Account && strings.EqualFold(name, i.Name):
+		return nil
+	case account != "" || !r.Principal.Operator:
+		return kms.Errorf(kms.CodeValidation, "The certificate's subject must be CN=%s,O=%s.", i.Name, r.Scope.Account)
+	}
+	sum := sha256.Sum256(cert.Raw)
+	for _, other := range r.View.Identities(r.Scope.Account, kms.TypeUser, "", math.MaxInt) {
+		if other.KMIP.Accepts(sum) && !strings.EqualFold(other.Name, i.Name) {
+			return kms.Errorf(kms.CodeValidation, "Another client has the certificate %.6x: see "+
+				"'lockstep kmip client list'.", sum)
+		}
+	}
+	return r.View.RequireLevel(level.KMIPCertificates)
+}
+
+// rememberRevoked adds those of a client's former certificates that it has lost to its revoked ones.
+func rememberRevoked(c *kms.KMIPClient, former []kms.PinnedCertificate) {
+	all := slices.DeleteFunc(slices.Clone(c.Revoked), (&kms.KMIPClient{Certificates: former}).Accepts)
+	for _, one := range former {
+		if !c.Accepts(one.SHA256) {
+			all = append(all, one.SHA256)
+		}
+	}
+	c.Revoked = all[max(0, len(all)-limits.KMIPCertificates.Max):]
 }
 
 func createKMIPClient(r *gate.Request, q *kms.CreateKMIPClientRequest) (*gate.Change, error) {
@@ -107,7 +138,7 @@ func createKMIPClient(r *gate.Request, q *kms.CreateKMIPClientRequest) (*gate.Ch
 	c, err := newIdentity(r, user, i)
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {
 		return nil, kms.Errorf(kms.CodeAlreadyExists, "A user with name %s already exists. Choose another name, or "+
-			"give an existing client new files with 'lockstep kmip client renew'.", i.Name)
+			"issue new files for an existing client with 'lockstep kmip client renew'.", i.Name)
 	}
 	if err != nil {
 		return nil, err
@@ -136,12 +167,16 @@ func renewKMIPClient(r *gate.Request, q *kms.RenewKMIPClientRequest) (*gate.Chan
 
 func revokeKMIPClient(r *gate.Request, q *kms.RevokeKMIPClientRequest) (*gate.Change, error) {
 	return editKMIPClient(r, q.Name, "user.certificates_revoked", func(i *kms.Identity) error {
-		i.KMIP.Certificates = slices.DeleteFunc(slices.Clone(i.KMIP.Certificates), func(c kms.PinnedCertificate) bool {
+		former := i.KMIP.Certificates
+		i.KMIP.Certificates = slices.DeleteFunc(slices.Clone(former), func(c kms.PinnedCertificate) bool {
 			return q.Keep == "" || !strings.HasPrefix(hex.EncodeToString(c.SHA256[:]), strings.ToLower(q.Keep))
 		})
 		if kept := i.KMIP.Certificates; q.Keep != "" && (len(kept) != 1 || kept[0].Expires <= r.LogNow()) {
-			return kms.Errorf(kms.CodeNotFound, "Nothing was revoked, because %s is no valid certificate of %s: see "+
-				"'lockstep kmip client list'.", kms.Printable(q.Keep), i.Name)
+			return kms.Errorf(kms.CodeNotFound, "Nothing was revoked, because %s is not a valid certificate of the "+
+				"client %s: see 'lockstep kmip client list'.", kms.Printable(q.Keep), i.Name)
+		}
+		if r.View.Taken(level.KMIPCertificates) {
+			rememberRevoked(i.KMIP, former)
 		}
 		return nil
 	})
@@ -151,10 +186,14 @@ func listKMIPClients(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}, Server: r.KMIPServer()}
+	uses, silent, err := askCertificateUses(r)
+	if err != nil {
+		return nil, err
+	}
+	answer := &kms.ListKMIPClientsAnswer{Clients: []kms.KMIPClientEntry{}, Server: r.KMIPServer(), SilentNodes: silent}
 	for _, i := range r.View.Identities(r.Scope.Account, kms.TypeUser, "", math.MaxInt) {
 		if i.KMIP != nil {
-			answer.Clients = append(answer.Clients, *kmipClientEntry(r, &i.Identity))
+			answer.Clients = append(answer.Clients, uses.describe(r, &i.Identity))
 		}
 	}
 	return answer, nil

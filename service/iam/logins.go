@@ -64,8 +64,8 @@ func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Chang
 	// An ARN of another account keeps working at every path, whatever an operator later defines there.
 	if account, _, _ := parseRole(r, web.RoleARN); account == m.Account && m.Issuer != "" {
 		if issuer, _ := oidc.Peek(string(q.WebIdentityToken)); issuer != m.Issuer {
-			return nil, withReason(errInvalidToken(), "The auth mount %s takes no tokens of the issuer %+.150q.",
-				m.Path, issuer)
+			return nil, withReason(errInvalidToken(r, string(q.WebIdentityToken)),
+				"The auth mount %s does not accept tokens from the issuer %+.150q.", m.Path, issuer)
 		}
 	}
 	s, err := l.allowSession(r, web)
@@ -81,11 +81,13 @@ func (l *oidcLogins) logInWithToken(r *gate.Request, q *TokenLogin) (*gate.Chang
 func roleAtMount(r *gate.Request, m *kms.AuthMount, name string) (arn string, seconds *int, err error) {
 	if name == "" {
 		return "", nil, kms.Errorf(kms.CodeValidation,
-			"missing role: name one, or give the mount a default with 'lockstep auth-mount put --default-role'")
+			"missing role: specify a role, or set a default for the mount with "+
+				"'lockstep auth-mount put --default-role'")
 	}
 	name = m.RolePrefix + name
 	if role.nameShape.CheckText("role", name) != nil {
-		return "", nil, kms.Errorf(kms.CodeValidation, "The role's name is too long for the prefix of this mount.")
+		return "", nil, kms.Errorf(kms.CodeValidation, "The role's name is too long once the auth mount's role "+
+			"prefix is added.")
 	}
 	if i, err := r.View.Identity(m.Account, kms.IdentityKey(kms.TypeRole, name)); err == nil {
 		return i.ARN(r.Partition), new(int(i.MaxSession)), nil
@@ -128,9 +130,11 @@ func logInWithCertificate(r *gate.Request, q *CertificateLogin) (*gate.Change, e
 	return w.login.finish(issueCertificateSession(r, i, w))
 }
 
-// errInvalidToken returns the error for every invalid web identity token. Different errors would tell outsiders which
-// issuers an account trusts.
-func errInvalidToken() *kms.Error {
-	return kms.Errorf(kms.CodeInvalidIdentityToken, "The token is not accepted: its issuer is not trusted "+
-		"by the role's account, its audience is another, it has expired, or its signature is wrong.")
+// errInvalidToken returns the error for every invalid web identity token. Its text must not depend on which check
+// failed, because that would tell outsiders which issuers an account trusts.
+func errInvalidToken(r *gate.Request, token string) *kms.Error {
+	if r.OIDC() == nil {
+		return kms.Errorf(kms.CodeInvalidIdentityToken, "This node does not verify tokens.")
+	}
+	return kms.Errorf(kms.CodeInvalidIdentityToken, "%s", r.OIDC().Explain(token))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -141,7 +142,7 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 		p.Name); err != nil {
 		return nil, err
 	}
-	if err := r.RequireBelow(scope, maxPolicies, "The account", "policies"); err != nil {
+	if err := r.RequireBelow(scope, limits.Policies, "The account"); err != nil {
 		return nil, err
 	}
 	if p.ID, err = auth.NewUniqueID(rand.Reader, "ANPA"); err != nil {
@@ -248,8 +249,9 @@ func editPolicy(r *gate.Request, arn, event string, edit func(*gate.Change, *kms
 
 func createVersion(r *gate.Request, q *kms.CreatePolicyVersionRequest) (*gate.Change, error) {
 	return editPolicy(r, q.PolicyARN, "managed_policy.changed", func(c *gate.Change, p *kms.ManagedPolicy) error {
-		if len(p.Versions) >= maxVersions {
-			return kms.Errorf(kms.CodeLimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", maxVersions)
+		if len(p.Versions) >= limits.PolicyVersions.Max {
+			return limits.PolicyVersions.Errorf("A managed policy can have up to %d versions. Before you create "+
+				"a new version, you must delete an existing version.", limits.PolicyVersions.Max)
 		}
 		v := kms.PolicyVersion{Number: p.Last + 1, Document: string(q.PolicyDocument), Created: r.LogNow()}
 		p.Versions, p.Last = append(p.Versions, v), v.Number
@@ -282,7 +284,7 @@ func replayVersion(r *gate.Request, rs *gate.Records) (any, error) {
 			return &kms.PolicyVersionAnswer{PolicyVersion: versionEntry(p, v, true)}, nil
 		}
 	}
-	return nil, kms.Errorf(kms.CodeNotFound, "The policy version that the first request created no longer exists.")
+	return nil, kms.Errorf(kms.CodeNotFound, "The policy version that the original request created no longer exists.")
 }
 
 // findVersion returns the index in p.Versions of the version with the given id.
@@ -356,9 +358,9 @@ func attachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest)
 				i.Attached = append(slices.Clone(i.Attached), q.PolicyARN)
 				slices.Sort(i.Attached)
 			}
-			if len(i.Attached) > maxAttachedPolicies {
-				return kms.Errorf(kms.CodeLimitExceeded, "The %s %s has %d policies attached, which is the limit.",
-					s.noun, i.Name, maxAttachedPolicies)
+			if len(i.Attached) > limits.AttachedPolicies.Max {
+				return limits.AttachedPolicies.Errorf("The %s %s has %d policies attached, which is the limit.",
+					s.noun, i.Name, limits.AttachedPolicies.Max)
 			}
 			return nil
 		})
@@ -407,33 +409,15 @@ func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest)
 				i.Inline = map[string]string{}
 			}
 			i.Inline[q.PolicyName] = string(q.PolicyDocument)
-			all, bytes := 0, 0
-			for _, text := range i.Inline {
-				all, bytes = all+documentSize(text), bytes+len(text)
-			}
-			if all > maxInlineTotal(s) || bytes > 4*maxInlineTotal(s) || len(i.Inline) > maxInlinePolicies {
-				return kms.Errorf(kms.CodeLimitExceeded,
-					"The inline policies of the %s %s may be %d, of %d characters without blanks together.", s.noun,
-					i.Name, maxInlinePolicies, maxInlineTotal(s))
-			}
 			return nil
 		})
 	}
 }
 
-// maxInlineTotal gives a user as much room as a role, which is more than at AWS, because 'lockstep key allow' writes
-// one policy for each key.
-func maxInlineTotal(s *identityType) int {
-	if s == user {
-		return role.maxInlineSize
-	}
-	return s.maxInlineSize
-}
-
 // checkExpected keeps a caller that edits a policy from undoing what another wrote since it read that policy.
 func checkExpected(i *kms.Identity, name string, expected *string) error {
 	if expected != nil && *expected != i.Inline[name] {
-		return kms.Errorf(kms.CodeConflict, "The policy %s was changed meanwhile. Try again.", name)
+		return kms.Errorf(kms.CodeConflict, "The policy %s was changed by another request. Try again.", name)
 	}
 	return nil
 }

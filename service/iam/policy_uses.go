@@ -15,7 +15,7 @@ type policyUsage struct{ attached, asBoundary int }
 func forEachPolicyUse(v *catalog.View, account string,
 	found func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool)) {
 	for _, s := range []*identityType{user, group, role} {
-		for _, i := range v.Identities(account, s.kind, "", int(s.maxPerAccount)) {
+		for _, i := range v.Identities(account, s.kind, "", s.limit.Max) {
 			bounded := i.Boundary == ""
 			for _, arn := range i.Attached {
 				found(s, i, arn, true, arn == i.Boundary)

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -125,10 +126,10 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	ref, scope := ids.Provider(p.Account, p.Type, p.Name), ids.ProvidersOf(p.Account)
 	c := &gate.Change{Event: "provider.created"}
 	_, err := r.View.Provider(p.Account, p.Type, p.Name)
-	if err := gate.RequireAbsent(err, "The %s %s exists already.", p.Type, p.Name); err != nil {
+	if err := gate.RequireAbsent(err, "The %s %s already exists.", p.Type, p.Name); err != nil {
 		return nil, err
 	}
-	if err := r.RequireBelow(scope, maxProviders, "The account", "identity providers"); err != nil {
+	if err := r.RequireBelow(scope, limits.Providers, "The account"); err != nil {
 		return nil, err
 	}
 	c.Answer = providerAnswer(r, p)
@@ -224,12 +225,12 @@ const maxSignInSetting = 1024
 // checkSignInSettings validates a client secret and a scope, and notes them in the audit record without the secret.
 func checkSignInSettings(r *gate.Request, secret kms.SensitiveString, scope string) error {
 	if len(secret) > maxSignInSetting || !clientSecretPattern.MatchString(string(secret)) {
-		return kms.Errorf(kms.CodeValidation, "A client secret is one line of at most %d ASCII characters.",
+		return kms.Errorf(kms.CodeValidation, "A client secret must be one line of at most %d ASCII characters.",
 			maxSignInSetting)
 	}
 	if len(scope) > maxSignInSetting || !scopePattern.MatchString(scope) {
-		return kms.Errorf(kms.CodeValidation, "Scopes are separated by spaces, and have at most %d ASCII characters "+
-			"together, without commas, quotes and backslashes.", maxSignInSetting)
+		return kms.Errorf(kms.CodeValidation, "Scopes must be separated by spaces and can total at most %d ASCII "+
+			"characters. Commas, quotes and backslashes are not allowed.", maxSignInSetting)
 	}
 	r.NoteTrue("hasClientSecret", secret != "")
 	r.Note("scope", scope)
@@ -300,7 +301,7 @@ func editOIDC(r *gate.Request, given string, edit func(*kms.Provider) error) (*g
 func checkUpdateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) error {
 	if q.CACertificate == nil && q.JWKS == nil && q.ClientSecret == nil && q.Scope == nil {
 		return kms.Errorf(kms.CodeValidation,
-			"There is nothing to change: give ca_certificate, jwks, client_secret or scope.")
+			"There is nothing to change: specify ca_certificate, jwks, client_secret or scope.")
 	}
 	r.NoteTrue("replacesCACertificate", q.CACertificate != nil)
 	r.NoteTrue("replacesJWKS", q.JWKS != nil)
@@ -400,7 +401,8 @@ func parseMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
 			}
 		}
 		if asked == 0 {
-			return kms.Errorf(kms.CodeValidation, "A mapping says which certificates it is for: by common_name, organizational_unit, dns_name, uri or email.")
+			return kms.Errorf(kms.CodeValidation,
+				"A mapping must select certificates by common_name, organizational_unit, dns_name, uri or email.")
 		}
 	}
 	noteMappings(r, all)
@@ -409,7 +411,7 @@ func parseMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
 
 func checkUpdateAnchor(r *gate.Request, q *kms.UpdateTrustAnchorRequest) error {
 	if q.Certificate == "" && len(q.Mappings) == 0 {
-		return kms.Errorf(kms.CodeValidation, "There is nothing to change: give certificate or mappings.")
+		return kms.Errorf(kms.CodeValidation, "There is nothing to change: specify certificate or mappings.")
 	}
 	r.NoteTrue("replacesCertificate", q.Certificate != "")
 	return nil
@@ -440,8 +442,8 @@ func noteMappings(r *gate.Request, all []kms.CertificateMapping) {
 
 // parseCACertificates checks that pems holds one or more CA certificates in PEM format (RFC 7468).
 func parseCACertificates(_ *gate.Request, _, pems string) error {
-	bad := kms.Errorf(kms.CodeValidation, "A trust anchor has one or more certificates of certificate authorities in "+
-		"PEM, at most %d of one subject, %d bytes at most.", maxCertsPerSubject, maxAnchorPEM)
+	bad := kms.Errorf(kms.CodeValidation, "A trust anchor must have one or more CA certificates in PEM format, with "+
+		"at most %d per subject and %d bytes in total.", maxCertsPerSubject, maxAnchorPEM)
 	if len(pems) > maxAnchorPEM {
 		return bad
 	}
@@ -471,7 +473,8 @@ func listAnchors(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowOperation(); err != nil {
 		return nil, err
 	}
-	answer := &kms.ListTrustAnchorsAnswer{TrustAnchors: []kms.TrustAnchorEntry{}}
+	answer := &kms.ListTrustAnchorsAnswer{TrustAnchors: []kms.TrustAnchorEntry{},
+		ClientCertificates: r.AcceptsCertificates()}
 	for _, p := range r.View.Providers(r.Scope.Account, kms.ProviderTrustAnchor) {
 		answer.TrustAnchors = append(answer.TrustAnchors, anchorEntry(r, &p.Provider))
 	}

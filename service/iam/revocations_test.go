@@ -2,15 +2,18 @@ package iam_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/iam"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/usage"
 )
 
 func newRevokingWorld(t *testing.T) *servicetest.World {
@@ -76,6 +79,11 @@ func TestRevocationsAreBoundedAndExpire(t *testing.T) {
 	}
 	extra := session(w.Alice, servicetest.AliceID, "parent")
 	servicetest.Want(t, "beyond the share", revoke(w.Node, extra), kms.CodeLimitExceeded)
+	all := usage.Measure(usage.Source{View: w.Service.Catalog.View(), Now: w.Cluster.Now()})
+	u := all[slices.Index(limits.All, limits.Revocations)]
+	if u.Ratio() != 1 || u.Scope.Account != servicetest.AliceID {
+		t.Errorf("the gauge shows %+v", u)
+	}
 	servicetest.Want(t, "no child", revoke(w.Node, session(w.Alice, servicetest.AliceID)), "")
 	servicetest.Want(t, "another user", revoke(w.Node, session(w.NewUser(t, "u", ""), servicetest.AliceID, "p")), "")
 	servicetest.Want(t, "another account", revoke(w.Node, session(w.Bob, servicetest.BobID, "p")), "")

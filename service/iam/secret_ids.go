@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -65,19 +66,21 @@ func checkSecretID(q *kms.ImportSecretIDRequest, i *catalog.Identity) error {
 	}
 	switch l, secret := i.LoginSettings(), string(q.SecretID); {
 	case l.RoleID == "":
-		return kms.Errorf(kms.CodeNotFound, "The role has no role id yet: 'lockstep role update %s --role-id ID'.",
+		return kms.Errorf(kms.CodeNotFound,
+			"The role has no role ID yet. Set one with 'lockstep role update %s --role-id ID'.",
 			i.Name)
 	case secret == l.RoleID:
-		return kms.Errorf(kms.CodeValidation, "That is the role id, which is no secret: give a secret id.")
+		return kms.Errorf(kms.CodeValidation, "The secret ID must differ from the role ID, which is not secret.")
 	case exceeds(q.Lifetime, l.SecretIDTTL):
-		return kms.Errorf(kms.CodeValidation, "A secret id of this role lasts 1 to %d seconds.", l.SecretIDTTL)
+		return kms.Errorf(kms.CodeValidation,
+			"A secret ID of this role must have a lifetime of 1 to %d seconds.", l.SecretIDTTL)
 	case exceeds(q.Uses, l.SecretIDUses):
-		return kms.Errorf(kms.CodeValidation, "A secret id of this role has 1 to %d uses.", l.SecretIDUses)
+		return kms.Errorf(kms.CodeValidation, "A secret ID of this role must allow 1 to %d uses.", l.SecretIDUses)
 	case size > maxMetadataSize || len(q.Metadata) > maxMetadataEntries:
-		return kms.Errorf(kms.CodeValidation, "Metadata has at most %d entries and %d bytes.", maxMetadataEntries,
+		return kms.Errorf(kms.CodeValidation, "Metadata can have at most %d entries and %d bytes.", maxMetadataEntries,
 			maxMetadataSize)
 	case strings.TrimSpace(secret) != secret || strings.Contains(secret, "\n"):
-		return kms.Errorf(kms.CodeValidation, "A secret id is one line, without blanks at its ends.")
+		return kms.Errorf(kms.CodeValidation, "A secret ID must be one line, without leading or trailing spaces.")
 	}
 	return nil
 }
@@ -93,21 +96,27 @@ func addSecretID(r *gate.Request, q *kms.ImportSecretIDRequest, seed string) (*g
 	}
 	s := &kms.SecretID{Schema: 1, Account: i.Account, Role: i.Name, Identity: i.ID, Created: r.LogNow(), Seed: seed,
 		Accessor: accessorOf(r, i, q.SecretID), UsesLeft: gate.OrElse(q.Uses, i.Logins.SecretIDUses),
-		Epoch: r.View.Epoch(), Metadata: q.Metadata}
+		Epoch: r.View.Epoch(), Metadata: q.Metadata, CreatedBy: creatorOf(r)}
 	if seconds := gate.OrElse(q.Lifetime, i.Logins.SecretIDTTL); seconds > 0 {
 		s.Expires = s.Created + int64(seconds)*1000
 	}
 	ref := secretIDRef(r, i, s.Accessor)
 	_, err = r.View.SecretID(ref, s.Created)
-	if err := gate.RequireAbsent(err, "The role has this secret id already, as %s.", s.Accessor); err != nil {
+	if err := gate.RequireAbsent(err,
+		"The role already has this secret ID, with the accessor %s.", s.Accessor); err != nil {
 		return nil, err
 	}
 	scopes := r.View.IDs().LoginsOf(fsm.KindSecretID, i.Account, i.ID)
-	if err := requireRoom(r, scopes, maxLoginsOfAccount, "secret ids"); err != nil {
+	deletions, err := makeRoom(r, fsm.KindSecretID, i.Account, i.ID, limits.RoleSecretIDs, limits.AccountSecretIDs)
+	if err != nil {
 		return nil, err
 	}
 	c := &gate.Change{Event: "secret_id.created", Answer: secretIDAnswer(r, s)}
-	return c, c.Put(r, ref, s, scopes...)
+	err = c.Put(r, ref, s, scopes...)
+	if !r.View.Has(ref) { // Otherwise it replaces its own ended record.
+		c.Writes = append(c.Writes, deletions...)
+	}
+	return c, err
 }
 
 func secretIDEntry(s *kms.SecretID) kms.SecretIDEntry {
@@ -135,7 +144,7 @@ func replaySecretID(r *gate.Request, rs *gate.Records) (any, error) {
 		return nil, err
 	}
 	if s.Accessor == "" {
-		return nil, kms.Errorf(kms.CodeNotFound, "The secret id that the first request made has ended.")
+		return nil, kms.Errorf(kms.CodeNotFound, "The secret ID that the original request created is no longer valid.")
 	}
 	return secretIDAnswer(r, s), nil
 }
@@ -183,7 +192,7 @@ type OneSecretID struct {
 var ErrNoSecretID = errors.New("no such secret id")
 
 func errNoSecretID() error {
-	return kms.Errorf(kms.CodeNotFound, "The role has no such secret id.").WithCause(ErrNoSecretID)
+	return kms.Errorf(kms.CodeNotFound, "The role has no such secret ID.").WithCause(ErrNoSecretID)
 }
 
 func findSecretID(r *gate.Request, q *OneSecretID) (fsm.Ref, error) {

@@ -3,7 +3,6 @@ package iam
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -114,7 +112,8 @@ func parseSessionName(r *gate.Request, m *validate.Field, v reflect.Value) error
 
 func parseSessionPolicy(r *gate.Request, member, text string) error {
 	if n := utf8.RuneCountInString(text); n > auth.MaxSessionPolicy {
-		return kms.Errorf(kms.CodeLimitExceeded, "A session policy has at most %d characters.", auth.MaxSessionPolicy)
+		return kms.Errorf(kms.CodeLimitExceeded,
+			"A session policy can have at most %d characters.", auth.MaxSessionPolicy)
 	}
 	document := kms.PolicyDocument(text)
 	_, err := gate.ParsePolicy(policy.IdentityPolicy, document)
@@ -179,6 +178,9 @@ func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
 		if len(asks.Tags) > 0 && allowAssume(r, i, tagSessionAction, asks) != nil {
 			return nil, r.Denied(tagSessionAction, w.role)
 		}
+		if err := refuseMappedTags(i, asks.Tags); err != nil {
+			return nil, err
+		}
 		return issueRoleSession(r, i, w, &auth.Session{Issuer: r.Principal.ARN, Tags: asks.Tags,
 			Transitive: asks.TransitiveTagKeys})
 	case isCertificateRole(r, w.role) && len(q.Tags) == 0 && !deniesCertificateSession(r, i, *q):
@@ -195,10 +197,12 @@ func inheritTransitiveTags(r *gate.Request, q kms.AssumeRoleRequest) (*kms.Assum
 		r.NoteMap("incomingTransitiveTags", tags)
 		maps.Copy(tags, q.Tags)
 		if len(tags) != len(s.Transitive)+len(q.Tags) || gate.CheckTagKeyCase(tags) != nil {
-			return nil, kms.Errorf(kms.CodeInvalidTag, "One of the specified tag keys is that of a transitive tag of the calling session, which cannot be set again.")
+			return nil, kms.Errorf(kms.CodeInvalidTag, "One of the specified tag keys matches a transitive tag of "+
+				"the calling session, which cannot be overridden.")
 		}
 		if len(tags) > gate.MaxTags {
-			return nil, kms.Errorf(kms.CodeInvalidTag, "Too many tags, with the transitive ones of the calling session")
+			return nil, kms.Errorf(kms.CodeInvalidTag,
+				"Too many tags, including the transitive tags of the calling session")
 		}
 		q.Tags, q.TransitiveTagKeys = tags, slices.Concat(s.Transitive, q.TransitiveTagKeys)
 	}
@@ -234,7 +238,7 @@ func roleByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a, err := r.View.Account(account); err != nil || a.Disabled || i.Disabled || i.ARN(r.Partition) != arn {
+	if a, err := r.View.Account(account); err != nil || a.Stopped() || i.Disabled || i.ARN(r.Partition) != arn {
 		return nil, nil
 	}
 	return i, nil
@@ -248,11 +252,13 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
 	if highest := int(i.MaxSession); seconds > highest {
-		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the %d seconds that sessions of this role may last.", highest)
+		return nil, kms.Errorf(kms.CodeValidation,
+			"The requested DurationSeconds exceeds this role's maximum session duration of %d seconds.", highest)
 	}
 	settings := i.LoginSettings()
 	if settings.TokenUses > 0 && w.login == nil {
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The role counts its tokens' uses: log in through Vault's API.")
+		return nil, kms.Errorf(kms.CodeAccessDenied,
+			"The role issues limited-use tokens. Log in through the Vault API.")
 	}
 	if settings.TokenTTL > 0 {
 		seconds = min(seconds, settings.TokenTTL)
@@ -272,8 +278,9 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 		}
 	}
 	if i.ValidFrom > r.LogNow()+auth.IssuedAhead {
-		return nil, kms.Errorf(kms.CodeConflict, "The sessions of this role were revoked by clocks that were ahead, "+
-			"up to %s. Revoke them again with right clocks: 'lockstep role revoke-sessions %s'.",
+		return nil, kms.Errorf(kms.CodeConflict, "The sessions of this role are revoked until %s, because the clocks "+
+			"were ahead at the time of revocation. Correct the clocks, then run "+
+			"'lockstep role revoke-sessions %s' again.",
 			audit.Stamp(kms.Time(i.ValidFrom)), i.Name)
 	}
 	s.Role, s.RoleID, s.Generation, s.Name = i.Name, i.ID, i.Generation, w.name
@@ -293,7 +300,7 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	r.NoteResource(i.ARN(r.Partition), role.resource)
 	return &kms.SessionAnswer{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken,
 		Expiration: c.Expiration, AssumedRoleARN: arn, AssumedRoleID: i.ID + ":" + s.Name,
-		PackedPolicySize: 100 * (len(s.Policy) + len(strings.Join(s.PolicyARNs, ""))) / auth.MaxSessionToken}, nil
+		PackedPolicySize: 100 * (len(s.Policy) + len(strings.Join(s.PolicyARNs, ""))) / auth.MaxSessionContent}, nil
 }
 
 // issueCredentials adds an access key and a lifetime to the session s, and encrypts s into a token. The session starts
@@ -314,7 +321,8 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	}
 	if leaseEnd := r.ValidUntil(); leaseEnd != 0 {
 		if end = min(end, leaseEnd); end <= now {
-			return nil, kms.Errorf(kms.CodeNoLease, "The session would outlast the lease of a node that was cut off.").
+			return nil, kms.Errorf(kms.CodeNoLease, "No session was issued, because it would outlast the lease "+
+				"(time-limited permission to serve) of a node that was cut off.").
 				RetryIn(time.Second)
 		}
 		if r.View.Taken(level.Sites) {
@@ -326,21 +334,36 @@ func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds 
 	} else {
 		s.Issued = now
 	}
+	if err := setOrigin(r, s); err != nil {
+		return nil, err
+	}
 	token, err := r.View.SealSession(s)
 	if err != nil {
 		return nil, err
 	}
-	if len(token) > auth.MaxSessionToken {
-		return nil, kms.Errorf(kms.CodeLimitExceeded, "The session's policies and tags take %d%% of what a token may carry.", 100*len(token)/auth.MaxSessionToken)
+	if len(token) > min(auth.MaxSessionToken, auth.MaxSessionContent+s.OriginSize()) {
+		return nil, kms.Errorf(kms.CodeLimitExceeded,
+			"The session's policies and tags use %d%% of the space allowed in a token.",
+			100*len(token)/auth.MaxSessionContent)
 	}
 	return &kms.SessionTokenAnswer{AccessKeyID: id, SecretAccessKey: kms.SensitiveString(sec), SessionToken: kms.SensitiveString(token), Expiration: kms.Time(s.Expires)}, nil
+}
+
+// setOrigin records that s is derived from the caller, and refuses a suspended one.
+func setOrigin(r *gate.Request, s *auth.Session) error {
+	err := r.View.SetOrigin(s, r.Principal)
+	if errors.Is(err, catalog.ErrSuspended) {
+		return kms.Errorf(kms.CodeAccessDenied, "This identity is suspended. Contact an administrator.")
+	}
+	return err
 }
 
 // getSessionToken creates a session for the calling user or root. The session depends on the access key that signed the
 // request: it ends when that key or its user is deleted or disabled.
 func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error) {
 	if isCertificateRole(r, r.Principal.Role) {
-		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with a client certificate: AssumeRole of its role, %s, answers credentials", r.Principal.Role)
+		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with a client certificate: to get "+
+			"credentials, call AssumeRole with the certificate's role, %s", r.Principal.Role)
 	}
 	if r.Principal.Session != nil {
 		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with session credentials")
@@ -357,197 +380,4 @@ func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error
 		s.Issuer = kms.ConsoleDoor
 	}
 	return issueCredentials(r, s, r.Principal.Account, seconds, 0)
-}
-
-// webSession is a session that a role's trust policy has allowed to a web identity, and that is yet to be issued.
-type webSession struct {
-	role              *catalog.Identity
-	provider          *catalog.Provider
-	subject, audience string
-	params            sessionParams
-	transitive        []string
-}
-
-func (s *webSession) issue(r *gate.Request) (any, error) {
-	provider := s.provider.ARN(r.Partition)
-	answer, err := issueRoleSession(r, s.role, s.params, &auth.Session{Issuer: provider, Federated: provider,
-		Subject: s.subject, Tags: s.params.tags, Transitive: s.transitive})
-	if err != nil {
-		return nil, err
-	}
-	made := answer.(*kms.SessionAnswer)
-	made.Subject, made.Provider, made.Audience = s.subject, provider, s.audience
-	return made, nil
-}
-
-// setWebIdentity makes a subject of the provider the caller.
-func setWebIdentity(r *gate.Request, p *catalog.Provider, subject, audience string) {
-	subject = kms.Printable(subject)
-	r.SetWebIdentity(&auth.Principal{
-		Type: auth.TypeWebIdentity, Account: p.Account, ARN: p.ARN(r.Partition), Federated: p.ARN(r.Partition),
-		UserID: p.Name + ":" + kms.Printable(audience) + ":" + subject, Name: subject,
-	})
-}
-
-func (l *oidcLogins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
-	s, err := l.allowSession(r, q)
-	if err != nil {
-		return nil, err
-	}
-	return s.issue(r)
-}
-
-// allowSession authenticates the caller by a token from an issuer that the role's account trusts. Until the token's
-// signature is verified, the caller is anonymous and learns nothing about the account.
-func (l *oidcLogins) allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*webSession, error) {
-	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil, nil}
-	account, _, err := parseRole(r, q.RoleARN)
-	if err != nil {
-		return nil, err
-	}
-	var settings kms.RoleLogins
-	if i, _ := roleByARN(r, w.role); i != nil { // An error is reported below, once the token is verified.
-		settings = i.LoginSettings()
-	}
-	p, claims, err := l.verify(r, account, string(q.WebIdentityToken), settings)
-	if err != nil {
-		return nil, err
-	}
-	setWebIdentity(r, p, claims.Subject, webAudience(claims))
-	i, err := roleByARN(r, w.role)
-	if err != nil {
-		return nil, err
-	}
-	refused := func(format string, args ...any) error {
-		return withReason(kms.Errorf(kms.CodeAccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity"),
-			format, args...)
-	}
-	if i == nil {
-		return nil, refused("The role %s is not there, or it or its account is disabled.", w.role)
-	}
-	if i.TrustPolicy() == nil {
-		return nil, refused("The trust policy of %s cannot be read.", w.role)
-	}
-	asks := &kms.AssumeRoleRequest{RoleARN: w.role, RoleSessionName: w.name}
-	untagged := ""
-	if t := claims.Tags; t != nil {
-		if untagged = ignoredTagsReason(r, i); untagged == "" {
-			asks.Tags, asks.TransitiveTagKeys = t.Tags, t.Transitive
-			if err := checkWebTags(t); err != nil {
-				return nil, refused("The token's session tags are not accepted: %v", err)
-			}
-			r.NoteMap("principalTags", t.Tags)
-			gate.NoteList(r, "transitiveTagKeys", t.Transitive)
-		}
-	}
-	web := claimConditions(p.Name, claims)
-	for _, action := range []string{r.Op.Action, tagSessionAction} {
-		if action == tagSessionAction && len(asks.Tags) == 0 {
-			break
-		}
-		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()},
-			gate.Facts{Message: asks, Tags: i.Tags, Extra: web})
-		if kms.CodeOf(err) == kms.CodeAccessDenied {
-			return nil, refused("The trust policy of %s does not allow %s to %s's subject %+.100q.", i.Name, action, p.Name, claims.Subject)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	if untagged != "" {
-		r.Logger.InfoContext(r.Ctx, "the session tags of a web identity are left out", "role", w.role, "reason", untagged)
-	}
-	w.tags = asks.Tags
-	return &webSession{i, p, claims.Subject, webAudience(claims), w, asks.TransitiveTagKeys}, nil
-}
-
-// ignoredTagsReason returns why a token's session tags are ignored for a role, or "" if they apply. A trust policy that
-// does not mention sts:TagSession is assumed to predate session tags, so logins succeed without the tags. A trust
-// policy that mentions the action decides whether the tags are allowed.
-func ignoredTagsReason(r *gate.Request, i *catalog.Identity) string {
-	if !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
-		return "The trust policy has no statement that allows " + tagSessionAction + " to the issuer's tokens."
-	}
-	if err := r.View.RequireLevel(level.SessionTags); err != nil {
-		return kms.AsError(err).Message
-	}
-	return ""
-}
-
-// checkWebTags rejects the same tags that AWS STS rejects.
-func checkWebTags(t *oidc.SessionTags) error {
-	if t.Malformed != "" {
-		return kms.Errorf(kms.CodeInvalidTag, "%s is not one text", kms.Printable(t.Malformed))
-	}
-	if err := gate.CheckTags(t.Tags); err != nil {
-		return err
-	}
-	return checkTransitive(t.Tags, t.Transitive)
-}
-
-// verify verifies a token against the account's provider for the token's issuer.
-func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms.RoleLogins) (
-	*catalog.Provider, *oidc.Claims, error) {
-	invalidToken := errInvalidToken()
-	if !l.Enter(account) {
-		return nil, nil, kms.Errorf(kms.CodeThrottled, "The node is verifying as many tokens as it may; try again later.").RetryIn(time.Second)
-	}
-	defer l.Leave(account)
-	issuer, err := oidc.Peek(token)
-	if err != nil {
-		return nil, nil, withReason(invalidToken, "%v", err)
-	}
-	p, err := r.View.Provider(account, kms.ProviderOIDC, issuerName(issuer))
-	if err != nil || p.URL != issuer || r.OIDC() == nil {
-		return nil, nil, withReason(invalidToken,
-			"The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
-	}
-	rules := oidcProvider(&p.Provider)
-	rules.AnyAZP = settings.AnyAZP
-	rules.Leeway = time.Duration(settings.ClockLeeway) * time.Second
-	claims, err := r.OIDC().Verify(r.Ctx, rules, token)
-	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // The token is not at fault.
-		return nil, nil, withReason(kms.Errorf(kms.CodeIssuerUnreachable,
-			"The issuer of the token cannot be reached, or does not answer with its keys; try again."), "%v", err)
-	}
-	if err != nil {
-		return nil, nil, withReason(invalidToken, "%v", err)
-	}
-	return p, claims, nil
-}
-
-// withReason attaches a reason to a refusal. The reason appears only in the log.
-func withReason(refusal *kms.Error, format string, args ...any) error {
-	return refusal.WithCause(&auth.Failure{Reason: fmt.Sprintf(format, args...)})
-}
-
-// claimConditions returns the claims of a web identity as condition keys of the form "ISSUER:CLAIM". See
-// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html#condition-keys-wif.
-func claimConditions(issuer string, c *oidc.Claims) gate.ConditionValues {
-	w := make(gate.ConditionValues, len(c.Strings)+4)
-	set := func(claim string, values []string) { w[strings.ToLower(issuer+":"+claim)] = values }
-	// Among claims that differ only in case, the first in sort order wins.
-	for _, claims := range []map[string][]string{c.Scalars, c.Strings} {
-		for _, claim := range slices.Backward(slices.Sorted(maps.Keys(claims))) {
-			set(claim, claims[claim])
-		}
-	}
-	set("sub", []string{c.Subject})
-	set("aud", c.Audience)
-	if c.AuthorizedParty != "" {
-		set("aud", []string{c.AuthorizedParty})
-		set("azp", []string{c.AuthorizedParty})
-	}
-	set("oaud", c.Audience)
-	set("amr", c.AMR)
-	return w
-}
-
-// webAudience returns the audience that a trust policy sees. The token's authorized party takes precedence, if it has
-// one.
-func webAudience(c *oidc.Claims) string {
-	if c.AuthorizedParty != "" {
-		return c.AuthorizedParty
-	}
-	return strings.Join(c.Audience, ",")
 }

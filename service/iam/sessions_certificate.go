@@ -44,7 +44,7 @@ func issueCertificateSession(r *gate.Request, i *catalog.Identity, w sessionPara
 		}
 	}
 	if s.Expires <= max(r.LogNow(), i.ValidFrom) {
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The client certificate expires now: renew it.")
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The client certificate is about to expire. Renew it.")
 	}
 	return issueRoleSession(r, i, w, s)
 }

@@ -1,12 +1,16 @@
 package iam
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
+	"strings"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -34,6 +38,7 @@ var (
 )
 
 // loginCode is the content of a code. It is a CBOR array, which keeps the code short enough to be pasted.
+// From level 5, the name of the origin follows the array if it differs from Person.
 type loginCode struct {
 	_       struct{} `cbor:",toarray"`
 	Expires int64    // by the log's clock, Unix milliseconds
@@ -66,7 +71,7 @@ func (l *oidcLogins) prepareLogin(r *gate.Request, q *kms.FinishSignInRequest) (
 	}
 	longest := int(s.role.MaxSession)
 	if s.params.duration = new(gate.OrElse(q.DurationSeconds, longest)); *s.params.duration > longest {
-		return nil, kms.Errorf(kms.CodeValidation, "A session of this role lasts at most %d minutes. Run "+
+		return nil, kms.Errorf(kms.CodeValidation, "A session of this role can last at most %d minutes. Run "+
 			"'lockstep login' again without --duration.", longest/60)
 	}
 	return unconfirmed.seal(r, s, q.Challenge)
@@ -90,6 +95,9 @@ func redeemLogin(r *gate.Request, q *kms.RedeemLoginRequest) (any, error) {
 }
 
 func (stage loginStage) seal(r *gate.Request, s *webSession, challenge string) (any, error) {
+	if err := setOrigin(r, &auth.Session{}); err != nil { // Do not ask a suspended person for consent.
+		return nil, err
+	}
 	c := loginCode{Expires: r.LogNow() + stage.life.Milliseconds(), RoleARN: s.params.role,
 		RoleRevision: s.role.Revision, Provider: s.provider.Name, ProviderRevision: s.provider.Revision,
 		Person: s.params.name, Subject: s.subject, Audience: s.audience, Seconds: *s.params.duration,
@@ -97,6 +105,9 @@ func (stage loginStage) seal(r *gate.Request, s *webSession, challenge string) (
 	plain, err := cbor.Marshal(c)
 	if err != nil {
 		return nil, err
+	}
+	if name := r.Principal.Origin.Name; r.View.Taken(level.Suspensions) && name != strings.ToLower(c.Person) {
+		plain = append(plain, name...)
 	}
 	sealed, err := r.View.SealToken(stage.purpose, []byte(challenge), plain)
 	if err != nil {
@@ -120,8 +131,9 @@ func (stage loginStage) open(r *gate.Request, code kms.SensitiveString, challeng
 	var c loginCode
 	sealed, _ := base64.RawURLEncoding.DecodeString(string(code)) // A damaged code does not open.
 	plain, err := r.View.OpenToken(stage.purpose, []byte(challenge), sealed)
+	name, malformed := cbor.UnmarshalFirst(plain, &c)
 	// Holders of replaced key shares can still seal under an old term, so only the present one counts.
-	if err != nil || seal.TokenTerm(sealed) != r.View.Term() || cbor.Unmarshal(plain, &c) != nil {
+	if err != nil || seal.TokenTerm(sealed) != r.View.Term() || malformed != nil {
 		return nil, refused("The code is incomplete, or belongs to another login or cluster.")
 	}
 	if left := c.Expires - r.LogNow(); left <= 0 || left > 2*stage.life.Milliseconds() { // Clocks may have been ahead.
@@ -139,7 +151,7 @@ func (stage loginStage) open(r *gate.Request, code kms.SensitiveString, challeng
 	if err != nil || p.Revision != c.ProviderRevision {
 		return nil, changed
 	}
-	setWebIdentity(r, p, c.Subject, c.Audience)
+	setWebIdentity(r, p, c.Subject, c.Audience, cmp.Or(string(name), strings.ToLower(c.Person)))
 	r.Note("roleArn", c.RoleARN)
 	r.Note("roleSessionName", c.Person)
 	r.NoteInt("durationSeconds", c.Seconds)

@@ -26,11 +26,14 @@ func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 		return !slices.Contains(p.Audiences, p.Tags[kms.ConsoleTag])
 	})
 	if len(tagged) != 1 || r.OIDC() == nil {
-		return kms.Errorf(kms.CodeInvalidIdentityToken, "This account has no identity provider for the console. Its administrator gives exactly one provider the tag %s, with one of its client ids as the value.", kms.ConsoleTag)
+		return kms.Errorf(kms.CodeInvalidIdentityToken, "This account has no identity provider for the console. An "+
+			"administrator must add the tag %s to exactly one provider. The tag's value must be one of that "+
+			"provider's client IDs.", kms.ConsoleTag)
 	}
 	// The limit is per source address, because a single outsider could use up a per-account limit.
 	if !l.consoleSignIns.Enter(r.Call.Source) {
-		return kms.Errorf(kms.CodeThrottled, "The node is signing in as many people as it may; try again later.").RetryIn(time.Second)
+		return kms.Errorf(kms.CodeThrottled,
+			"The node is handling too many sign-ins; try again later.").RetryIn(time.Second)
 	}
 	defer l.consoleSignIns.Leave(r.Call.Source)
 	err = ask(&tagged[0].Provider, tagged[0].Tags[kms.ConsoleTag])
@@ -39,7 +42,7 @@ func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 	}
 	if err != nil {
 		return withReason(kms.Errorf(kms.CodeIssuerUnreachable, "The identity provider cannot be reached, or its "+
-			"answer cannot be used. Try again; the node's log has the reason."), "%v", err)
+			"response is invalid. Try again; the node's log has the reason."), "%v", err)
 	}
 	return nil
 }
@@ -47,14 +50,15 @@ func (l *oidcLogins) withConsoleProvider(r *gate.Request, role string,
 // refusalAdvice holds the remedies for the error codes of RFC 6749, 4.1.2.1 and 5.2.
 var refusalAdvice = map[string]string{
 	"access_denied":       "Try again, or ask the provider's administrator whether you may use Lockstep.",
-	"invalid_scope":       "An administrator chooses other scopes with 'lockstep oidc-provider update --scope'.",
+	"invalid_scope":       "An administrator can choose other scopes with 'lockstep oidc-provider update --scope'.",
 	"invalid_client":      secretAdvice,
 	"unauthorized_client": secretAdvice,
-	"invalid_request":     "An administrator checks the client's type at the provider, and whether it needs a secret.",
-	"invalid_grant":       "Sign in again.",
+	"invalid_request": "An administrator must check the client type at the provider, and whether it needs " +
+		"a secret.",
+	"invalid_grant": "Sign in again.",
 }
 
-const secretAdvice = "An administrator checks the client at the provider, and stores its secret with " +
+const secretAdvice = "An administrator must check the client at the provider, and store its secret with " +
 	"'lockstep oidc-provider update --client-secret-file'."
 
 // errProviderRefuses returns the error for a provider's refusal. Its message repeats only a code that it knows, because
@@ -117,7 +121,8 @@ func (l *oidcLogins) allowSignIn(r *gate.Request, q *kms.FinishSignInRequest) (*
 		return nil, err
 	}
 	if claims.Issuer != got.issuer || !slices.Contains(claims.Audience, got.clientID) || !slices.Equal(claims.Strings["nonce"], []string{q.Nonce}) {
-		return nil, kms.Errorf(kms.CodeInvalidIdentityToken, "The identity provider answered with the token of another sign-in. Sign in again.")
+		return nil, kms.Errorf(kms.CodeInvalidIdentityToken,
+			"The identity provider returned a token for another sign-in. Sign in again.")
 	}
 	name := consoleSessionName(claims)
 	r.Note("roleSessionName", name)

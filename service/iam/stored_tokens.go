@@ -7,14 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
-)
-
-// These limits hold for stored tokens and for secret ids, each by themselves.
-const (
-	maxLoginsOfRole    = 5000
-	maxLoginsOfAccount = 20000
 )
 
 // Login is the response to a login of Vault's clients.
@@ -46,21 +41,25 @@ func (l *Login) store(r *gate.Request, settings kms.RoleLogins, s *auth.Session,
 		return nil
 	}
 	scopes := r.View.IDs().LoginsOf(fsm.KindStoredToken, s.Account, s.RoleID)
-	ofAccount := uint64(maxLoginsOfAccount)
+	ofAccount := limits.AccountTokens
 	if settings.TokenUses == 0 && !settings.TokenPeriodic {
-		ofAccount /= 2 // The rest is kept for the roles that a sealed token does not serve.
+		ofAccount = limits.UnreservedTokens
 	}
-	err := requireRoom(r, scopes, ofAccount, "renewable tokens")
+	deletions, err := makeRoom(r, fsm.KindStoredToken, s.Account, s.RoleID, limits.RoleTokens, ofAccount)
 	if r.ValidUntil() != 0 {
-		err = kms.Errorf(kms.CodeNoQuorum, "The site is cut off.").RetryIn(time.Second)
+		err = kms.Errorf(kms.CodeNoQuorum, "The token cannot be stored, because the site is cut off.").
+			RetryIn(time.Second)
 	}
 	if err != nil && settings.TokenUses == 0 {
 		l.Warnings = []string{"this token lasts " + kms.ShortDuration(l.Lease.Round(time.Second)) +
-			" and cannot be prolonged. " + kms.AsError(err).Message}
+			" and cannot be extended. " + kms.AsError(err).Message}
 		return nil
 	}
 	if err != nil {
 		return err
+	}
+	if HasFixedLifetime(settings) {
+		l.Warnings = append(l.Warnings, FixedLifetimeWarning)
 	}
 	c.SessionToken = s.Store(settings.TokenUses > 0)
 	c.SecretAccessKey = ""
@@ -73,18 +72,18 @@ func (l *Login) store(r *gate.Request, settings kms.RoleLogins, s *auth.Session,
 	c.Expiration = kms.Time(t.Expires)
 	l.Lease = c.Expiration.Sub(kms.Time(s.Issued))
 	l.Uses = t.UsesLeft
-	return l.change.Put(r, r.View.IDs().StoredToken(s.AccessKeyID), t, scopes...)
+	err = l.change.Put(r, r.View.IDs().StoredToken(s.AccessKeyID), t, scopes...)
+	l.change.Writes = append(l.change.Writes, deletions...)
+	return err
 }
 
-// requireRoom checks that the scopes from IDs.LoginsOf can take another record.
-func requireRoom(r *gate.Request, scopes []fsm.ScopeID, ofAccount uint64, items string) error {
-	if err := r.RequireBelow(scopes[0], maxLoginsOfRole, "The role", items); err != nil {
-		return err
-	}
-	if err := r.RequireBelow(scopes[1], ofAccount, "The account", items); err != nil {
-		return err
-	}
-	return r.CheckGrowth()
+// FixedLifetimeWarning accompanies every login and renewal for which HasFixedLifetime holds.
+const FixedLifetimeWarning = "renewal does not extend this token: its role needs either a --token-max-ttl above " +
+	"--token-ttl, or --token-periodic without --token-max-ttl"
+
+// HasFixedLifetime reports whether a role's tokens start with the longest lifetime that they can have.
+func HasFixedLifetime(l kms.RoleLogins) bool {
+	return l.TokenMaxTTL == l.TokenTTL || l.TokenMaxTTL == 0 && !l.TokenPeriodic
 }
 
 // leaseEnd returns when a token ends, in Unix ms, if its holder now asks for some seconds, or with 0 for the default.
@@ -101,16 +100,16 @@ func leaseEnd(t *kms.StoredToken, settings kms.RoleLogins, now int64, seconds in
 	return min(end, cmp.Or(t.NotAfter, end))
 }
 
-// ownToken is the record of the caller's session, with the present settings of its role.
-type ownToken struct {
+// tokenRecord is the record of a stored session, with the present settings of its role.
+type tokenRecord struct {
 	*kms.StoredToken
+	session  *auth.Session
 	settings kms.RoleLogins
 }
 
-func findOwnToken(r *gate.Request) (*ownToken, error) {
-	s := r.Principal.Session
+func findTokenRecord(r *gate.Request, s *auth.Session) (*tokenRecord, error) {
 	if !s.OwnsRecord() {
-		return nil, kms.Errorf(kms.CodeValidation, "The credential is no stored token.")
+		return nil, kms.Errorf(kms.CodeValidation, "The credential is not a stored token.")
 	}
 	t, _, err := r.View.StoredToken(r.View.IDs().StoredToken(s.AccessKeyID))
 	if err != nil {
@@ -120,11 +119,11 @@ func findOwnToken(r *gate.Request) (*ownToken, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ownToken{t, i.LoginSettings()}, nil
+	return &tokenRecord{t, s, i.LoginSettings()}, nil
 }
 
-func (t *ownToken) put(r *gate.Request, event string, answer any) (*gate.Change, error) {
-	s := r.Principal.Session
+func (t *tokenRecord) put(r *gate.Request, event string, answer any) (*gate.Change, error) {
+	s := t.session
 	ids := r.View.IDs()
 	c := &gate.Change{Event: event, Answer: answer}
 	return c, c.Put(r, ids.StoredToken(s.AccessKeyID), t.StoredToken,
@@ -137,14 +136,22 @@ type Renewal struct {
 }
 
 func renewOwnSession(r *gate.Request, q *Renewal) (*gate.Change, error) {
-	t, err := findOwnToken(r)
+	return renew(r, r.Principal.Session, q.Seconds)
+}
+
+// renew extends a stored session. The response is a *Renewal.
+func renew(r *gate.Request, s *auth.Session, seconds int) (*gate.Change, error) {
+	t, err := findTokenRecord(r, s)
 	if err != nil {
 		return nil, err
 	}
+	if err := requireTrust(r, s); err != nil {
+		return nil, err
+	}
 	now := r.LogNow()
-	end := leaseEnd(t.StoredToken, t.settings, now, q.Seconds)
+	end := leaseEnd(t.StoredToken, t.settings, now, seconds)
 	if t.settings.TokenTTL == 0 || min(end, t.Expires) <= now {
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The token cannot be prolonged any more: log in again.")
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The token cannot be extended any further: log in again.")
 	}
 	t.Expires = end
 	return t.put(r, "session.renewed", &Renewal{Seconds: int((end - now) / 1000)})
@@ -154,12 +161,12 @@ func renewOwnSession(r *gate.Request, q *Renewal) (*gate.Change, error) {
 const lastUseTime = 60_000
 
 func useOwnSession(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
-	t, err := findOwnToken(r)
+	t, err := findTokenRecord(r, r.Principal.Session)
 	if err != nil {
 		return nil, err
 	}
 	if t.UsesLeft == 0 {
-		return nil, auth.Rejected(r.Principal.AccessKeyID, "The token has no use left.")
+		return nil, auth.Rejected(r.Principal.AccessKeyID, "The token has no uses left.")
 	}
 	if t.UsesLeft--; t.UsesLeft == 0 {
 		t.Expires = min(t.Expires, r.LogNow()+lastUseTime)
@@ -184,9 +191,9 @@ func updateLogins(r *gate.Request, i *kms.Identity, q *kms.UpdateRoleRequest) er
 		i.Logins = nil
 		return nil
 	case auth.IsAccessKeyID(l.RoleID):
-		return kms.Errorf(kms.CodeValidation, "A role id must not look like the id of an access key.")
+		return kms.Errorf(kms.CodeValidation, "A role ID must not have the format of an access key ID.")
 	case l.TokenTTL == 0 && (l.TokenMaxTTL > 0 || l.TokenPeriodic || l.TokenUses > 0):
-		return kms.Errorf(kms.CodeValidation, "The other settings of tokens need token_ttl.")
+		return kms.Errorf(kms.CodeValidation, "The other token settings require token_ttl.")
 	case l.TokenMaxTTL > 0 && l.TokenMaxTTL < l.TokenTTL:
 		return kms.Errorf(kms.CodeValidation, "token_max_ttl must not be less than token_ttl.")
 	}

@@ -11,13 +11,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/vaultrules"
 )
 
-// tokenHandlers registers what Vault's clients do with their own credential.
+// tokenHandlers registers what Vault clients do with tokens.
 func tokenHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetCallerIdentity].AddAlternate(gate.Read(nil, describeToken))
 	all[kms.OpGetCallerIdentity].AddAlternate(gate.Read(nil, answerQuestions))
 	all[kms.OpGetSessionToken].AddAlternate(gate.Read(checkChild, createChild, gate.Lasting,
 		gate.AuditResponse(sessionTokenAudit)))
 	all[kms.OpRenewOwnSession] = gate.Write(nil, renewOwnSession, nil)
+	all[kms.OpLookupToken] = gate.Read(nil, lookupToken)
+	all[kms.OpRenewToken] = gate.ReadOrWrite(checkRenewal, renewToken)
+	all[kms.OpRevokeToken] = gate.Write(nil, revokeToken, nil)
 	all[kms.OpUseOwnSession] = gate.Write(nil, useOwnSession, nil, gate.CountsUse)
 	all[kms.OpRevokeOwnSession] = gate.Write(nil, revokeOwnSession,
 		func(*gate.Request, *gate.Records) (any, error) { return &kms.Empty{}, nil })
@@ -47,7 +50,10 @@ func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
 		return nil, err
 	}
 	p := r.Principal
-	t := &Token{ARN: p.ARN, Name: cmp.Or(p.Name, "root"), AccessKeyID: p.AccessKeyID}
+	t, err := tokenOf(r, p)
+	if err != nil {
+		return nil, err
+	}
 	if vaultrules.Of(r).AuthMount != "" {
 		r.ReplaceNote("authMount", kms.Printable(vaultrules.Of(r).AuthMount))
 		m, defined, err := r.View.AuthMount(vaultrules.Of(r).AuthMount)
@@ -56,28 +62,39 @@ func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
 		}
 		t.MountDefined = defined && m.Account == p.Account
 	}
+	if !q.Renew || p.Session == nil || t.Child || t.Renewable {
+		return t, nil
+	}
+	life := t.Expires.Sub(t.Issued)
+	if p.Session.OwnsRecord() {
+		life = time.Duration(t.Settings.TokenTTL) * time.Second
+	}
+	// Some clients, such as MinIO KES and vault-kubernetes-kms, log in again only when a renewal fails. The refusal in
+	// the last tenth makes them do so while their session still works.
+	if t.Left < life/10 {
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The session expires soon and cannot be extended: log in again.").
+			WithCause(gate.ErrSessionEnds)
+	}
+	return t, requireTrust(r, p.Session)
+}
+
+// tokenOf describes the credential of a principal.
+func tokenOf(r *gate.Request, p *auth.Principal) (*Token, error) {
+	t := &Token{ARN: p.ARN, Name: cmp.Or(p.Name, "root"), AccessKeyID: p.AccessKeyID}
 	s := p.Session
 	if s == nil {
 		return t, nil
 	}
 	t.Issued, t.Expires, t.Child = kms.Time(cmp.Or(s.Born, s.Issued)), kms.Time(s.Expires), len(s.Parents) > 0
 	t.Left = t.Expires.Sub(kms.Time(r.LogNow()))
-	life := t.Expires.Sub(t.Issued)
 	if s.OwnsRecord() {
-		own, err := findOwnToken(r)
+		record, err := findTokenRecord(r, s)
 		if err != nil {
 			return nil, err
 		}
 		t.Renewable = !r.IsCutOff()
-		t.UsesLeft = own.UsesLeft
-		t.Settings = own.settings
-		life = time.Duration(own.settings.TokenTTL) * time.Second
-	}
-	// Some clients, such as MinIO KES and vault-kubernetes-kms, log in again only when a renewal fails. The refusal in
-	// the last tenth makes them do so while their session still works.
-	if q.Renew && !t.Child && !t.Renewable && t.Left < life/10 {
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends soon and cannot be prolonged: log in again.").
-			WithCause(gate.ErrSessionEnds)
+		t.UsesLeft = record.UsesLeft
+		t.Settings = record.settings
 	}
 	return t, nil
 }
@@ -100,11 +117,12 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 	case parent.Certificate || parent.Issuer == kms.ConsoleDoor:
 		return nil, r.Denied(r.Op.Action, "*")
 	case parent.Counted:
-		return nil, kms.Errorf(kms.CodeValidation, "A token with counted uses cannot have children.")
+		return nil, kms.Errorf(kms.CodeValidation, "A limited-use token cannot create child tokens.")
 	case len(parent.Parents) == auth.MaxParents:
-		return nil, kms.Errorf(kms.CodeValidation, "Child tokens nest at most %d deep.", auth.MaxParents)
+		return nil, kms.Errorf(kms.CodeValidation,
+			"Child tokens can be nested at most %d levels deep.", auth.MaxParents)
 	case parent.Expires <= max(r.LogNow(), parent.Issued):
-		return nil, kms.Errorf(kms.CodeAccessDenied, "The session ends now: log in again.").
+		return nil, kms.Errorf(kms.CodeAccessDenied, "The session is about to expire: log in again.").
 			WithCause(gate.ErrSessionEnds)
 	}
 	if err := r.View.RequireLevel(level.RevokedSessions); err != nil {
@@ -116,7 +134,7 @@ func createChild(r *gate.Request, q *ChildRequest) (any, error) {
 func checkChild(r *gate.Request, q *ChildRequest) error {
 	r.NoteInt("durationSeconds", q.DurationSeconds)
 	if q.DurationSeconds < 1 {
-		return kms.Errorf(kms.CodeValidation, "A session lasts at least a second.")
+		return kms.Errorf(kms.CodeValidation, "A session must last at least one second.")
 	}
 	return nil
 }

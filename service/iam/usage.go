@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// WriteUsage writes the last-use times of access keys from this node's memory to the replicated state.
+// WriteUsage writes the last-use times of credentials from this node's memory to the replicated state.
 func WriteUsage(ctx context.Context, s *gate.Gate) error {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -28,7 +28,7 @@ func WriteUsage(ctx context.Context, s *gate.Gate) error {
 			r.View.AccessKeyWritten(id, at)
 		}
 	}
-	return nil
+	return writeCertificateUses(ctx, r)
 }
 
 // accessKeyBatch is the number of access key usage records that one transaction writes.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -105,8 +106,9 @@ func addUserToGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, e
 		}
 		i.Groups = append(slices.Clone(i.Groups), g.Name)
 		slices.Sort(i.Groups)
-		if len(i.Groups) > maxGroupsOfUser {
-			return kms.Errorf(kms.CodeLimitExceeded, "The user %s is in %d groups, which is the limit.", i.Name, maxGroupsOfUser)
+		if len(i.Groups) > limits.UserGroups.Max {
+			return limits.UserGroups.Errorf("The user %s is in %d groups, which is the limit.", i.Name,
+				limits.UserGroups.Max)
 		}
 		return nil
 	})
@@ -170,9 +172,24 @@ func checkCreateRole(r *gate.Request, q *kms.CreateRoleRequest) error {
 
 func createRole(r *gate.Request, q *kms.CreateRoleRequest) (*gate.Change, error) {
 	i := &kms.Identity{Name: q.Name, Path: q.Path, Tags: q.Tags, Boundary: q.PermissionsBoundary, Description: q.Description,
-		Trust:      string(q.AssumeRolePolicyDocument),
+		Trust: string(q.AssumeRolePolicyDocument), ClaimTags: q.ClaimTags,
 		MaxSession: int32(gate.OrElse(q.MaxSessionDuration, defaultRoleSessionSeconds))}
-	return newIdentity(r, role, i)
+	c, err := newIdentity(r, role, i)
+	if err != nil {
+		return nil, err
+	}
+	logOpenTrust(r, c, i)
+	return c, checkClaimTags(r, i, nil)
+}
+
+// logOpenTrust logs the warnings about a new trust policy, because responses of the AWS API have no field for them.
+func logOpenTrust(r *gate.Request, c *gate.Change, i *kms.Identity) {
+	c.AnswerAfter = func() any { // A change may be planned several times, but is applied once.
+		for _, warning := range policy.OpenTrust(i.Trust) {
+			r.Logger.WarnContext(r.Ctx, "open trust policy", "role", i.ARN(r.Partition), "warning", warning)
+		}
+		return c.Answer
+	}
 }
 
 func listRoles(r *gate.Request, q *kms.ListRequest) (any, error) {
@@ -200,6 +217,11 @@ func updateRole(r *gate.Request, q *kms.UpdateRoleRequest) (*gate.Change, error)
 		if q.MaxSessionDuration != nil {
 			i.MaxSession = int32(*q.MaxSessionDuration)
 		}
+		if q.ClaimTags != nil {
+			if err := updateClaimTags(r, i, *q.ClaimTags); err != nil {
+				return err
+			}
+		}
 		err := updateLogins(r, i, q)
 		c.Answer = identityAnswer(r, i)
 		return err
@@ -211,7 +233,12 @@ func checkTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) error {
 }
 
 func updateTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) (*gate.Change, error) {
-	return editRole(r, q.Name, "role.trust_changed", func(i *kms.Identity) { i.Trust = string(q.PolicyDocument) })
+	return editIdentity(r, role, q.Name, "role.trust_changed", func(c *gate.Change, i *kms.Identity) error {
+		i.Trust = string(q.PolicyDocument)
+		c.Answer = identityAnswer(r, i)
+		logOpenTrust(r, c, i)
+		return nil
+	})
 }
 
 // revokeSessions revokes the role's sessions that are older than the time q.Before. If that time is not set, it revokes

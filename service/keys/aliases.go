@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -137,7 +138,8 @@ func resolveAliasName(r *gate.Request, name string) (string, error) {
 	err := r.AllowAlias(name)
 	if err == nil && exists(other) {
 		short, long := strings.TrimPrefix(r.Call.FallbackAlias, kms.AliasPrefix), kms.AliasPrefix+r.Call.FallbackAlias
-		err = kms.Errorf(kms.CodeValidation, "There are both %s and %s, and the path can mean either. It ends in %s for the first and in %s for the second.",
+		err = kms.Errorf(kms.CodeValidation, "The path is ambiguous, because both %s and %s exist. End the path with "+
+			"%s for the first alias or %s for the second.",
 			r.Call.FallbackAlias, long, url.PathEscape(short), url.PathEscape(long))
 	}
 	return name, err
@@ -179,7 +181,8 @@ func checkSameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error
 		return known && spec.Asymmetric
 	}
 	if from.Usage != to.Usage || asymmetric(from) != asymmetric(to) {
-		return kms.Errorf(kms.CodeValidation, "An alias moves between keys of one type and usage: %s is of key spec %s for %s, %s of key spec %s for %s.",
+		return kms.Errorf(kms.CodeValidation, "An alias can only move between keys of the same type and usage: %s "+
+			"has key spec %s for %s, but %s has key spec %s for %s.",
 			from.ARN, from.Spec, from.Usage, to.ARN, to.Spec, to.Usage)
 	}
 	return nil
@@ -217,7 +220,7 @@ func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Ke
 	ids := r.View.IDs()
 	scope := ids.AliasesOf(k.Scope, k.ID)
 	if isNew {
-		if err := r.RequireBelow(scope, gate.MaxAliasesOfKey, "The key "+k.ARN, "aliases"); err != nil {
+		if err := r.RequireBelow(scope, limits.Aliases, "The key "+k.ARN); err != nil {
 			return nil, err
 		}
 	}

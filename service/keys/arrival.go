@@ -213,7 +213,8 @@ func awaitNewKey(r *gate.Request, k *catalog.Key) error {
 }
 
 func errNotArrived(k *catalog.Key) error {
-	return kms.Errorf(kms.CodeUnavailable, "%s is new, and encrypts once a second site has it. %s", k.ARN,
+	return kms.Errorf(kms.CodeUnavailable,
+		"The key %s is new and cannot encrypt until it is replicated to a second site. %s", k.ARN,
 		gate.SecondSiteRemedy).RetryIn(time.Second)
 }
 
@@ -222,7 +223,7 @@ func CheckNotWaiting(k *catalog.Key, version int) error {
 	if version <= int(k.Current().Version) || !slices.Contains(k.WaitingVersions(), version) {
 		return nil
 	}
-	return kms.Errorf(kms.CodeInvalidState, "Version %d waits until every site has it, and version %d is still in "+
-		"use. Try again when the site is back ('lockstep operator site status'), or lower the setting %s.",
+	return kms.Errorf(kms.CodeInvalidState, "Version %d is waiting to be replicated to every site, so version %d is "+
+		"still in use. Try again when the site is back ('lockstep operator site status'), or lower the setting %s.",
 		version, k.Current().Version, kms.SettingSiteAwayAfter)
 }

@@ -17,15 +17,17 @@ func checkKeyStoreFields(q *kms.CreateKeyRequest) error {
 	case q.Origin == kms.OriginCloudHSM:
 		return errCloudHSM()
 	case external != (q.CustomKeyStoreID != "") || external != (q.XksKeyID != ""):
-		return kms.Errorf(kms.CodeValidation, "Origin EXTERNAL_KEY_STORE, CustomKeyStoreId and XksKeyId go together.")
+		return kms.Errorf(kms.CodeValidation,
+			"Origin EXTERNAL_KEY_STORE, CustomKeyStoreId and XksKeyId must be specified together.")
 	case !external:
 		return nil
 	case cmp.Or(q.KeySpec, kms.SymmetricDefault) != kms.SymmetricDefault:
-		return kms.Errorf(kms.CodeUnsupported, "An external key store holds only keys of spec SYMMETRIC_DEFAULT.")
+		return kms.Errorf(kms.CodeUnsupported, "An external key store supports only keys of spec SYMMETRIC_DEFAULT.")
 	case q.MultiRegion:
-		return kms.Errorf(kms.CodeUnsupported, "An external key store holds no multi-Region keys.")
+		return kms.Errorf(kms.CodeUnsupported, "An external key store does not support multi-Region keys.")
 	case q.XksKeyID == "." || q.XksKeyID == "..":
-		return kms.Errorf(kms.CodeValidation, "An XksKeyId is a segment of a path, and so cannot be %q.", q.XksKeyID)
+		return kms.Errorf(kms.CodeValidation,
+			"XksKeyId cannot be %q, because it is used as a URL path segment.", q.XksKeyID)
 	}
 	return validate.Named("XksKey").CheckText("xksKeyId", q.XksKeyID)
 }
@@ -42,7 +44,8 @@ func checkExternalKey(r *gate.Request, key kms.ExternalKey) error {
 	}
 	users := r.View.IDs().KeysWith(r.Scope, key)
 	if r.View.Members(users) > 0 {
-		return kms.Errorf(kms.CodeXksKeyInUse, "Another key in %s uses the external key %s.", s.ID, key.ID)
+		return kms.Errorf(kms.CodeXksKeyInUse, "Another key in the key store %s uses the external key %s.",
+			s.ID, key.ID)
 	}
 	err = r.CallProxy(s, func(proxy *keystore.Client, call keystore.Call) error {
 		call.KeyID = key.ID

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -106,7 +107,8 @@ func noteConstraints(r *gate.Request, c *kms.GrantConstraints) {
 
 func checkConstraints(c *kms.GrantConstraints) error {
 	if len(c.EncryptionContextEquals) > 0 && len(c.EncryptionContextSubset) > 0 {
-		return kms.Errorf(kms.CodeValidation, "A grant has one of EncryptionContextEquals and EncryptionContextSubset.")
+		return kms.Errorf(kms.CodeValidation,
+			"A grant can have either EncryptionContextEquals or EncryptionContextSubset, but not both.")
 	}
 	for _, context := range []map[string]string{c.EncryptionContextEquals, c.EncryptionContextSubset} {
 		if err := validate.Named("ConstraintPairs").CheckLength("constraints", len(context)); err != nil {
@@ -155,7 +157,8 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 	g := newGrant(r, k, q)
 	if g.Constraints != nil && (k.Spec != kms.SymmetricDefault || !slices.ContainsFunc(g.Operations,
 		func(o kms.GrantOperation) bool { return slices.Contains(gate.OperationsWithContext, o) })) {
-		return nil, kms.Errorf(kms.CodeValidation, "Constraints on the encryption context are for cryptographic operations of symmetric encryption keys.")
+		return nil, kms.Errorf(kms.CodeValidation,
+			"Encryption context constraints apply only to cryptographic operations with symmetric encryption keys.")
 	}
 	ids := r.View.IDs()
 	ref, scope := ids.Grant(k.Scope, k.ID, grantRecordName(r, g)), ids.GrantsOf(k.Scope, k.ID)
@@ -164,7 +167,7 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 	} else if body != nil {
 		g = body // A grant with this name and these parameters already exists.
 	} else {
-		if err := r.RequireBelow(scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
+		if err := r.RequireBelow(scope, limits.Grants, "The key "+k.ARN); err != nil {
 			return nil, err
 		}
 		if q.DryRun {
@@ -232,7 +235,7 @@ func liveGrant(r *gate.Request, ref fsm.Ref) (*kms.Grant, error) {
 	}
 	g, ok := body.(*kms.Grant)
 	if !ok {
-		return nil, kms.Errorf(kms.CodeInternal, "A record is not what it should be.")
+		return nil, kms.Errorf(kms.CodeInternal, "A stored record is invalid.")
 	}
 	return g, nil
 }
@@ -272,7 +275,8 @@ func replayedGrant(r *gate.Request, rs *gate.Records) (*kms.Grant, error) {
 
 func parseGrantOrGrantee(r *gate.Request, member, id string) error {
 	if r.Call.Request.(*kms.ListGrantsRequest).GranteePrincipal != "" {
-		return kms.Errorf(kms.CodeValidation, "Grants are listed by grant id or by grantee principal, not by both.")
+		return kms.Errorf(kms.CodeValidation,
+			"Grants can be filtered by grant ID or by grantee principal, not by both.")
 	}
 	r.Note(member, kms.Printable(id))
 	return validate.Named("Grant").CheckText(member, id)
@@ -363,12 +367,13 @@ func checkRetireGrant(r *gate.Request, q *kms.RetireGrantRequest) error {
 	r.Note("grantId", kms.Printable(q.GrantID))
 	if q.GrantToken != "" {
 		if q.KeyID != "" || q.GrantID != "" {
-			return kms.Errorf(kms.CodeValidation, "A grant is named by its token, or by key and grant id, not by both.")
+			return kms.Errorf(kms.CodeValidation,
+				"Specify either a grant token, or a key and a grant ID, but not both.")
 		}
 		return validate.Named("GrantToken").CheckText("grantToken", q.GrantToken)
 	}
 	if q.KeyID == "" || q.GrantID == "" {
-		return kms.Errorf(kms.CodeValidation, "A grant is named by its token, or by key and grant id.")
+		return kms.Errorf(kms.CodeValidation, "Specify either a grant token, or a key and a grant ID.")
 	}
 	var err error
 	if r.Key, err = r.ParseKey(q.KeyID); err != nil {

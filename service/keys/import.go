@@ -80,9 +80,11 @@ func checkWrapping(a kms.WrappingAlgorithm, wrapping, spec kms.KeySpec) error {
 	case !direct:
 		return nil
 	case spec == kms.RSA2048, spec == kms.RSA3072, spec == kms.RSA4096:
-		return kms.Errorf(kms.CodeUnsupported, "RSA private keys are imported with RSA_AES_KEY_WRAP_SHA_256 or RSA_AES_KEY_WRAP_SHA_1.")
+		return kms.Errorf(kms.CodeUnsupported,
+			"RSA private keys must be imported with RSA_AES_KEY_WRAP_SHA_256 or RSA_AES_KEY_WRAP_SHA_1.")
 	case spec == kms.ECCNISTP521 && wrapping == kms.RSA2048:
-		return kms.Errorf(kms.CodeUnsupported, "Private keys of ECC_NIST_P521 do not fit into %s with RSA_2048; use a larger wrapping key or RSA_AES_KEY_WRAP.", a)
+		return kms.Errorf(kms.CodeUnsupported, "ECC_NIST_P521 private keys are too large to wrap with %s and "+
+			"RSA_2048; use a larger wrapping key or RSA_AES_KEY_WRAP.", a)
 	}
 	return nil
 }
@@ -154,7 +156,7 @@ func openImportToken(r *gate.Request, k *catalog.Key, token []byte) (t importTok
 }
 
 func errImportToken() error {
-	return kms.Errorf(kms.CodeInvalidImportToken, "The import token is not one that this cluster gave for this key.")
+	return kms.Errorf(kms.CodeInvalidImportToken, "The import token was not issued by this cluster for this key.")
 }
 
 func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
@@ -169,7 +171,8 @@ func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	case forever && q.ValidTo != nil:
 		return kms.Errorf(kms.CodeValidation, "The parameter ValidTo cannot be specified for a key with an expiration model of KEY_MATERIAL_DOES_NOT_EXPIRE")
 	case q.ImportType == kms.ImportNewMaterial && q.KeyMaterialID != "":
-		return kms.Errorf(kms.CodeValidation, "A key material id names material that was imported before; it does not go with NEW_KEY_MATERIAL.")
+		return kms.Errorf(kms.CodeValidation,
+			"A key material ID refers to previously imported material and cannot be used with NEW_KEY_MATERIAL.")
 	}
 	return validate.Named("MaterialNote").CheckText("keyMaterialDescription", q.KeyMaterialDescription)
 }
@@ -282,7 +285,8 @@ func unwrap(r *gate.Request, k *catalog.Key, q *kms.ImportKeyMaterialRequest) (*
 }
 
 func errIncorrectMaterial() error {
-	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not the one that was imported into this key before; to rotate a symmetric key, announce it with the import type NEW_KEY_MATERIAL.")
+	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material does not match the material previously "+
+		"imported into this key. To rotate a symmetric key, use the import type NEW_KEY_MATERIAL.")
 }
 
 // addImportedMaterial adds imported material m to a copy of k (the parameter changed), and sets m's version. The result
@@ -300,9 +304,11 @@ func addImportedMaterial(r *gate.Request, k *catalog.Key, changed *kms.Key, m *k
 	announced := k.Announced != nil && k.Announced.ID == m.ID
 	switch {
 	case k.Moved():
-		return false, kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was moved from Vault: 'lockstep migrate vault' imports its versions, and a rotation makes new material.")
+		return false, kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was migrated from Vault. Use "+
+			"'lockstep migrate vault' to import its versions, or rotate the key to generate new material.")
 	case how == kms.ImportNewMaterial && (at >= 0 || announced && !k.Announced.Missing):
-		return false, kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material belongs to this key already; import it again with the import type EXISTING_KEY_MATERIAL.")
+		return false, kms.Errorf(kms.CodeIncorrectKeyMaterial,
+			"The key material already belongs to this key; import it again with the import type EXISTING_KEY_MATERIAL.")
 	case at >= 0:
 		changed.Materials[at] = reimported(changed.Materials[at], m)
 		return false, nil
@@ -313,7 +319,8 @@ func addImportedMaterial(r *gate.Request, k *catalog.Key, changed *kms.Key, m *k
 	case how == kms.ImportExistingMaterial:
 		return false, errIncorrectMaterial()
 	case k.Replica():
-		return false, kms.Errorf(kms.CodeUnsupported, "New key material is imported into the primary key first: %s is a replica.", k.ARN)
+		return false, kms.Errorf(kms.CodeUnsupported,
+			"New key material must be imported into the primary key first: %s is a replica.", k.ARN)
 	case len(k.Materials) > 0 && k.Spec != kms.SymmetricDefault:
 		return false, errIncorrectMaterial()
 	case k.Announced != nil:
@@ -398,8 +405,9 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	}
 	id := q.KeyMaterialID
 	if id == "" && k.Newest().Waits() { // The caller may take the waiting material for the current one.
-		return nil, kms.Errorf(kms.CodeInvalidState, "The newest material of %s waits for other sites, and %s is "+
-			"still in use. Name the material to delete by its id.", k.ARN, k.Current().ID)
+		return nil, kms.Errorf(kms.CodeInvalidState, "The newest material of key %s is waiting to be replicated to "+
+			"other sites, so material %s is still in use. Specify the ID of the material to delete.",
+			k.ARN, k.Current().ID)
 	}
 	if id == "" {
 		id = k.Current().ID
@@ -407,7 +415,8 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	// Refuse for a key that was migrated from Vault. One missing version makes the whole key unusable. Vault may have
 	// exported the material only in encrypted form, in which case nobody has a copy to import again.
 	if k.Moved() {
-		return nil, kms.Errorf(kms.CodeUnsupported, "%s was moved from Vault, and this may be the last copy of its material. Disable the key, or retire old versions with min_decryption_version.", k.ARN)
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s was migrated from Vault, and this may be the last copy of "+
+			"its material. Disable the key, or retire old versions with min_decryption_version.", k.ARN)
 	}
 	c.Answer = &kms.KeyMaterialAnswer{KeyID: k.ARN, KeyMaterialID: id}
 	changed := k.Key

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -42,15 +43,13 @@ func Bind(t *gate.Table) {
 	t.Irreplaceable(activateAnswered, kms.OpCreateKey, kms.OpRotateKeyOnDemand, kms.OpImportKeyMaterial)
 	t.Irreplaceable(nil, kms.OpReplicateKey)
 	t.QuestionHandlers[questionUsage] = gate.NewQuestionHandler(answerUsage)
+	t.QuestionHandlers[questionLastUses] = gate.NewQuestionHandler(answerLastUses)
 }
 
 // These are AWS KMS's limits on stored resources. The limits on a single request are in package validate.
 const (
 	maxKeyText           = 40 << 10  // bytes of description and tags
 	maxKeyTextAllRegions = 112 << 10 // the same, summed over all regions of a multi-Region key
-	maxKeyRegions        = 8
-	maxGrantsOfKey       = 50_000
-	maxOnDemandRotations = 25
 	defaultRotationDays  = 365
 	maxMaterialDays      = 365 // longest lifetime of imported material that expires
 )
@@ -113,10 +112,7 @@ func unusedDaysCondition(f *gate.Facts, name string) (policy.Values, bool) {
 		f.Err = err
 		return f.Cache(name, policy.Values{}, false)
 	}
-	last := f.Key.Created
-	for _, use := range u.Operations {
-		last = max(last, use.At)
-	}
+	last := max(f.Key.Created, lastUseTime(u))
 	days := max(0, r.LogNow()-last) / dayMillis
 	if _, _, err := r.View.Usage(f.Key); err != nil || silent > 0 { // Assume that unknown usage was recent.
 		days = 0
@@ -170,6 +166,7 @@ func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 	switch state {
 	case kms.StatePendingDeletion:
 		m.DeletionDate = kms.When(k.Deletion)
+		m.NeedsApproval = r.View.ShowsUnapproved(r.View.KeyDeletion(k))
 	case kms.StatePendingReplicaDeletion:
 		m.PendingDeletionWindowInDays = k.Window
 	}
@@ -339,7 +336,7 @@ func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
 	if k.Managed != SecretsAlias { // Other managed keys, which nobody can delete, may have filled the account.
-		if err := r.RequireBelow(keys, r.Limits().MaxKeys, "The account", "keys"); err != nil {
+		if err := r.RequireBelow(keys, limits.Keys, "The account"); err != nil {
 			return err
 		}
 	}
@@ -364,8 +361,9 @@ func writeKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	if k.MultiRegion != nil {
 		highest = min(highest, maxKeyTextAllRegions/len(k.MultiRegion.Regions))
 	}
-	if textBytes(k) > highest && !k.Destroying {
-		return kms.Errorf(kms.CodeLimitExceeded, "The description and tags of this key have at most %d bytes in UTF-8.", highest)
+	if limits.KeyTextBytes(k) > highest && !k.Destroying {
+		return kms.Errorf(kms.CodeLimitExceeded,
+			"The description and tags of this key can total at most %d bytes in UTF-8.", highest)
 	}
 	if err := checkRoom(r, k); err != nil {
 		return err
@@ -437,7 +435,8 @@ func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, 
 		return nil, nil, err
 	}
 	if k.Managed != "" {
-		return nil, nil, kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s because the key is managed: it belongs to %s and is changed by nobody.",
+		return nil, nil, kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s "+
+			"because the key is managed: it belongs to %s and cannot be modified.",
 			r.Principal.ARN, r.Op.Action, k.ARN, k.Managed)
 	}
 	if err := kms.CheckState(r.Op.States, k.State, k.ARN); err != nil {
@@ -518,8 +517,9 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 func checkNoSecrets(r *gate.Request, k *catalog.Key) error {
 	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)
 	if r.View.Members(values) > 0 {
-		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; 'lockstep secret list --key %s' names them. "+
-			"Disabling the key stops their use and loses nothing.", k.ARN, k.ID)
+		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; "+
+			"'lockstep secret list --key %s' lists them. Disabling the key blocks access to them without "+
+			"deleting data.", k.ARN, k.ID)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -71,7 +72,7 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 	managed := ids.ManagedAliasesOf(k.Scope)
 	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k), BeyondLimit: alias == SecretsAlias}
 	if alias != SecretsAlias {
-		err := r.RequireBelow(managed, maxManagedKeys, "The account", "managed keys in this region")
+		err := r.RequireBelow(managed, limits.ManagedKeys, "This region of the account")
 		if err != nil {
 			return nil, err
 		}
@@ -88,10 +89,6 @@ func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error)
 	return c, c.Put(r, ids.Alias(k.Scope, alias), &kms.Alias{Schema: 1, Scope: k.Scope, Name: alias, KeyID: k.ID, Created: now, Updated: now},
 		ids.AliasesOf(k.Scope, k.ID), managed)
 }
-
-// maxManagedKeys is the maximum number of managed keys per account and region. The limit matters because managed keys
-// cannot be deleted. For the same reason the key of secrets is exempt: other names must not take its place for good.
-const maxManagedKeys = 64
 
 // createManagedKey creates the key of a managed alias, unless a concurrent request has already created it.
 func createManagedKey(r *gate.Request, ctx context.Context, action, alias string) error {

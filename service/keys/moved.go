@@ -33,7 +33,8 @@ func checkVaultImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 		r.NoteInt("minEncryptionVersion", q.Vault.MinEncryptionVersion)
 	}
 	if q.ValidTo != nil || q.ImportType != "" || q.KeyMaterialID != "" {
-		return kms.Errorf(kms.CodeValidation, "Key material from Vault is named by its version and does not expire: leave out ValidTo, ImportType and KeyMaterialId.")
+		return kms.Errorf(kms.CodeValidation, "Key material from Vault is identified by its version and does not "+
+			"expire. Omit ValidTo, ImportType and KeyMaterialId.")
 	}
 	return nil
 }
@@ -54,7 +55,8 @@ func parseVaultMaterial(record *catalog.Material, spec kms.KeySpec, given secret
 		return err
 	}
 	if s, _ := spec.Spec(); s.Serves(kms.GenerateVerifyMac) {
-		return kms.Errorf(kms.CodeValidation, "The material of an HMAC key has no second HMAC key beside it.")
+		return kms.Errorf(kms.CodeValidation, "The key is itself an HMAC key, so the import must not include a "+
+			"second HMAC key.")
 	}
 	hmacKey, err := material.Unwrap(t.Algorithm, t.Private, v.EncryptedHMACKey)
 	if record.HMAC = kms.Sensitive(hmacKey); err != nil {
@@ -121,8 +123,8 @@ func followMinVersions(r *gate.Request, k *catalog.Key, changed *kms.Key, v *kms
 		return err
 	}
 	if !k.Moved() || k.Newest().Vault == nil || k.Transit != nil && k.Transit.OwnMinimums {
-		return kms.Errorf(kms.CodeInvalidState, "Only a moved key follows Vault, and only until it is rotated or its "+
-			"minimum versions are set here.")
+		return kms.Errorf(kms.CodeInvalidState, "The key cannot be updated from Vault. Either it was not migrated "+
+			"from Vault, or it has since been rotated or had its minimum versions set in Lockstep.")
 	}
 	changed.MinDecryption = max(k.MinDecryption, v.MinDecryptionVersion)
 	changed.MinEncryption = max(k.MinEncryption, v.MinEncryptionVersion)
@@ -145,7 +147,8 @@ func keepHMACKey(r *gate.Request, m *kms.Material, record *catalog.Material) err
 	case len(record.HMAC) == 0:
 		record.HMAC = slices.Clone(stored.HMAC)
 	case len(stored.HMAC) > 0 && subtle.ConstantTimeCompare(stored.HMAC, record.HMAC) == 0:
-		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has another HMAC key for version %d.", m.Version)
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial,
+			"The key already has a different HMAC key for version %d.", m.Version)
 	}
 	return nil
 }
@@ -166,18 +169,22 @@ func addVaultVersion(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.M
 	case k.MultiRegion != nil:
 		return kms.Errorf(kms.CodeUnsupported, "Key material from Vault cannot be imported into a multi-Region key.")
 	case !symmetric && (v.Cipher != "" || v.KDF != "" && (k.Spec != kms.ECCNISTEdwards25519 || v.KDF != kms.VaultHKDF)):
-		return kms.Errorf(kms.CodeValidation, "A key of spec %s has no such cipher or key derivation.", k.Spec)
+		return kms.Errorf(kms.CodeValidation,
+			"A key of spec %s does not support this cipher or key derivation.", k.Spec)
 	case len(k.Materials) > 0 && !k.Moved():
-		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has material that was not moved from Vault.")
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has material that was not migrated from Vault.")
 	case has && k.Materials[at].ID != m.ID:
-		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has other material as version %d: it was rotated here, or moved from another key.", m.Version)
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has different material for version %d. The key was "+
+			"rotated in Lockstep or migrated from a different Vault key.", m.Version)
 	case k.Moved() && *k.Materials[0].Vault != *m.Vault:
-		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was moved with another cipher or key derivation.")
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial,
+			"The key was migrated with a different cipher or key derivation.")
 	case has:
 		changed.Materials[at] = reimported(k.Materials[at], m)
 		return nil
 	case rotates && k.Newest().Vault == nil:
-		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was rotated here, and takes no newer version from Vault.")
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial,
+			"The key was rotated in Lockstep, so newer versions cannot be imported from Vault.")
 	case len(k.Materials) >= kms.MaxMovedVersions:
 		return kms.Errorf(kms.CodeLimitExceeded, "The key has %d versions, which is the limit for keys from Vault.", kms.MaxMovedVersions)
 	}

@@ -48,7 +48,7 @@ func parseKeyPolicy(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	case document == "":
 		return validate.Refusal(m.Name, "not be null")
 	case len(document) > maxPolicy:
-		return kms.Errorf(kms.CodeLimitExceeded, "A key policy has at most %d bytes.", maxPolicy)
+		return kms.Errorf(kms.CodeLimitExceeded, "A key policy can have at most %d bytes.", maxPolicy)
 	}
 	_, err := gate.ParsePolicy(policy.KeyPolicy, document)
 	if err == nil {
@@ -59,7 +59,7 @@ func parseKeyPolicy(r *gate.Request, m *validate.Field, v reflect.Value) error {
 
 func parseKeyPolicyName(r *gate.Request, member, name string) error {
 	if name != "" && name != policyName {
-		return kms.Errorf(kms.CodeUnsupported, "A key's policy is called default.")
+		return kms.Errorf(kms.CodeUnsupported, "The key policy name must be default.")
 	}
 	r.Note(member, policyName)
 	return nil

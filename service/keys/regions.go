@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -66,7 +67,7 @@ func keysInOtherRegions(r *gate.Request, k *catalog.Key) ([]*catalog.Key, error)
 		}
 		other, err := r.View.Key(kms.Scope{Account: k.Scope.Account, Region: region}, k.Raw)
 		if err != nil {
-			return nil, gate.NotFound(err, "The key of region %s is not there.", region)
+			return nil, gate.NotFound(err, "The key in region %s does not exist.", region)
 		}
 		all = append(all, other)
 	}
@@ -79,7 +80,7 @@ func primaryOf(r *gate.Request, k *catalog.Key) (*catalog.Key, error) {
 		return nil, nil
 	}
 	primary, err := r.View.Key(kms.Scope{Account: k.Scope.Account, Region: k.MultiRegion.Primary}, k.Raw)
-	return primary, gate.NotFound(err, "The primary key is not there.")
+	return primary, gate.NotFound(err, "The primary key does not exist.")
 }
 
 // beginPrimaryKeyChange is like beginKeyChange, but the key must be the primary key of a multi-Region key.
@@ -113,10 +114,11 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 		return nil, err
 	}
 	if slices.Contains(k.MultiRegion.Regions, q.ReplicaRegion) || r.View.Has(r.View.IDs().Key(s, k.ID)) {
-		return nil, kms.Errorf(kms.CodeAlreadyExists, "The region %s has a key %s already.", q.ReplicaRegion, k.ID)
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "The region %s already has a key %s.", q.ReplicaRegion, k.ID)
 	}
-	if len(k.MultiRegion.Regions) >= maxKeyRegions {
-		return nil, kms.Errorf(kms.CodeLimitExceeded, "The key %s is in %d regions, which is the limit.", k.ARN, maxKeyRegions)
+	if len(k.MultiRegion.Regions) >= limits.KeyRegions.Max {
+		return nil, limits.KeyRegions.Errorf("The key %s is in %d regions, which is the limit.", k.ARN,
+			limits.KeyRegions.Max)
 	}
 	replica := kms.Key{
 		Schema: 1, Scope: s, ID: k.ID, State: kms.StateEnabled, Spec: k.Spec, Usage: k.Usage, Origin: k.Origin,

@@ -72,10 +72,10 @@ func keyToReset(r *gate.Request, ref kms.KeyRef) (*catalog.Key, error) {
 	}
 	switch {
 	case err != nil:
-		return nil, gate.NotFound(err, "There is no such key in the region %s. Name an alias of another account by "+
-			"its ARN, and another region with --region.", kms.Printable(s.Region))
+		return nil, gate.NotFound(err, "There is no such key in the region %s. For an alias in another account, "+
+			"specify its ARN. For another region, use --region.", kms.Printable(s.Region))
 	case k.Managed != "":
-		return nil, kms.Errorf(kms.CodeUnsupported, "%s is a managed key, whose policy nobody changes.", k.ARN)
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s is a managed key, so its policy cannot be changed.", k.ARN)
 	case k.Destroying:
 		return nil, kms.Errorf(kms.CodeInvalidState, "%s is being destroyed.", k.ARN)
 	}

@@ -29,7 +29,7 @@ const pageTokenPurpose = "resources"
 
 func checkGetResources(r *gate.Request, q *kms.GetResourcesRequest) error {
 	if len(q.ResourceARNList) > 0 && (len(q.TagFilters) > 0 || len(q.ResourceTypeFilters) > 0 || q.ResourcesPerPage != 0 || q.TagsPerPage != 0 || q.PaginationToken != "") {
-		return kms.Errorf(kms.CodeValidation, "A list of ARNs stands alone: leave out the filters and the paging.")
+		return kms.Errorf(kms.CodeValidation, "A list of ARNs cannot be combined with filters or pagination.")
 	}
 	for _, arn := range q.ResourceARNList {
 		if err := validate.Named("ResourceARN").CheckText("resourceARNList", arn); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -41,7 +42,8 @@ func startSchedule(s kms.Rotation, from int64) *kms.Rotation {
 func checkRotatable(k *catalog.Key, onDemand bool) error {
 	switch {
 	case k.Spec != kms.SymmetricDefault:
-		return kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec).WithoutText()
+		return kms.Errorf(kms.CodeUnsupported,
+			"%s key spec is %s: only symmetric encryption keys can be rotated.", k.ARN, k.Spec).WithoutText()
 	case k.ImportsRotations() && !onDemand, k.External != nil:
 		return kms.Errorf(kms.CodeUnsupported, "%s origin is %s which is not valid for this operation.", k.ARN, k.Origin)
 	case k.Replica():
@@ -125,8 +127,9 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if k.OnDemand >= maxOnDemandRotations {
-		return nil, kms.Errorf(kms.CodeLimitExceeded, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", k.ARN)
+	if int(k.OnDemand) >= limits.Rotations.Max {
+		return nil, limits.Rotations.Errorf("The on-demand rotations limit has been reached for the given keyId. "+
+			"No more on-demand rotations can be performed for this key: %s", k.ARN)
 	}
 	return rotateNow(r, c, k)
 }
@@ -134,7 +137,9 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 // rotateNow completes a change that rotates k on demand.
 func rotateNow(r *gate.Request, c *gate.Change, k *catalog.Key) (*gate.Change, error) {
 	changed := k.Key
-	changed.OnDemand = min(k.OnDemand+1, maxOnDemandRotations)
+	if int(k.OnDemand) < limits.Rotations.Max {
+		changed.OnDemand = k.OnDemand + 1
+	}
 	related, err := keysInOtherRegions(r, k)
 	if err != nil {
 		return nil, err
@@ -179,7 +184,8 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 		their := m
 		if k.ImportsRotations() {
 			if other.Announced == nil || !isMaterialUsable(other.Announced, now) || other.Announced.ID != m.ID {
-				return kms.Errorf(kms.CodeInvalidState, "The key material pending rotation is not imported into %s yet.", other.ARN)
+				return kms.Errorf(kms.CodeInvalidState,
+					"The key material pending rotation has not been imported into %s yet.", other.ARN)
 			}
 			their.Created, their.Expires, their.Description = other.Announced.Created, other.Announced.Expires, other.Announced.Description
 		}
@@ -227,7 +233,8 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 		return nil, err
 	}
 	if k.Spec != kms.SymmetricDefault {
-		return nil, kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec)
+		return nil, kms.Errorf(kms.CodeUnsupported,
+			"%s key spec is %s: only symmetric encryption keys can be rotated.", k.ARN, k.Spec)
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 100)
 	if err != nil {

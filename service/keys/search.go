@@ -26,7 +26,7 @@ func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
 	case q.KeySpec != "" && !slices.Contains(kms.KeySpecs, kms.KeySpec(q.KeySpec)):
 		return kms.Errorf(kms.CodeValidation, "The spec must be one of %v.", kms.KeySpecs)
 	case len(strings.Fields(q.Query)) > maxSearchWords:
-		return kms.Errorf(kms.CodeValidation, "A search has at most %d words.", maxSearchWords)
+		return kms.Errorf(kms.CodeValidation, "A search can have at most %d words.", maxSearchWords)
 	}
 	return nil
 }
@@ -51,9 +51,18 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	}
 	s, decided := newSearch(r, q.Query), 0
 	answer := &kms.SearchKeysAnswer{Keys: []kms.FoundKey{}}
+	var keys []*catalog.Key
+	finish := func() (any, error) {
+		if q.Usage && len(keys) > 0 {
+			return answer, addUsage(r, answer, keys)
+		}
+		return answer, nil
+	}
 	cut := func() (_ any, err error) {
-		answer.NextMarker, err = encryptPageToken(r, last)
-		return answer, err
+		if answer.NextMarker, err = encryptPageToken(r, last); err != nil {
+			return nil, err
+		}
+		return finish()
 	}
 	for k := range r.View.KeySummaries(r.Scope, last, r.LogNow()) {
 		if !named {
@@ -78,11 +87,12 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 				return cut()
 			default:
 				answer.Keys = append(answer.Keys, *found)
+				keys = append(keys, k.Key())
 			}
 		}
 		last = k.Raw
 	}
-	return answer, nil
+	return finish()
 }
 
 // search holds the words and buffers of one key search.

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -17,9 +18,6 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
-
-// maxStores is AWS KMS's limit on the key stores of an account in one region.
-const maxStores = 10
 
 func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	replay := gate.Replay(replayedStore, gate.EmptyResponse)
@@ -35,8 +33,8 @@ func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 func errCloudHSM() error {
-	return kms.Errorf(kms.CodeUnsupported, "AWS CloudHSM key stores (AWS_CLOUDHSM) are not served: use "+
-		"EXTERNAL_KEY_STORE.")
+	return kms.Errorf(kms.CodeUnsupported,
+		"AWS CloudHSM key stores (AWS_CLOUDHSM) are not supported: use EXTERNAL_KEY_STORE.")
 }
 
 func errNoStore(name string) error {
@@ -77,8 +75,8 @@ func checkStoreSettings(_ *gate.Request, q *kms.UpdateCustomKeyStoreRequest) (er
 	}
 	if cmp.Or(q.XksProxyConnectivity, kms.PublicEndpoint) != kms.PublicEndpoint ||
 		q.XksProxyVpcEndpointServiceName != "" || q.XksProxyVpcEndpointServiceOwner != "" {
-		return kms.Errorf(kms.CodeUnsupported, "VPC_ENDPOINT_SERVICE is not served: use PUBLIC_ENDPOINT, which "+
-			"reaches private addresses too.")
+		return kms.Errorf(kms.CodeUnsupported,
+			"VPC_ENDPOINT_SERVICE is not supported: use PUBLIC_ENDPOINT, which also works with private addresses.")
 	}
 	check := func(shape, name, text string) {
 		if err == nil && text != "" {
@@ -102,7 +100,7 @@ func createStore(r *gate.Request, q *kms.CreateCustomKeyStoreRequest) (*gate.Cha
 	if err := r.View.RequireLevel(level.KeyStores); err != nil {
 		return nil, err
 	}
-	err := r.RequireBelow(ids.KeyStoresOf(r.Scope), maxStores, "The account", "key stores in this region")
+	err := r.RequireBelow(ids.KeyStoresOf(r.Scope), limits.KeyStores, "This region of the account")
 	if err != nil {
 		return nil, err
 	}
@@ -139,9 +137,9 @@ func applySettings(r *gate.Request, s *kms.KeyStore, q *kms.UpdateCustomKeyStore
 		switch {
 		case other.ID == s.ID:
 		case other.Name == s.Name:
-			return kms.Errorf(kms.CodeKeyStoreNameInUse, "The key store %s has this name already.", other.ID)
+			return kms.Errorf(kms.CodeKeyStoreNameInUse, "The key store %s already has this name.", other.ID)
 		case proxyURI(other) == proxyURI(s) && proxyURI(s) != before: // A merge can leave two stores at one address.
-			return kms.Errorf(kms.CodeXksURIInUse, "The key store %s has this endpoint and path already.", other.ID)
+			return kms.Errorf(kms.CodeXksURIInUse, "The key store %s already has this endpoint and path.", other.ID)
 		}
 	}
 	if given := q.XksProxyAuthenticationCredential; given != nil {
@@ -188,7 +186,8 @@ func openStore(r *gate.Request, id string) (*kms.KeyStore, error) {
 	if errors.Is(err, catalog.ErrNotFound) {
 		for named := range r.View.KeyStores(r.Scope) {
 			if named.Name == id {
-				return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound, "Give the store's id (cks-...), not its name.")
+				return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound,
+					"Specify the key store ID (cks-...), not its name.")
 			}
 		}
 		return nil, errNoStore(id)
@@ -262,8 +261,8 @@ func deleteStore(r *gate.Request, q *kms.CustomKeyStoreRequest) (*gate.Change, e
 		ids := r.View.IDs()
 		keys := ids.KeysIn(s.Scope, s.ID)
 		if n := r.View.Members(keys); n > 0 {
-			return kms.Errorf(kms.CodeKeyStoreHasKeys, "The key store %s still has keys (%d, with those pending "+
-				"deletion). Disconnecting it stops their use and loses nothing.", s.ID, n)
+			return kms.Errorf(kms.CodeKeyStoreHasKeys, "The key store %s still has keys (%d, including keys pending "+
+				"deletion). Disconnecting the store blocks their use without deleting data.", s.ID, n)
 		}
 		if s.State != kms.StoreDisconnected {
 			return errStoreState(s, "disconnect it first")
@@ -287,7 +286,7 @@ func replayedStore(r *gate.Request, rs *gate.Records) (*kms.KeyStore, error) {
 
 func checkDescribeStores(_ *gate.Request, q *kms.DescribeCustomKeyStoresRequest) error {
 	if q.CustomKeyStoreID != "" && q.CustomKeyStoreName != "" {
-		return kms.Errorf(kms.CodeValidation, "A key store is named by CustomKeyStoreId or by CustomKeyStoreName, not by both.")
+		return kms.Errorf(kms.CodeValidation, "Specify either CustomKeyStoreId or CustomKeyStoreName, but not both.")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -42,9 +43,10 @@ func checkTransitRotatable(r *gate.Request, k *catalog.Key, onDemand bool) error
 	case k.Spec == kms.SymmetricDefault:
 		return checkRotatable(k, onDemand)
 	case k.Usage != kms.SignVerify && k.Usage != kms.EncryptDecrypt && k.Usage != kms.GenerateVerifyMac:
-		return kms.Errorf(kms.CodeUnsupported, "%s is not rotated: Vault's API has no use for %s.", k.ARN, k.Usage)
+		return kms.Errorf(kms.CodeUnsupported,
+			"%s cannot be rotated: the Vault API does not support key usage %s.", k.ARN, k.Usage)
 	case k.ImportsRotations():
-		return kms.Errorf(kms.CodeUnsupported, "%s is not rotated: its material was imported.", k.ARN)
+		return kms.Errorf(kms.CodeUnsupported, "%s cannot be rotated: its material was imported.", k.ARN)
 	case k.Replica():
 		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
 	}
@@ -56,7 +58,7 @@ func rotateTransit(r *gate.Request, _ *TransitRotateRequest) (*gate.Change, erro
 	if err == nil {
 		err = checkTransitRotatable(r, k, true)
 	}
-	if err == nil && k.OnDemand >= maxOnDemandRotations {
+	if err == nil && int(k.OnDemand) >= limits.Rotations.Max {
 		if err = r.View.RequireLevel(level.TransitKeys); err == nil {
 			err = r.CheckGrowth()
 		}

@@ -146,7 +146,7 @@ func (c *Client) exchange(operation string, q request, answer any) *Error {
 	case response.StatusCode != http.StatusOK:
 		return responseError(operation, response.StatusCode, body)
 	case json.Unmarshal(body, answer) != nil:
-		return invalid("it is not the JSON that the specification asks for")
+		return invalid("the body is not the JSON that the specification requires")
 	}
 	return nil
 }

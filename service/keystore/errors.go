@@ -42,7 +42,7 @@ type Error struct {
 func failed(f Fault, text string) *Error { return &Error{Fault: f, text: text} }
 
 func invalid(why string) *Error {
-	return failed(InvalidResponse, "sent a response that cannot be used: "+why+". Tell its administrator")
+	return failed(InvalidResponse, "sent a response that cannot be used: "+why+". Contact its administrator")
 }
 
 // Error implements error.
@@ -91,13 +91,14 @@ func networkError(ctx context.Context, err error) *Error {
 		return failed(TimedOut, fmt.Sprintf("did not respond within %s. Try again", Timeout))
 	}
 	if errors.Is(err, egress.ErrProxy) {
-		return &Error{Unreachable, "cannot be reached through the node's HTTPS_PROXY. An operator checks that " +
-			"variable, and allows the host there or adds it to NO_PROXY", err}
+		return &Error{Unreachable, "cannot be reached through the node's HTTPS_PROXY. An operator must check that " +
+			"variable, and allow the host at that proxy or add it to NO_PROXY", err}
 	}
 	if isAlert(err) { // In TLS 1.3 a client learns only after the handshake that its certificate was refused.
 		return &Error{BadTLS, describeTLS(err), err}
 	}
-	return &Error{Unreachable, "cannot be reached, or broke off. Check that it runs at the key store's endpoint", err}
+	return &Error{Unreachable,
+		"cannot be reached, or closed the connection. Check that it is running at the key store's endpoint", err}
 }
 
 // namesByStatus stands in for an errorName that the specification does not have.
@@ -146,9 +147,9 @@ func namedError(operation, name string) *Error {
 	case "AccessDeniedException":
 		return failed(Denied, "denied access. Check its authorization rules")
 	case "ThrottlingException":
-		return failed(Throttled, "gets more requests than it accepts. Try again later")
+		return failed(Throttled, "is receiving too many requests. Try again later")
 	case "InvalidUriPathException":
-		return failed(Misconfigured, "does not know the URI path. Check the key store's path")
+		return failed(Misconfigured, "does not recognize the URI path. Check the key store's path")
 	case "DependencyTimeoutException":
 		return failed(TimedOut, "got no response from its key manager in time. Try again")
 	case "KeyNotFoundException":
@@ -158,8 +159,8 @@ func namedError(operation, name string) *Error {
 	case "InvalidKeyUsageException":
 		return only(aboutKey, KeyUnusable, "reports that the external key's usage does not allow the operation")
 	case "InvalidCiphertextException":
-		return only(operation == opDecrypt, InvalidCiphertext, "rejected the ciphertext: it was changed, or it was "+
-			"made with another encryption context or external key")
+		return only(operation == opDecrypt, InvalidCiphertext, "rejected the ciphertext: it was modified, or "+
+			"encrypted with a different encryption context or external key")
 	case "ValidationException", "UnsupportedOperationException", "InternalException":
 		return failed(InvalidResponse, "failed with "+name+". Ask its administrator to look at its log")
 	}

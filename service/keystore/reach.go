@@ -72,8 +72,8 @@ func (r Reach) Names(host string, port uint16) bool {
 }
 
 func errNotAllowed() *Error {
-	return failed(Unreachable, "has no address that this node may connect to. Check its name. An operator lists "+
-		"the allowed hosts in the setting key_store_hosts of every node")
+	return failed(Unreachable, "has no address that this node may connect to. Check its host name. An operator must "+
+		"list the allowed hosts in the setting key_store_hosts of every node")
 }
 
 // dial connects to a proxy. It may outlast the call that needed the connection, which then serves the next call.
@@ -115,14 +115,14 @@ func isAlert(err error) bool {
 func describeTLS(err error) string {
 	switch {
 	case isAlert(err):
-		return "refused a handshake of TLS 1.2 or 1.3. If it demands a client certificate, an operator puts one " +
-			"that it accepts in key_store_cert_file"
+		return "refused a TLS 1.2 or 1.3 handshake. If it requires a client certificate, an operator must set an " +
+			"accepted certificate in key_store_cert_file"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "has a TLS certificate that this node does not trust. An operator adds its CA to key_store_ca_file"
+		return "has a TLS certificate that this node does not trust. An operator must add its CA to key_store_ca_file"
 	case errors.As(err, new(x509.HostnameError)):
-		return "has a TLS certificate for another host than the key store's endpoint"
+		return "has a TLS certificate that does not match the key store's endpoint"
 	case errors.As(err, new(x509.CertificateInvalidError)):
 		return "has a TLS certificate that has expired or is not valid"
 	}
-	return "did not complete a handshake of TLS 1.2 or 1.3"
+	return "did not complete a TLS 1.2 or 1.3 handshake"
 }

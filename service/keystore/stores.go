@@ -51,9 +51,9 @@ func (c *Client) enter(record *kms.KeyStore, operation string) (leave func(Fault
 	}
 	switch {
 	case operation != opHealth && s.timeouts >= hangingAfter && s.calls > 0:
-		return nil, failed(Suspended, "did not respond to the last requests in time. Try again later")
+		return nil, failed(Suspended, "did not respond to recent requests in time. Try again later")
 	case operation != opHealth && s.calls >= max(1, share), c.accounts[account] >= max(1, most/2), c.calls >= most:
-		return nil, failed(Busy, "was not asked, because this node waits for too many responses. Try again later")
+		return nil, failed(Busy, "was not contacted, because this node has too many pending requests. Try again later")
 	}
 	s.calls++
 	c.accounts[account]++

@@ -44,7 +44,8 @@ func contextPairs(pairs []contextPair, context map[string]string) (_ []contextPa
 	size = 2
 	for key, value := range context {
 		if size += 4 + len(key) + len(value); size > MaxContext {
-			return nil, 0, kms.Errorf(kms.CodeValidation, "The encryption context is too long: its keys and values, with 4 bytes for each pair, may have %d bytes.", MaxContext-2)
+			return nil, 0, kms.Errorf(kms.CodeValidation, "The encryption context is too long: its keys and values, "+
+				"plus 4 bytes for each pair, can total at most %d bytes.", MaxContext-2)
 		}
 		if !utf8.ValidString(key) || !utf8.ValidString(value) {
 			return nil, 0, kms.Errorf(kms.CodeValidation, "The encryption context is not valid UTF-8.")

@@ -23,7 +23,7 @@ const kekSize = 32
 // is not one of kms.WrappingKeySpecs.
 func GenerateWrappingKey(spec kms.KeySpec) (private secret.Bytes, publicSPKI []byte, err error) {
 	if !slices.Contains(kms.WrappingKeySpecs, spec) {
-		return nil, nil, kms.Errorf(kms.CodeValidation, "There are no wrapping keys of key spec %q.", spec)
+		return nil, nil, kms.Errorf(kms.CodeValidation, "Key spec %q is not supported for wrapping keys.", spec)
 	}
 	pair, err := GeneratePair(spec)
 	return pair.Private, pair.Public, err
@@ -119,7 +119,8 @@ func unwrapAES(key *rsaKey, h crypto.Hash, wrapped []byte) ([]byte, error) {
 
 // errInvalidWrapped is the error for all encrypted key material that fails to decrypt.
 func errInvalidWrapped() error {
-	return kms.Errorf(kms.CodeInvalidCiphertext, "The encrypted key material is not valid: it was changed, or it was encrypted with another wrapping key or algorithm.")
+	return kms.Errorf(kms.CodeInvalidCiphertext, "The encrypted key material is not valid: it was modified, or "+
+		"encrypted with a different wrapping key or algorithm.")
 }
 
 // ParseImport parses imported key material and returns its stored encoding, which the caller must wipe. A key has the
@@ -165,7 +166,8 @@ func ParseImport(spec kms.KeySpec, plain []byte) (secret.Bytes, error) {
 }
 
 func errImport(spec kms.KeySpec, cause error) error {
-	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not that of a key of key spec %s.", spec).WithCause(cause)
+	return kms.Errorf(kms.CodeIncorrectKeyMaterial,
+		"The key material does not match key spec %s.", spec).WithCause(cause)
 }
 
 // Fingerprint returns 64 hexadecimal digits that identify the material. They do not depend on who imports the material

@@ -168,7 +168,7 @@ func TestParseImportTakesLengths(t *testing.T) {
 				t.Errorf("%d bytes of %s were taken", size, spec)
 			}
 			wantError(t, fmt.Sprintf("%d bytes of %s", size, spec), err,
-				fmt.Sprintf("incorrect_key_material: The key material is not that of a key of key spec %s.", spec))
+				fmt.Sprintf("incorrect_key_material: The key material does not match key spec %s.", spec))
 		}
 		for _, size := range bounds {
 			plain := randomBytes(size)

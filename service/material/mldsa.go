@@ -82,7 +82,8 @@ func (k *mldsaKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, si
 		if err := checkMu(message); err != nil {
 			return err
 		}
-		return kms.Errorf(kms.CodeUnsupported, "Verify does not take message type EXTERNAL_MU; verify the message itself with message type RAW.")
+		return kms.Errorf(kms.CodeUnsupported,
+			"Verify does not support message type EXTERNAL_MU; verify the message itself with message type RAW.")
 	default:
 		return errMessageType(a, t)
 	}

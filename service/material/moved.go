@@ -26,7 +26,8 @@ func vaultKeySize(name string) (int, error) {
 	case name == kms.VaultAES256:
 		return 32, nil
 	case name != kms.VaultChaCha && name != kms.VaultXChaCha:
-		return 0, kms.Errorf(kms.CodeValidation, "Symmetric material from Vault needs its cipher, such as %s.", kms.VaultAES256)
+		return 0, kms.Errorf(kms.CodeValidation,
+			"Symmetric material from Vault must specify its cipher, such as %s.", kms.VaultAES256)
 	case FIPS():
 		return 0, kms.Errorf(kms.CodeUnsupported, "The cipher %s is not available in FIPS mode.", name)
 	}

@@ -17,7 +17,7 @@ type Pair struct {
 // and CodeUnsupported in the same cases as Generate.
 func GeneratePair(spec kms.KeySpec) (Pair, error) {
 	if !slices.Contains(kms.DataKeyPairSpecs, spec) {
-		return Pair{}, kms.Errorf(kms.CodeValidation, "There are no data key pairs of key spec %q.", spec)
+		return Pair{}, kms.Errorf(kms.CodeValidation, "Key spec %q is not supported for data key pairs.", spec)
 	}
 	if err := CheckSupported(spec); err != nil {
 		return Pair{}, err

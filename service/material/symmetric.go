@@ -58,7 +58,8 @@ func (h Header) appendTo(dst []byte) []byte {
 
 // errInvalidCiphertext is the error for every ciphertext that fails to decrypt, whatever the cause.
 func errInvalidCiphertext() error {
-	return kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext is not valid: it was changed, or it was made with another encryption context.")
+	return kms.Errorf(kms.CodeInvalidCiphertext,
+		"The ciphertext is not valid: it was modified, or encrypted with a different encryption context.")
 }
 
 // Encrypt encrypts plaintext and appends the ciphertext to dst. The parameters keyID and version identify this material

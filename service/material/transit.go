@@ -93,8 +93,9 @@ func (k *Key) HMAC(h crypto.Hash, message []byte) ([]byte, error) {
 	}
 	defer k.mu.RUnlock()
 	if len(k.hmacKey) == 0 {
-		return nil, kms.Errorf(kms.CodeValidation, "This version was moved from Vault without its HMAC key, which "+
-			"'lockstep migrate vault --hmac' brings. If no HMAC from Vault must match, rotate the key instead.")
+		return nil, kms.Errorf(kms.CodeValidation, "This version was migrated from Vault without its HMAC key. "+
+			"Import the HMAC key with 'lockstep migrate vault --hmac'. If you do not need to verify or reproduce "+
+			"HMACs from Vault, rotate the key instead.")
 	}
 	mac := hmac.New(h.New, k.hmacKey)
 	mac.Write(message)

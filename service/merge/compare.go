@@ -115,16 +115,19 @@ func (m *merger) planRecord(r *gate.Request, ref fsm.Ref, final bool) (*plan, er
 	c := m.compare(r, &plan{Change: gate.Change{Event: eventCompared}}, ref)
 	c.final = final
 	defer c.wipe()
-	if ref.Kind.Clear() {
+	switch {
+	case ref.Kind == fsm.KindApprovers:
+		c.compareApprovers()
+	case ref.Kind.Clear():
 		c.compareClear()
-	} else if c.load() {
+	case c.load():
 		c.compareBodies()
 	}
 	if c.err == nil || kms.CodeOf(c.err) == kms.CodeSealed {
 		return c.p, c.err
 	}
 	c.p = &plan{Change: gate.Change{Event: eventCompared}}
-	c.report(c.subject, "was changed there, but a record does not open, here or there")
+	c.report(c.subject, "was changed there, but its record cannot be decrypted on at least one side")
 	return c.p, nil
 }
 
@@ -142,7 +145,7 @@ func (c *comparison) load() bool {
 	if some := cmp.Or(c.ours, c.theirs); some != nil {
 		c.describe(some)
 	}
-	if !c.check(cmp.Or(errOurs, errTheirs)) || reflect.DeepEqual(c.ours, c.theirs) {
+	if !c.check(cmp.Or(errOurs, errTheirs)) || reflect.DeepEqual(c.ours, c.theirs) || c.sharesOnlyID() {
 		return false
 	}
 	var known bool
@@ -214,7 +217,8 @@ func (c *comparison) hasEnded(body any) bool { return c.ended != nil && c.ended(
 func (c *comparison) compareAddition() {
 	unchanged := c.base != nil && origin(c.base) == origin(c.theirs) &&
 		reflect.DeepEqual(c.valueAt(c.base, ""), c.valueAt(c.theirs, "")) && !hasNewMaterial(c.base, c.theirs)
-	if !c.final || unchanged || c.hasEnded(c.theirs) {
+	revokes := c.ref.Kind == fsm.KindSuspension // Revocations come first.
+	if !c.final && !revokes || unchanged || c.hasEnded(c.theirs) {
 		return
 	}
 	d := &difference{comparison: c, text: "was created there"}
@@ -271,7 +275,7 @@ func (c *comparison) madeHere(body any) bool {
 // The time of the parting is a lower bound, and an earlier merge may have added the resource.
 func (c *comparison) mayBeTheirs() bool {
 	byName := slices.Contains([]fsm.Kind{fsm.KindIdentity, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindAlias,
-		fsm.KindSecret}, c.ref.Kind)
+		fsm.KindSecret}, c.ref.Kind) || gate.FieldOf[string](c.ours, "ImportedID") != ""
 	return isDeleted(c.backup, c.ref) &&
 		(!byName || c.continuesMerged() || gate.FieldOf[int64](c.ours, "Created") < c.r.View.Numbering().Since)
 }

@@ -29,7 +29,7 @@ type difference struct {
 
 const (
 	bothChanged  = "; both sides changed it, so review it"
-	couldWiden   = "; the same here could also give access, so review it"
+	couldWiden   = "; repeating that here could also give access, so review it"
 	deletedThere = "was deleted there"
 )
 

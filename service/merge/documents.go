@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
@@ -88,12 +89,31 @@ func (d *difference) narrow(kind policy.Kind, ours, theirs, inlineName string) (
 	case managed != nil && len(managed.Versions) >= maxPolicyVersions &&
 		versionWith(managed, versionKey(narrowed)) == nil:
 		d.missing("allows less there, and has no room for another version here" + thereItIs(theirs))
+	case !hasRoom(d.ours, kind, inlineName, narrowed):
+		d.missing(there + ", and has no room for it here" + thereItIs(theirs))
 	case !d.edits:
 		d.missing(there + thereItIs(theirs))
 	default:
 		return narrowed, d.repeat(there, "loses that access here", undo)
 	}
 	return "", false
+}
+
+// hasRoom is false for an identity that would exceed its size limits with a policy. Its record could then not be
+// written, which would also block its other revocations.
+func hasRoom(body any, kind policy.Kind, inlineName, text string) bool {
+	old, ok := body.(*kms.Identity)
+	if !ok {
+		return true
+	}
+	next := *old
+	if kind == policy.TrustPolicy {
+		next.Trust = text
+	} else {
+		next.Inline = maps.Clone(old.Inline)
+		putInline(&next, inlineName, text)
+	}
+	return limits.Outgrown(limits.IdentitySize(old), &next) == nil
 }
 
 // combine returns a document with the statements that both sides kept or either side added, or "" if that is unusable.

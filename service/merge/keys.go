@@ -99,7 +99,8 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	for _, k := range ours {
 		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
 		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
-			p.noteSkipped("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
+			p.noteSkipped("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel the deletion "+
+				"to keep the key")
 		}
 		if err := m.addMaterial(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
 			return nil, err
@@ -130,7 +131,7 @@ func (m *merger) skipUnreadable(p *plan, what, name string, err error) (*plan, e
 	if kms.CodeOf(err) == kms.CodeSealed {
 		return nil, err
 	}
-	p.noteStranded(what, name, "has a record that does not open, here or in the backup")
+	p.noteStranded(what, name, "has a record that cannot be decrypted, in the cluster or in the backup")
 	return p, nil
 }
 
@@ -155,7 +156,7 @@ func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*k
 	}
 	switch {
 	case why != "" && !m.selected.keys[arn]:
-		note("key", arn, "%s; name it (--key) to bring it back", why)
+		note("key", arn, "%s; to recover it, merge it with --key", why)
 	case slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.Primary() && o.State == kms.StatePendingDeletion }):
 		note("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
 	case k.Origin != kms.OriginExternal && !slices.ContainsFunc(k.Materials, offer.canSupply):
@@ -191,7 +192,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 		} else if err != nil {
 			k.DefaultPolicy = true
 			usable = false
-			p.noteSkipped("policy of key", m.keyARN(k), "does not open: the key has the default policy")
+			p.noteSkipped("policy of key", m.keyARN(k), "cannot be decrypted, so the key gets the default policy")
 		}
 	}
 	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
@@ -227,11 +228,12 @@ func (m *merger) restoreGrants(r *gate.Request, p *plan, k *kms.Key, raw [16]byt
 	for i, g := range m.backup.Grants(k.Scope, raw, "", maxWritesWithGrants+1) {
 		if !m.rejoining {
 			p.noteSkipped("grants of key", m.keyARN(k),
-				"may have been revoked since: create those that are needed again")
+				"may have been revoked after the backup: recreate the grants that you need")
 			break
 		}
 		if len(p.Writes) >= maxWritesWithGrants || size >= maxBytesWithGrants {
-			p.noteSkipped("grants of key", m.keyARN(k), "are very many: %d come back, so create the others again", i)
+			p.noteSkipped("grants of key", m.keyARN(k), "are too many to merge: only %d are recovered, so "+
+				"recreate the others", i)
 			break
 		}
 		if err := m.copyRecord(r, p, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}); err != nil {
@@ -249,9 +251,10 @@ func (m *merger) restoreAliases(r *gate.Request, p *plan, k *kms.Key, raw [16]by
 		case r.View.Peek("an alias that is skipped is only reported").Has(ref):
 			p.noteAliasClash(a.Name, k)
 		case m.rejoining && m.parting.changedHere(ref):
-			p.noteSkipped("alias", a.Name, "was deleted here, and does not name %s again", k.ID)
+			p.noteSkipped("alias", a.Name, "was deleted here, so it is not recreated for key %s", k.ID)
 		case len(p.Writes) >= maxAliases:
-			p.noteSkipped("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
+			p.noteSkipped("alias", a.Name, "is skipped because key %s has too many aliases to merge: "+
+				"create it again", k.ID)
 		default:
 			p.noteAdded("alias", a.Name, "names %s again", k.ID)
 			if err := m.copyRecord(r, p, ref); err != nil {

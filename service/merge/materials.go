@@ -49,7 +49,8 @@ func (m *merger) loadBackupMaterial(r *gate.Request, p *plan, keys []*kms.Key) (
 			o.wipe()
 			return nil, err
 		case err != nil:
-			p.noteStranded("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
+			p.noteStranded("key", m.keyARN(o.key), "has a version %d that cannot be decrypted "+
+				"in the backup", one.Version)
 		case record == nil:
 		case one.Expires > 0 && one.Expires <= r.LogNow():
 			record.Wipe()
@@ -168,7 +169,7 @@ func (o *backupMaterial) isRotatedFrom(k *kms.Key) bool {
 // in p.
 func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) error {
 	if k.Destroying {
-		p.noteSkipped("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")
+		p.noteSkipped("key", m.keyARN(k), "is being destroyed; to recover it afterwards, merge it with --key")
 		return nil
 	}
 	arn, added := m.keyARN(k), len(p.added)
@@ -221,13 +222,13 @@ func (m *merger) addMaterial(r *gate.Request, p *plan, k *kms.Key, o *backupMate
 				note = p.noteStranded
 			}
 			note("key", arn, "lacks its imported version %d, perhaps on purpose; "+
-				"name it (--key) to bring that back",
+				"to recover that version, merge the key with --key",
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
 			p.noteAdded("key", arn, "gets its deleted version %d back", theirs.Version)
 		case k.Spec != kms.SymmetricDefault && k.ImportsRotations():
-			p.noteStranded("key", arn, "has other imported material in the backup: import that into a new key")
+			p.noteStranded("key", arn, "has other imported material in the backup: import that material into a new key")
 		default:
 			if err := r.View.RequireLevel(level.MergedMaterial); err != nil {
 				return err
@@ -270,7 +271,7 @@ func (m *merger) setAsideLostImports(r *gate.Request, p *plan, k *kms.Key, o *ba
 		lost := func(one kms.Material) bool { return one.Missing && !o.key.Holds(one.ID) }
 		if !m.rejoining && slices.ContainsFunc(k.Materials, lost) {
 			p.noteSkipped("key", arn, "is pending import of material that the backup lacks too; "+
-				"name it (--key) to use its other versions")
+				"to use the key's other versions, merge it with --key")
 		}
 		return
 	}

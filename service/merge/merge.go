@@ -233,8 +233,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	}
 	if q.RepeatRevocations {
 		if !m.selected.selectsAll() {
-			return nil, kms.Errorf(kms.CodeValidation, "Revocations are repeated for the whole state, so name no key "+
-				"or secret. Nothing was changed.")
+			return nil, kms.Errorf(kms.CodeValidation, "Revocations can only be repeated for the entire cluster "+
+				"state. Do not specify a key or secret. Nothing was changed.")
 		}
 		if err := checkLeftBehind(r.View.State(), m.backup.State()); err != nil {
 			return nil, err
@@ -254,8 +254,8 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 // checkLevel rejects a backup of a level that this cluster has not taken. Package backup has checked its origin.
 func (m *merger) checkLevel(now *catalog.View) error {
 	if level := m.backup.State().Level(); level > now.State().Level() {
-		return kms.Errorf(kms.CodeLevelNotTaken, "The backup has level %d, which the cluster has not taken: "+
-			"see 'lockstep operator level'.", level)
+		return kms.Errorf(kms.CodeLevelNotTaken,
+			"The backup is at level %d, which is above the cluster's level: see 'lockstep operator level'.", level)
 	}
 	return nil
 }
@@ -310,6 +310,7 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 				return nil, nil
 			}
 			p.BeyondLimit = true // The backup may have the last copy of a key.
+			p.MergedWithShares = true
 			p.Audit = m.auditEvents(r, p)
 			return &p.Change, nil
 		})
@@ -326,8 +327,8 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 
 // errUnfinished returns the error for a merge that stopped partway.
 func errUnfinished(err error) error {
-	return kms.Errorf(kms.CodeOutcomeUnknown, "The merge stopped before its end. What it has added stays; "+
-		"run it again to add the rest. The cause: %s", kms.AsError(err).Message).WithCause(err)
+	return kms.Errorf(kms.CodeOutcomeUnknown, "The merge stopped before it finished. The items already added are "+
+		"kept; run the merge again to add the rest. The cause: %s", kms.AsError(err).Message).WithCause(err)
 }
 
 // report builds the response from the plans of a merge. It is safe for concurrent use.

@@ -64,7 +64,7 @@ func selectARNs(set map[string]bool, what string, names []string, found map[stri
 			return kms.Errorf(kms.CodeNotFound, "The backup has no %s %s. Nothing was changed.", what,
 				kms.Printable(name))
 		case len(arns) > 1 && !kms.IsMultiRegionID(name):
-			return kms.Errorf(kms.CodeValidation, "In the backup, %s names both %s and %s: give the ARN.",
+			return kms.Errorf(kms.CodeValidation, "In the backup, %s matches both %s and %s: specify the ARN.",
 				kms.Printable(name), arns[0], arns[1])
 		}
 		for _, arn := range found[name] {
@@ -119,11 +119,11 @@ func (m *merger) whyKeyDestroyed(now *catalog.View, k *kms.Key) string {
 // alias, because Vault's clients reach a key only by its name.
 func (p *plan) noteAliasClash(alias string, k *kms.Key) {
 	if k.Managed != "" {
-		p.noteSkipped("alias", alias, "names another key now, and no longer %s, which still decrypts", k.ID)
+		p.noteSkipped("alias", alias, "names another key now; its former key %s still decrypts", k.ID)
 		return
 	}
-	p.noteSkipped("alias", alias, "names another key now, and no longer %[1]s. It opens only that key's ciphertexts. "+
-		"For the others, name this key by its id, or by a new name: 'lockstep alias create %[2]s-merged %[1]s'",
+	p.noteSkipped("alias", alias, "names another key now, so it cannot decrypt the ciphertexts of its former key "+
+		"%[1]s. Specify the former key by its ID, or give it a new alias: 'lockstep alias create %[2]s-merged %[1]s'",
 		k.ID, alias)
 }
 
@@ -139,8 +139,10 @@ func (m *merger) whySecretDestroyed(now *catalog.View, ours, theirs *kms.Secret)
 	case freed <= m.parting.at && freed < theirs.Created: // The same, and the backup has freed the name again.
 	case freed >= max(theirs.Created, theirs.Current().Created):
 		// Only a value that the cluster had can have been destroyed here.
-		had := m.backup.Epoch() == now.Epoch() || theirs.Current().Created <= m.parting.at ||
-			m.mergedUpTo >= m.backup.Index()
+		// An imported one has its source's date.
+		shared := theirs.Current().Created <= m.parting.at &&
+			!(theirs.Current().Imported && m.parting.changedThere(now.IDs().Secret(theirs.Scope, theirs.Name)))
+		had := m.backup.Epoch() == now.Epoch() || shared || m.mergedUpTo >= m.backup.Index()
 		return "was destroyed on purpose", had
 	case freed != 0:
 		return "was destroyed on purpose, but the backup has a later write", false

@@ -25,7 +25,7 @@ func (m *merger) objectSteps(now *catalog.View) (steps []step, accounts []string
 	return steps, accounts
 }
 
-// planObject plans to add an object that the cluster lacks. A value never changes, so one that both have needs nothing.
+// planObject plans to add an object that the cluster lacks. It never replaces a value that can be read.
 func (m *merger) planObject(r *gate.Request, ref fsm.Ref, arn string) (*plan, error) {
 	p := &plan{Change: gate.Change{Event: "object.merged"}}
 	o, err := openLive[kms.Object](m.backup, ref)
@@ -38,8 +38,11 @@ func (m *merger) planObject(r *gate.Request, ref fsm.Ref, arn string) (*plan, er
 		return m.skipUnreadable(p, whatObject, arn, err)
 	}
 	if ours != nil {
-		secret.Wipe(ours.Value)
-		if ours.Destroyed != 0 && o.Destroyed == 0 {
+		defer secret.Wipe(ours.Value)
+		if !secret.Equal(ours.Value, o.Value) {
+			p.noteStranded(whatObject, arn, "has another value here, which was imported with the same ID %q",
+				o.ImportedID)
+		} else if ours.Destroyed != 0 && o.Destroyed == 0 {
 			p.noteSkipped(whatObject, arn, "is destroyed here: 'lockstep kmip restore %s' brings it back", o.ID)
 		}
 		return p, nil
@@ -65,11 +68,13 @@ func (m *merger) planObject(r *gate.Request, ref fsm.Ref, arn string) (*plan, er
 
 // mayBeErased reports whether the cluster may lack an object because a client destroyed it, and notes that in p.
 func (m *merger) mayBeErased(now *catalog.View, p *plan, o *kms.Object) bool {
-	const remedy = "; name it (--secret) to bring it back"
+	const remedy = "; to recover it, merge it with --secret"
 	arn := o.ARN(m.request.Partition)
 	earliest := cmp.Or(o.Erasure(), m.backup.LogTime()+kms.ObjectWait.Milliseconds())
+	approvers := fsm.Ref{Kind: fsm.KindApprovers, ID: fsm.ApproversID}
+	held := now.Has(approvers) || m.backup.Has(approvers) // The erasure may never have been approved.
 	switch {
-	case isDeleted(now, now.IDs().Object(o.Account, o.ID)), o.Erasure() != 0 && earliest <= now.LogTime():
+	case isDeleted(now, now.IDs().Object(o.Account, o.ID)), o.Erasure() != 0 && earliest <= now.LogTime() && !held:
 		p.noteSkipped(whatObject, arn, "was destroyed on purpose"+remedy)
 	case earliest+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindObject),
 		now.MayHaveForgotten(fsm.KindObject, o.Account, earliest) && earliest <= now.LogTime():

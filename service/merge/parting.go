@@ -79,8 +79,8 @@ func (p *parting) mayHaveForgotten(kind fsm.Kind) bool {
 func checkLeftBehind(now, backup *fsm.View) error {
 	restored, _ := now.Restored()
 	if began := now.Began(); began == fsm.FirstEpoch || began == backup.Began() || began == restored.Epoch {
-		return kms.Errorf(kms.CodeConflict, "Revocations are repeated only from nodes that a failover or recovery "+
-			"went on without, and this state is not theirs. Nothing was changed. Merge it without "+
+		return kms.Errorf(kms.CodeConflict, "Revocations can only be repeated from nodes that were excluded by a "+
+			"failover or recovery, and this data is not from such a node. Nothing was changed. Merge it without "+
 			"--repeat-revocations, which lists any revocations that the cluster lacks.")
 	}
 	return nil

@@ -84,21 +84,21 @@ func (o overlay) checkFits(r *gate.Request, body any) error {
 		case err != nil:
 			return err
 		case k == nil || isPending(k.(*kms.Key)):
-			why = "Its key is deleted or pending deletion."
+			why = "The alias's key is deleted or pending deletion."
 		case !r.View.HasFewer(r.View.IDs().AliasesOf(body.Scope, body.KeyID), gate.MaxAliasesOfKey):
-			why = "Its key has too many aliases."
+			why = "The alias's key has too many aliases."
 		case mount != kms.TransitMount && r.View.HoldsSecrets(body.Scope, mount):
-			why = "Its mount holds secrets here."
+			why = "The alias's mount holds secrets in this cluster."
 		}
 	case *kms.KeyStore:
 		for other := range r.View.KeyStores(body.Scope) {
 			if other.Name == body.Name && other.ID != body.ID {
-				why = "Another key store has its name."
+				why = "Another key store has the same name."
 			}
 		}
 	}
 	if why != "" {
-		return kms.Errorf(kms.CodeConflict, "%s Change that first, or dismiss the item.", why)
+		return kms.Errorf(kms.CodeConflict, "%s Resolve this conflict first, or dismiss the item.", why)
 	}
 	return nil
 }
@@ -174,12 +174,12 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 		return p, nil
 	}
 	refs := []fsm.Ref{ids.Account(account), ids.Identity(account, account)}
-	p.noteAdded("account", account, "comes back with its root, but without users, roles and policies")
+	p.noteAdded("account", account, "comes back with its root user, but without users, roles and policies")
 	forEachRecord(m.backup, fsm.KindCredential, nil, func(c *kms.Credential) {
 		secret.Wipe(c.Secret)
 		if c.Account == account && c.Identity == account && !c.Disabled && !m.recording {
 			refs = append(refs, ids.Credential(c.AccessKeyID))
-			p.noteAdded("access key", c.AccessKeyID, "of the root of %s works again", account)
+			p.noteAdded("access key", c.AccessKeyID, "of the root user of %s works again", account)
 		}
 	})
 	for _, ref := range refs {

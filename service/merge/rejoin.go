@@ -16,7 +16,7 @@ func rejoinSite(ctx context.Context, r *gate.Request, q *ceremony.RejoinSiteRequ
 			record bool) (*ceremony.MergeSnapshotAnswer, error) {
 			m := &merger{request: r, backup: from, rejoining: how.RepeatRevocations, recording: record}
 			return m.run(ctx, how)
-		})
+		}, r.UseApproval)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -2,10 +2,12 @@ package merge
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -71,7 +73,7 @@ func inspect(r *gate.Request, item *kms.OpenItem, use func(*review) error) (err 
 }
 
 func errManual() error {
-	return kms.Errorf(kms.CodeConflict, "It cannot be accepted. Repeat the change manually, or dismiss the item.")
+	return kms.Errorf(kms.CodeConflict, "The item cannot be accepted. Repeat the change manually, or dismiss the item.")
 }
 
 func (v *review) fingerprint() string { return fingerprint(v.r, v.valueAt(v.ours, v.item.Field)) }
@@ -102,8 +104,8 @@ func (v *review) checkUnchanged(start *fsm.View, ref fsm.Ref) error {
 		return errManual()
 	case fingerprint(v.r, v.guardAt(v.ours, v.item.Field)) != v.item.Here ||
 		origin(v.ours) != v.item.Record.Origin || deleted > v.item.Created || v.mayBeClosedAgain(start, ref):
-		return kms.Errorf(kms.CodeConflict, "It was changed here after the rejoin. Repeat the change manually, or "+
-			"dismiss the item.")
+		return kms.Errorf(kms.CodeConflict,
+			"The resource was changed here after the rejoin. Repeat the change manually, or dismiss the item.")
 	}
 	return nil
 }
@@ -133,18 +135,20 @@ func (v *review) accept(c *gate.Change) error {
 			return err
 		}
 		if catalog.WipeBody(other); origin(other) != need.Origin {
-			return kms.Errorf(kms.CodeConflict, "It depends on the %s. Accept that first; if it was deleted or "+
-				"replaced here, dismiss this item.", need.Name)
+			return kms.Errorf(kms.CodeConflict, "The item depends on the %s. Accept the item for that resource "+
+				"first. If the resource was deleted or replaced here, dismiss this item.", need.Name)
 		}
 	}
 	if f, key := v.fieldAt(v.item.Field); f != nil {
-		f.assign(v.ours, v.theirs, key)
+		if err := v.acceptField(f, key); err != nil {
+			return err
+		}
 	} else if v.item.Field == "" {
 		v.ours = v.theirs
 	}
 	if v.fingerprint() != v.item.There {
-		return kms.Errorf(kms.CodeConflict, "It exceeds a limit of the resource, such as that on tags or versions. "+
-			"Remove one, and accept the item again.")
+		return kms.Errorf(kms.CodeConflict, "The change exceeds a limit of the resource, such as the number of tags "+
+			"or versions. Remove one, and accept the item again.")
 	}
 	var scopes []fsm.ScopeID
 	for _, scope := range v.item.Scopes {
@@ -155,6 +159,22 @@ func (v *review) accept(c *gate.Change) error {
 		return err
 	}
 	return none.put(v.r, c, refOf(*v.item.Record), v.ours, scopes)
+}
+
+// acceptField takes over one value. An identity must pass the checks that a direct edit would.
+func (v *review) acceptField(f *field, key string) error {
+	i, ok := v.ours.(*kms.Identity)
+	if !ok {
+		f.assign(v.ours, v.theirs, key)
+		return nil
+	}
+	size, claimTags := limits.IdentitySize(i), maps.Clone(i.ClaimTags)
+	f.assign(i, v.theirs, key)
+	if l := limits.Outgrown(size, i); l != nil {
+		return kms.Errorf(kms.CodeConflict,
+			"The change exceeds the limit of %d %s. Remove unused policies, and accept the item again.", l.Max, l.Items)
+	}
+	return catalog.CheckNewClaimTags(i, claimTags)
 }
 
 func listItems(r *gate.Request, q *ceremony.ListOpenItemsRequest) (any, error) {
@@ -266,6 +286,9 @@ func closeItem(ctx context.Context, r *gate.Request, id fsm.ID, event string, ac
 		}
 		return c, c.Delete(r, ref, &kms.OpenItem{Schema: 1})
 	})
+	if kms.CodeOf(err) == kms.CodeApprovalRequired { // The other items can still be closed.
+		return entry, err, nil
+	}
 	return entry, refusal, err
 }
 

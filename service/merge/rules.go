@@ -60,7 +60,7 @@ func init() {
 		fsm.KindRevocations: &sessionsRule, fsm.KindSecretID: &secretIDRule, fsm.KindStoredToken: &tokenRule,
 		fsm.KindKey: &keyRule, fsm.KindPolicy: &keyPolicyRule, fsm.KindGrant: &grantRule, fsm.KindAlias: &aliasRule,
 		fsm.KindKeyStore: &keyStoreRule, fsm.KindSecret: &secretRule, fsm.KindMount: &mountRule,
-		fsm.KindObject: &objectRule, fsm.KindSetting: &settingRule,
+		fsm.KindObject: &objectRule, fsm.KindSetting: &settingRule, fsm.KindSuspension: &suspensionRule,
 	}
 	for _, kind := range fsm.Kinds() {
 		if rules[kind] == nil {

@@ -75,7 +75,7 @@ func (c *comparison) compareSealConfig() {
 	}
 	if ours.SetID != theirs.SetID && c.rekeyedThere() {
 		c.report(subject{what: "key shares", name: "of the cluster"},
-			"were replaced there: rekey, unless you have since")
+			"were replaced there: rekey, unless you have already done so")
 	}
 	for _, w := range slices.Concat(ours.Wrappers, theirs.Wrappers) {
 		is := func(other seal.Wrapper) bool { return other.Name == w.Name }
@@ -96,9 +96,9 @@ func (c *comparison) compareNode(ours, theirs []byte) {
 		usual := c.r.View.RevocationBound()
 		switch our, their := siteBound(ours, usual), siteBound(theirs, usual); {
 		case their < our:
-			c.report(s, "had its bound lowered to "+kms.ShortDuration(their)+" there")
+			c.report(s, "had its revocation bound lowered to "+kms.ShortDuration(their)+" there")
 		case their > our && site != "":
-			c.p.remind(s, "had its bound raised to "+kms.ShortDuration(their)+" there")
+			c.p.remind(s, "had its revocation bound raised to "+kms.ShortDuration(their)+" there")
 		}
 		return
 	}

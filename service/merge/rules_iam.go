@@ -34,6 +34,7 @@ var accountRule = rule{
 	fields: []field{
 		{of: "Name", noun: "name"},
 		{of: "Alias", noun: "alias", decide: apply},
+		{of: "Suspended", noun: "suspended", toggle: true, decide: on(decideAccountSuspension)},
 		{of: "Disabled", noun: "disabled", decide: on(func(d *difference, ours, _ *kms.Account) {
 			if d.irrelevant = ours.Disabled; !ours.Disabled {
 				d.text = "was disabled there"
@@ -58,12 +59,13 @@ var identityRule = rule{
 	},
 	fields: []field{
 		{of: "Path", noun: "path", secret: true}, // The ARN shows it.
-		descriptionField, tagsField, inlineField, attachedField,
+		descriptionField, tagsField, inlineField, attachedField, suspendedField,
 		{of: "Groups", noun: "group", part: "group", decide: decideSource(groupDocuments)},
 		{of: "Boundary", noun: "permissions boundary", part: "boundary", decide: on(decideBoundary)},
 		policyField(field{of: "Trust", noun: "trust policy", part: "trust"}, policy.TrustPolicy,
 			func(i *kms.Identity) map[string]string { return map[string]string{"": i.Trust} },
 			func(i *kms.Identity, _, text string) { i.Trust = text }),
+		{of: "ClaimTags", noun: "claim tag", decide: askAndWarn},
 		{of: "MaxSession", noun: "maximum session seconds", decide: on(decideMaxSession)},
 		{of: "Logins", noun: "Vault login configuration", decide: askAndWarn,
 			values: reading(func(i *kms.Identity) any { return i.LoginSettings() })},

@@ -279,11 +279,11 @@ func (m *merger) compareMinVersions(r *gate.Request, p *plan, ours, theirs *kms.
 	onlyOurs := func(one kms.Material) bool { return int(one.Version) < theirs.MinDecryption && !theirs.Holds(one.ID) }
 	if len(ours.Materials) == 0 || max(theirs.MinDecryption, theirs.MinEncryption) > int(ours.Current().Version) ||
 		slices.ContainsFunc(ours.Materials, onlyOurs) {
-		c.missing(there + ", which would shut out versions that are in use here: set that once they are not")
+		c.missing(there + ", which would disable versions that are in use here: set these once they are unused")
 		return
 	}
 	undo := fmt.Sprintf("set "+both+" with Vault's API", ours.MinDecryption, ours.MinEncryption)
-	if !c.repeat(there, "no less here", undo) {
+	if !c.repeat(there, "gets at least these minimums here", undo) {
 		return
 	}
 	ours.MinDecryption = max(ours.MinDecryption, theirs.MinDecryption)

@@ -16,7 +16,7 @@ var accessKeyRule = rule{
 	about: named(func(_ string, c *kms.Credential) subject {
 		return ofAccount("access key", c.AccessKeyID, c.Account)
 	}),
-	ignored: "AccessKeyID Account Identity Secret Created Holder",
+	ignored: "AccessKeyID Account Identity Secret Created Holder CreatedBy",
 	added: on(func(d *difference, _, theirs *kms.Credential) {
 		d.text = "of " + d.holder(d.backup, theirs) + " " + d.text
 		d.irrelevant = d.conflict && theirs.Disabled
@@ -53,7 +53,7 @@ func decideAccessKey(d *difference, ours, theirs *kms.Credential) {
 	case ours.Disabled:
 		d.text += ", and is inactive here"
 	case name == "--root" && !d.rootKeepsAccessKey(ours.Account):
-		d.text += ", but the root would have none left here"
+		d.text += ", but the root user would have none left here"
 		d.advice = "Create or accept another, and then deactivate this one"
 		d.missing(d.text + ". " + d.advice)
 	default:
@@ -121,7 +121,7 @@ var sessionsRule = rule{
 		now := d.r.LogNow()
 		all, added := auth.Revoked(ours.Entries).Unexpired(now).Union(auth.Revoked(theirs.Entries).Unexpired(now))
 		d.text = "revokes " + text.Count(added, "more session") + " there"
-		if added == 0 || d.repeat(d.text, "does so here", "log in again") {
+		if added == 0 || d.repeat(d.text, "revokes the same sessions here", "log in again") {
 			ours.Entries = all
 			ignore(d)
 		}
@@ -133,7 +133,7 @@ var secretIDRule = rule{
 	about: named(func(_ string, s *kms.SecretID) subject {
 		return ofAccount("secret id", s.Role+" "+s.Accessor, s.Account)
 	}),
-	ignored:   "Account Role Identity Accessor Created UsesLeft Epoch Seed",
+	ignored:   "Account Role Identity Accessor Created UsesLeft Epoch Seed CreatedBy",
 	namesakes: func(ours, theirs any) bool { return origin(ours) != origin(theirs) },
 	ended: func(r *gate.Request, body any) bool {
 		s := body.(*kms.SecretID)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -19,7 +20,7 @@ var objectRule = rule{
 	about: named(func(partition string, o *kms.Object) subject {
 		return ofAccount(whatObject, o.ARN(partition), o.Account)
 	}),
-	ignored: "Account Scope ID Value Created Changed Restored",
+	ignored: "Account Scope ID ImportedID Value Created Changed Restored",
 	ended:   func(_ *gate.Request, body any) bool { return body.(*kms.Object).Erasure() != 0 },
 	added:   leftInSource("--secret"),
 	deleted: on(decideObjectName),
@@ -63,6 +64,13 @@ func (m *merger) followsRestore(ours *kms.Object, theirs any) bool {
 	_, since := m.parting.start.EpochCount()
 	return m.undoesRestore() &&
 		ours.Changed < since && (theirs == nil || ours.Changed <= theirs.(*kms.Object).Changed)
+}
+
+// sharesOnlyID reports whether the histories have imported different objects under one id, which planObject reports.
+func (c *comparison) sharesOnlyID() bool {
+	ours, _ := c.ours.(*kms.Object)
+	theirs, _ := c.theirs.(*kms.Object)
+	return ours != nil && theirs != nil && !secret.Equal(ours.Value, theirs.Value)
 }
 
 func nameOf(o *kms.Object) any {
@@ -135,7 +143,7 @@ func (d *difference) linkByName(group *[]*comparison) (blocker string) {
 				continue
 			}
 			*group = append(*group, c)
-			if c.load(); !d.check(c.err) || !c.canFollowName() || len(*group) > maxLinkedObjects {
+			if c.load(); !d.check(c.err) || c.sharesOnlyID() || !c.canFollowName() || len(*group) > maxLinkedObjects {
 				return holder.ID
 			}
 		}
@@ -177,7 +185,7 @@ func (c *comparison) followName() bool {
 		if ours.Destroyed != 0 {
 			undo = "destroy it with its client"
 		}
-		if !c.repeat(fmt.Sprintf("is %s there", nameOf(theirs)), "is the same here", undo) {
+		if !c.repeat(fmt.Sprintf("is %s there", nameOf(theirs)), "is changed to match here", undo) {
 			return false
 		}
 		ours.Attributes.Name = theirs.Attributes.Name
@@ -191,7 +199,7 @@ func (c *comparison) followName() bool {
 func decideObjectState(d *difference, ours, theirs *kms.Object) {
 	switch {
 	case theirs.State > max(ours.State, kms.ObjectActive):
-		d.revoke("is "+theirs.State.String()+" there", "is the same here",
+		d.revoke("is "+theirs.State.String()+" there", "is changed to match here",
 			"'lockstep kmip restore --active' makes it Active")
 	case theirs.State > ours.State || !d.rejoining:
 		apply(d)

@@ -14,7 +14,7 @@ import (
 
 // decideLimit takes over a retention setting unless that could destroy versions.
 func (d *difference) decideLimit(lowers bool) {
-	d.advice = "The same here could destroy versions, so set it yourself if you want that"
+	d.advice = "This setting could destroy versions here, so apply it manually if you want it"
 	if !lowers {
 		d.advice = "Set it here too, or later writes may destroy versions"
 		protect(d)
@@ -65,6 +65,7 @@ var versionsField = field{of: "Versions", noun: "version", toggle: true, decide:
 		if v := to.Version(number); v != nil {
 			v.Undeleted = v.Deleted
 			v.Deleted = 0
+			v.UndoOnly = false
 			v.DeletedAtSource = false
 			v.UndeletedHere = v.Imported
 		}
@@ -88,7 +89,7 @@ func (m *merger) mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 // A deletion is not repeated, because a mount gives no access, and its settings may protect versions here.
 var mountRule = rule{
 	about:   named(func(_ string, m *kms.Mount) subject { return ofAccount("mount", m.Path, m.Account) }),
-	ignored: "Account Path",
+	ignored: "Account Path Version1Since",
 	deleted: func(d *difference) {
 		d.advice = "Disable it if it is empty"
 		d.missing("of account " + d.owner.Account + " was disabled there: disable it if it is empty")

@@ -43,7 +43,8 @@ func (s *secretMerge) addVersions() error {
 		}
 		switch why := s.write(s.backup, v, number); {
 		case why != "" && !s.selected.secrets[s.arn]: // Without this version, an older value might become current.
-			s.abandon(fmt.Sprintf("has a version %d that %s; name it (--secret) to get the others", v.Version, why))
+			s.abandon(fmt.Sprintf("has a version %d that %s; to recover the other versions, merge the "+
+				"secret with --secret", v.Version, why))
 			return nil
 		case why != "":
 			s.p.noteStranded("secret", s.arn, "has a version %d that %s", v.Version, why)
@@ -133,7 +134,7 @@ func (s *secretMerge) isKeyEnabled(id string) bool {
 // chooseNumber returns the number for a value from the backup, which is its own unless the cluster has used that. It
 // returns 0 if the cluster has the value, or if the value stays in the backup for a reason that it records.
 func (s *secretMerge) chooseNumber(v kms.SecretVersion, follows bool) (int, error) {
-	const advice = "name the secret (--secret) to bring it back"
+	const advice = "to recover that version, merge the secret with --secret"
 	same := s.here(&s.before, v)
 	named := s.selected.secrets[s.arn]
 	// Old destroyed versions are no longer listed, but a version that is no older always is.

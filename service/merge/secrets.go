@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -106,14 +107,14 @@ func (s *secretMerge) mayAdd() bool {
 		return !v.Destroyed && v.Created > s.parting.at && (s.ours == nil || s.here(s.ours, v) == nil)
 	}
 	if why == "" && s.mergedUpTo > s.backup.Index() && slices.ContainsFunc(s.theirs.Versions, unseen) {
-		why = "has a value that a later state of that site no longer had"
+		why = "has a value that is missing from newer data of the same site"
 	}
 	note := s.p.noteStranded
 	if known {
 		note = s.p.noteSkipped
 	}
 	if why != "" {
-		note("secret", s.arn, "%s; name it (--secret) to bring it back", why)
+		note("secret", s.arn, "%s; to recover it, merge it with --secret", why)
 	}
 	return why == ""
 }
@@ -130,6 +131,7 @@ func (s *secretMerge) finish() error {
 	if len(s.p.added)+len(s.p.repeated) == 0 {
 		return s.r.CheckSealing()
 	}
+	s.hideUndoValues()
 	// As in a normal write, the oldest destroyed versions are dropped from the list.
 	for len(s.ours.Versions) > secrets.MaxVersions {
 		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
@@ -141,6 +143,31 @@ func (s *secretMerge) finish() error {
 	s.ours.Updated = s.r.LogNow()
 	ids := s.r.View.IDs()
 	return s.p.Put(s.r, ids.Secret(s.ours.Scope, s.ours.Name), s.ours, ids.SecretsOf(s.ours.Scope.Account))
+}
+
+// hideUndoValues hides the values that a KV version 1 mount kept from readers in the backup, unless one does so here.
+func (s *secretMerge) hideUndoValues() {
+	then, _ := s.backup.Version1MountOf(s.theirs.Scope.Account, s.theirs.Name)
+	if then == nil {
+		return
+	}
+	if now, err := s.mountOf(s.r, s.ours); err == nil && now.Version1 && now.Version1Since <= then.Version1Since {
+		return
+	}
+	hidden := catalog.CloneSecret(s.theirs)
+	retention.HideUndoValues(hidden, then.Version1Since, s.r.LogNow(), true)
+	for _, theirs := range hidden.Versions {
+		v := s.here(s.ours, theirs)
+		if !theirs.UndoOnly || v == nil || *v == s.ours.Current() && s.ours.HasValue() {
+			continue
+		}
+		// Versions that were already history here stay as they are.
+		if old := s.before.Version(v.Version); old == nil || old.Destroyed || *old == s.before.Current() {
+			v.Deleted = cmp.Or(v.Deleted, theirs.Deleted)
+			v.DeletedAtSource = theirs.DeletedAtSource
+			v.UndoOnly = isGone(*v) && s.r.View.Taken(level.UndoValues)
+		}
+	}
 }
 
 // keepLimit raises the max_versions of a secret that gets versions, if a higher one of its mount held in the backup and
@@ -256,7 +283,7 @@ func (s *secretMerge) checkKey(opened decryptedValue, ciphertext []byte, context
 		secret.Wipe(plaintext)
 	}
 	if err != nil {
-		return "needs key " + opened.key.ID + ": name that too (--key)"
+		return "needs key " + opened.key.ID + ": merge that key too, with --key"
 	}
 	return ""
 }

@@ -22,7 +22,8 @@ func (m *merger) restoreKeyStore(r *gate.Request, p *plan, k *kms.Key) error {
 		return err
 	} else if err != nil { // The owner can supply the settings again, but not the id.
 		s = &kms.KeyStore{Schema: 1, Scope: k.Scope, ID: k.External.Store, Name: k.External.Store, Created: k.Created}
-		p.noteSkipped("settings of key store", s.ID, "do not open: update its endpoint, path and credential")
+		p.noteSkipped("settings of key store", s.ID, "cannot be decrypted: update the key store's endpoint, "+
+			"path and credential")
 	}
 	defer secret.Wipe(s.Secret)
 	s.State, s.ErrorCode, s.ErrorMessage = kms.StoreDisconnected, "", ""

@@ -1,7 +1,7 @@
 // Package mounts implements the operations on mounts, the paths at which Vault's clients find transit keys and secrets.
 //
 // The most important invariant is that no change of a mount destroys a key or a secret, or puts one out of reach. A
-// mount that holds any cannot be deleted.
+// mount that holds any cannot be deleted. Values that KV version 1 kept for undo outlive their mount.
 package mounts
 
 import (
@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -37,7 +38,6 @@ func Bind(t *gate.Table) {
 
 // Limits of mounts.
 const (
-	maxMounts        = 1000 // records of one account
 	maxTuningEntries = 32
 	maxTuningBytes   = 2 << 10
 )
@@ -48,9 +48,13 @@ const typeMount = "Lockstep::Mount"
 // authorize checks that the caller may perform the request's operation, and adds the mount to the audit record. The ARN
 // has no region, since a mount is in all of them.
 func authorize(r *gate.Request, path string) error {
-	arn := "arn:" + r.Partition + ":vault::" + r.Scope.Account + ":mount/" + path
+	arn := arnOf(r, path)
 	r.NoteResource(arn, typeMount)
 	return r.Allow(&auth.Query{Resource: arn, ResourceAccount: r.Scope.Account}, gate.Facts{})
+}
+
+func arnOf(r *gate.Request, path string) string {
+	return "arn:" + r.Partition + ":vault::" + r.Scope.Account + ":mount/" + path
 }
 
 func answer(_ *gate.Request, m *kms.Mount) *kms.MountAnswer {
@@ -75,8 +79,8 @@ func RiskWarning(a *kms.MountAnswer) string {
 	if a.VersionsAtRisk == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; "+
-		"a higher max_versions in a secret's metadata keeps them", a.Path, a.VersionsAtRisk)
+	return fmt.Sprintf("the next writes in %s/ destroy %d of its secrets' versions; to keep a secret's versions, set "+
+		"a higher max_versions in its metadata", a.Path, a.VersionsAtRisk)
 }
 
 func updateAudit(_ *gate.Request, a *kms.MountAnswer) []audit.Pair {
@@ -135,8 +139,8 @@ func checkTuning(tuning map[string]string) error {
 		size, text = size+len(name)+len(value), text && name != "" && utf8.ValidString(name) && utf8.ValidString(value)
 	}
 	if len(tuning) > maxTuningEntries || size > maxTuningBytes || !text {
-		return kms.Errorf(kms.CodeValidation, "A mount's options and tuning have at most %d named entries, "+
-			"with %d bytes of UTF-8 in all.", maxTuningEntries, maxTuningBytes)
+		return kms.Errorf(kms.CodeValidation, "A mount's options and tuning can have at most %d named entries, with "+
+			"%d bytes of UTF-8 in total.", maxTuningEntries, maxTuningBytes)
 	}
 	return nil
 }
@@ -176,6 +180,7 @@ func Inherit(r *gate.Request, m *kms.Mount) error {
 				m.MaxVersions, m.DropOldest = outer.MaxVersions, outer.DropOldest
 				m.CASRequired = m.CASRequired || outer.CASRequired
 				m.Version1 = outer.Version1
+				m.Version1Since = outer.Version1Since
 			}
 			return err
 		}
@@ -192,12 +197,19 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 	}
 	hasSecrets := held(r, q.Path, r.View.HoldsSecrets) != ""
 	isVersion1 := gate.OrElse(q.KVVersion, 2) == 1
+	// A path of one segment is the mount of its secrets already. A longer one would take them from another mount, so
+	// it only gets back what may have been recovered since it was disabled.
+	takesOver := hasSecrets && strings.Contains(q.Path, "/")
 	switch {
-	// A path of one segment is the mount of its secrets already. A longer one would take them from another mount.
-	case hasSecrets && (q.Type == kms.MountTransit || strings.Contains(q.Path, "/")):
+	case hasSecrets && q.Type == kms.MountTransit,
+		takesOver && !(r.View.Taken(level.UndoValues) && r.View.WasMount(r.Scope.Account, q.Path)):
 		return nil, errInUse(q.Path, ", by secrets")
+	case takesOver && held(r, q.Path, r.View.HoldsNewEntries) != "":
+		return nil, errInUse(q.Path, ", by secrets that were written after the mount was disabled. To move them into "+
+			"the mount, hide them with 'lockstep secret delete', enable the mount, and undelete them")
 	case hasSecrets && isVersion1:
-		return nil, errInUse(q.Path, ", by secrets that are served as KV version 2")
+		return nil, errInUse(q.Path, fmt.Sprintf(", by secrets that are served as KV version 2. To change that, run "+
+			"'lockstep mount enable %s --type kv' and 'lockstep mount tune %[1]s --kv-version 1'", q.Path))
 	case q.Type == kms.MountKV && held(r, q.Path, r.View.HoldsKeys) != "":
 		return nil, errInUse(q.Path, ", by transit keys")
 	}
@@ -207,9 +219,14 @@ func create(r *gate.Request, q *kms.CreateMountRequest) (*gate.Change, error) {
 	} else if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, err
 	}
+	if takesOver {
+		if err := Inherit(r, &m); err != nil {
+			return nil, err
+		}
+	}
 	m.Enabled = r.LogNow()
 	if isVersion1 && q.MaxVersions == nil && m.MaxVersions == 0 {
-		m.MaxVersions = keptInVersion1
+		m.MaxVersions = retention.KeptInVersion1
 	}
 	c, settings := &gate.Change{Event: "mount.created"}, settingsOf(q)
 	if hasSecrets { // Their owners rely on every version being kept.
@@ -264,7 +281,7 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 	}
 	ref, all := r.View.IDs().Mount(m.Account, m.Path), r.View.IDs().MountsOf(m.Account)
 	if !r.View.Has(ref) {
-		if err := r.RequireBelow(all, maxMounts, "The account", "mounts"); err != nil {
+		if err := r.RequireBelow(all, limits.Mounts, "The account"); err != nil {
 			return nil, err
 		}
 	}
@@ -276,7 +293,10 @@ func write(r *gate.Request, c *gate.Change, m kms.Mount, s *kms.UpdateMountReque
 		return nil, gate.ErrDryRun()
 	}
 	c.Answer = a
-	return c, c.Put(r, ref, &m, all)
+	if err := c.Put(r, ref, &m, all); err != nil || !old.Version1 || m.Version1 {
+		return c, err
+	}
+	return c, hideUndoValues(r, c, &old, old.Version1Since)
 }
 
 func set[T any](setting, given *T) {
@@ -302,7 +322,17 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	if region := held(r, q.Path, r.View.HoldsSecrets); region != "" && m.Type == kms.MountKV {
-		return nil, errNotEmpty(q.Path, "secrets", region)
+		if m.Version1 {
+			region = held(r, q.Path, r.View.HoldsEntries)
+		}
+		if region != "" {
+			return nil, errNotEmpty(q.Path, "secrets", region)
+		}
+		if !r.View.Taken(level.UndoValues) {
+			return nil, kms.Errorf(kms.CodeInvalidState, "The mount %s/ holds secrets that are deleted but can "+
+				"still be undeleted. The mount can be disabled once the cluster is at level %d.",
+				q.Path, level.UndoValues.Level)
+		}
 	}
 	if err := r.View.RequireLevel(level.Mounts); err != nil {
 		return nil, err
@@ -311,10 +341,13 @@ func remove(r *gate.Request, q *kms.MountRequest) (*gate.Change, error) {
 	if !r.View.Has(ref) {
 		return c, nil
 	}
-	return c, c.Delete(r, ref, m)
+	if err := c.Delete(r, ref, m); err != nil || !m.Version1 {
+		return c, err
+	}
+	return c, hideUndoValues(r, c, m, 0)
 }
 
 func errNotEmpty(path, what, region string) error {
-	return kms.Errorf(kms.CodeInvalidState, "%s/ holds %s in %s, so it stays. Only an empty mount can be disabled, "+
-		"because that never destroys anything. To take access away, change the policies.", path, what, region)
+	return kms.Errorf(kms.CodeInvalidState, "%s/ holds %s in %s, so it was not disabled. Only an empty mount can be "+
+		"disabled, to prevent data loss. To remove access, change the policies.", path, what, region)
 }

@@ -15,8 +15,8 @@ func parsePath(r *gate.Request, member, path string) error {
 		return err
 	}
 	if !secrets.IsPath(path) || strings.Count(path, "/") >= kms.MaxMountDepth {
-		return kms.Errorf(kms.CodeValidation, "A mount's path is printable text such as team/transit, with up to %d "+
-			"parts, of which none is empty, . or .. alone.", kms.MaxMountDepth)
+		return kms.Errorf(kms.CodeValidation, "A mount path must be printable text with at most %d segments, such as "+
+			"team/transit. A segment cannot be empty, '.' or '..'.", kms.MaxMountDepth)
 	}
 	r.Note(member, path)
 	return nil
@@ -40,13 +40,15 @@ func checkNewPath(path, kind string) error {
 		return kms.Errorf(kms.CodeValidation, "%s/ is reserved: choose another path for a %s mount.", first, kind)
 	case len(parts) > 1 &&
 		(slices.Contains(kvWords, parts[1]) || belowTransit && slices.Contains(transitWords, parts[1])):
-		return kms.Errorf(kms.CodeValidation, "%s/%s/ is a route of the mount %s/: choose another path.",
+		return kms.Errorf(kms.CodeValidation, "%s/%s/ conflicts with an API route of the mount %s/: choose "+
+			"another path.",
 			first, parts[1], first)
 	case len(parts) > 1 && parts[len(parts)-1] == "tune":
-		return kms.Errorf(kms.CodeValidation, "A path that ends in /tune names a mount's settings: choose another.")
+		return kms.Errorf(kms.CodeValidation,
+			"A path that ends in /tune is reserved for mount settings: choose another path.")
 	case kind == kms.MountTransit && !gate.IsAlphanumericOr(path, "/_-."):
-		return kms.Errorf(kms.CodeValidation, "The path of a transit mount has only letters, digits, '/', '_', '-' "+
-			"and '.', since it becomes part of aliases.")
+		return kms.Errorf(kms.CodeValidation, "The path of a transit mount can contain only letters, digits, '/', "+
+			"'_', '-' and '.', since it becomes part of aliases.")
 	}
 	return nil
 }

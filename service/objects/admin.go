@@ -3,6 +3,8 @@ package objects
 import (
 	"cmp"
 
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -17,13 +19,18 @@ func entryOf(r *gate.Request, o *kms.Object) kms.ObjectEntry {
 	}
 	return kms.ObjectEntry{ID: o.ID, ARN: o.ARN(r.Partition), Scope: o.Scope, Name: o.Attributes.Name,
 		Type: o.Type.String(), State: state.String(), CreatedAt: kms.Time(o.Created),
-		RestorableUntil: kms.When(o.Erasure())}
+		RestorableUntil: kms.When(o.Erasure()), ImportedID: o.ImportedID,
+		NeedsApproval: r.View.ShowsUnapproved(r.View.ObjectErasure(o))}
+}
+
+func allowScope(r *gate.Request, scope string) error {
+	arn := kms.ObjectARN(r.Partition, r.Scope.Account, scope, "")
+	r.NoteResource(arn, typeObject)
+	return allow(r, r.Op, arn)
 }
 
 func list(r *gate.Request, q *kms.ListObjectsRequest) (any, error) {
-	scope := kms.ObjectARN(r.Partition, r.Scope.Account, cmp.Or(q.Scope, "*"), "")
-	r.NoteResource(scope, typeObject)
-	if err := allow(r, r.Op, scope); err != nil {
+	if err := allowScope(r, cmp.Or(q.Scope, "*")); err != nil {
 		return nil, err
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, 100)
@@ -66,7 +73,8 @@ func findAny(r *gate.Request, id string) (*kms.Object, error) {
 	}
 	if err = cmp.Or(err, missing); err != nil {
 		secret.Wipe(o.Value)
-		return nil, gate.NotFound(err, "No KMIP object has the id %s. 'lockstep kmip list' shows the ids.",
+		return nil, gate.NotFound(err, "No KMIP object has the ID %s. 'lockstep kmip list' shows the IDs. For an "+
+			"imported object, find its original ID in the IMPORTED ID column, and use the ID of that row.",
 			kms.Printable(id))
 	}
 	return o, nil
@@ -107,7 +115,7 @@ func restore(r *gate.Request, q *kms.RestoreObjectRequest) (*gate.Change, error)
 		}
 	})
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {
-		return nil, kms.Errorf(kms.CodeAlreadyExists, "%s First give one of the two another name, as with "+
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "%s First rename one of the two objects, for example with "+
 			"'lockstep kmip rename %s NAME'.", kms.AsError(err).Message, q.ObjectID)
 	}
 	return c, err
@@ -115,4 +123,46 @@ func restore(r *gate.Request, q *kms.RestoreObjectRequest) (*gate.Change, error)
 
 func rename(r *gate.Request, q *kms.RenameObjectRequest) (*gate.Change, error) {
 	return editAny(r, q.ObjectID, "object.updated", func(o *kms.Object) { o.Attributes.Name = q.Name })
+}
+
+func deactivate(r *gate.Request, q *kms.DeactivateObjectRequest) (*gate.Change, error) {
+	const unspecified, keyCompromise = 1, 2 // KMIP's Revocation Reason Codes
+	why := &kms.RevokeObjectRequest{Reason: unspecified, Compromised: q.Compromised}
+	if q.Compromised {
+		why.Reason = keyCompromise
+	}
+	return editAny(r, q.ObjectID, "object.revoked", func(o *kms.Object) {
+		o.State = o.StateAt(r.LogNow())
+		markRevoked(o, why, r.LogNow())
+	})
+}
+
+func generateInScope(r *gate.Request, q *kms.GenerateObjectRequest) (*gate.Change, error) {
+	if err := allowScope(r, q.Scope); err != nil {
+		return nil, err
+	}
+	if err := r.View.RequireLevel(level.KMIP); err != nil {
+		return nil, err
+	}
+	o := generate(32)
+	defer secret.Wipe(o.Value)
+	o.Attributes = kms.ObjectAttributes{Name: q.Name, UsageMask: new(mayEncrypt | mayDecrypt), Activation: r.LogNow(),
+		Others: aesAttributes(len(o.Value))}
+	if err := admit(r, q.Scope, o); err != nil {
+		return nil, err
+	}
+	c := &gate.Change{Event: "object.created", Answer: new(entryOf(r, o))}
+	return c, store(r, c, o)
+}
+
+func replayGenerated(r *gate.Request, rs *gate.Records) (any, error) {
+	if err := allowScope(r, gate.FieldOf[string](r.Call.Request, "Scope")); err != nil {
+		return nil, err
+	}
+	o, err := gate.Record[kms.Object](rs, fsm.KindObject)
+	if err != nil {
+		return nil, err
+	}
+	secret.Wipe(o.Value)
+	return new(entryOf(r, o)), nil
 }

@@ -2,6 +2,7 @@ package objects
 
 import (
 	"cmp"
+	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -25,7 +26,7 @@ func CheckAttributes(a *kms.ObjectAttributes) error {
 		size += len(one.Name) + len(one.Value)
 	}
 	if len(a.Others) > maxAttributes || size > maxAttributeBytes {
-		return kms.Errorf(kms.CodeValidation, "An object has at most %d attributes, with %d bytes in all.",
+		return kms.Errorf(kms.CodeValidation, "An object can have at most %d attributes, with %d bytes in total.",
 			maxAttributes, maxAttributeBytes)
 	}
 	if a.Name == "" {
@@ -63,12 +64,42 @@ func instancesOf(all []kms.ObjectAttribute, name string) (found []*kms.ObjectAtt
 	return found
 }
 
+// aesAttributes returns the algorithm and length of an AES key, in KMIP's encoding.
+func aesAttributes(bytes int) []kms.ObjectAttribute {
+	const integer, enumeration, aes = 2, 5, 3
+	encode := func(kind byte, n int) []byte {
+		return binary.BigEndian.AppendUint64([]byte{0x42, 0x00, 0x0B, kind, 0, 0, 0, 4}, uint64(n)<<32)
+	}
+	return []kms.ObjectAttribute{{Name: "Cryptographic Algorithm", Value: encode(enumeration, aes)},
+		{Name: "Cryptographic Length", Value: encode(integer, 8*bytes)}}
+}
+
+// isAES reports whether an object is an AES key of the length that it states. Register does not check that.
+func isAES(o *kms.Object) bool {
+	for _, want := range aesAttributes(len(o.Value)) {
+		if has := instancesOf(o.Attributes.Others, want.Name); len(has) > 0 && !has[0].Equal(want) {
+			return false
+		}
+	}
+	return o.Type == kms.SymmetricKeyObject && checkKeySize(len(o.Value)) == nil
+}
+
+// dateOf returns a date attribute in Unix seconds.
+func dateOf(o *kms.Object, name string) (_ int64, ok bool) {
+	has := instancesOf(o.Attributes.Others, name)
+	if len(has) == 0 || len(has[0].Value) != 16 {
+		return 0, false
+	}
+	return int64(binary.BigEndian.Uint64(has[0].Value[8:])), true
+}
+
 func errNoInstance() error {
-	return kms.Errorf(kms.CodeValidation, "The object has no such attribute to modify: add it.")
+	return kms.Errorf(kms.CodeValidation, "The object has no such attribute to modify. Add the attribute instead.")
 }
 
 func errHasInstance() error {
-	return kms.Errorf(kms.CodeAlreadyExists, "The object has this attribute, and can have it only once: modify it.")
+	return kms.Errorf(kms.CodeAlreadyExists,
+		"The object already has this attribute, which can occur only once. Modify the attribute instead.")
 }
 
 func setAttribute(r *gate.Request, q *kms.SetObjectAttributeRequest) (*gate.Change, error) {

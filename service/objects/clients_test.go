@@ -80,7 +80,7 @@ func TestClientEndsWithItsUserOrAccount(t *testing.T) {
 
 func TestAdministrationNeedsTheRightOnTheScope(t *testing.T) {
 	for _, op := range []*kms.Operation{kms.OpCreateKMIPClient, kms.OpRenewKMIPClient, kms.OpRevokeKMIPClient,
-		kms.OpListObjects, kms.OpRenameObject, kms.OpRestoreObject} {
+		kms.OpListObjects, kms.OpRenameObject, kms.OpRestoreObject, kms.OpGenerateObject, kms.OpDeactivateObject} {
 		w := st.NewWorld(t, st.Options{})
 		q := st.ValidRequests[op].Request(w.NewSubject(t, w.Alice, op, "alias/a"))
 		adminOf := func(scope string) st.Caller {

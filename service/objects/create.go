@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -16,7 +17,7 @@ const formatRaw = 1
 
 func checkKeySize(bytes int) error {
 	if bytes != 16 && bytes != 24 && bytes != 32 {
-		return kms.Errorf(kms.CodeValidation, "An AES key has 128, 192 or 256 bits.")
+		return kms.Errorf(kms.CodeValidation, "An AES key must have 128, 192 or 256 bits.")
 	}
 	return nil
 }
@@ -27,23 +28,25 @@ func generate(bytes int) *kms.Object {
 	return o
 }
 
-// admit gives a new object its id in the client's scope, if the account has room for it.
-func admit(r *gate.Request, o *kms.Object) error {
+// admit gives a new object its id in a scope, if the account has room for it.
+func admit(r *gate.Request, scope string, o *kms.Object) error {
 	var raw [16]byte
 	rand.Read(raw[:])
 	raw[6] = raw[6]&0x0f | 0x40
 	raw[8] = raw[8]&0x3f | 0x80
 	o.Schema = 1
 	o.Account = r.Scope.Account
-	o.Scope = r.Principal.KMIP.Scope
+	o.Scope = scope
 	o.ID = kms.UUID(raw)
+	if o.ImportedID != "" {
+		o.ID = derivedID(scope, o.ImportedID)
+	}
 	o.Created = r.LogNow()
 	r.NoteResource(o.ARN(r.Partition), typeObject)
 	if err := checkRoom(r, catalog.ObjectSize(o)); err != nil {
 		return err
 	}
-	return r.RequireBelow(r.View.IDs().ObjectsOf(o.Account), r.Limits().MaxKeys, "The account",
-		"KMIP objects, with the destroyed ones that can still be restored")
+	return r.RequireBelow(r.View.IDs().ObjectsOf(o.Account), limits.Objects, "The account")
 }
 
 func checkRoom(r *gate.Request, growth int) error {
@@ -51,15 +54,15 @@ func checkRoom(r *gate.Request, growth int) error {
 	if growth <= 0 || used+int64(growth) <= r.Limits().MaxSecretBytes {
 		return nil
 	}
-	return kms.Errorf(kms.CodeLimitExceeded, "The account's secrets and KMIP objects take %d bytes. Have an operator "+
+	return limits.SecretBytes.Errorf("The account's secrets and KMIP objects use %d bytes. Have an operator "+
 		"raise limits.max_secret_bytes_per_account.", used)
 }
 
 func add(r *gate.Request, o *kms.Object) (*gate.Change, error) {
-	if err := admit(r, o); err != nil {
+	if err := admit(r, r.Principal.KMIP.Scope, o); err != nil {
 		return nil, err
 	}
-	c := &gate.Change{Event: "object.created", Answer: &kms.ObjectIDAnswer{ObjectID: o.ID}}
+	c := &gate.Change{Event: "object.created", Answer: &kms.ObjectIDAnswer{ObjectID: o.KMIPID()}}
 	return c, store(r, c, o)
 }
 
@@ -83,10 +86,10 @@ func register(r *gate.Request, q *kms.RegisterObjectRequest) (*gate.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKeySize(len(q.Value)); err != nil && q.Type == kms.SymmetricKeyObject {
-		return nil, err
-	}
 	o := &kms.Object{Type: q.Type, Format: q.Format, SecretType: q.SecretType, Value: q.Value, Attributes: q.Attributes}
+	if o.ImportedID = q.ImportedID; o.ImportedID != "" {
+		return importObject(r, scope, o)
+	}
 	if id := registeredBefore(r, scope, o); id != "" {
 		// The object is written again, so that the response waits for a second site as the lost one did.
 		return edit(r, id, "object.created", func(*gate.Change, *kms.Object) error { return nil })
@@ -111,7 +114,7 @@ func registeredBefore(r *gate.Request, scope string, o *kms.Object) string {
 	if !secret.Equal(first.Value, o.Value) {
 		return ""
 	}
-	return first.ID
+	return first.KMIPID()
 }
 
 func rekey(r *gate.Request, q *kms.RekeyObjectRequest) (*gate.Change, error) {
@@ -126,8 +129,8 @@ func rekey(r *gate.Request, q *kms.RekeyObjectRequest) (*gate.Change, error) {
 		o := generate(len(old.Value))
 		defer secret.Wipe(o.Value)
 		o.Attributes = inherit(old, q, r.LogNow())
-		o.Replaces = old.ID
-		if err := admit(r, o); err != nil {
+		o.Replaces = old.KMIPID()
+		if err := admit(r, old.Scope, o); err != nil {
 			return err
 		}
 		old.ReplacedBy = o.ID
@@ -142,8 +145,8 @@ func rekey(r *gate.Request, q *kms.RekeyObjectRequest) (*gate.Change, error) {
 
 // checkReplaceable refuses a repeated ReKey, which would report a key that lacks the name.
 func checkReplaceable(r *gate.Request, old *kms.Object) error {
-	if old.Type != kms.SymmetricKeyObject {
-		return kms.Errorf(kms.CodeInvalidState, "Only a symmetric key can be re-keyed.")
+	if !isAES(old) {
+		return kms.Errorf(kms.CodeInvalidState, "Only an AES key can be re-keyed.")
 	}
 	next, err := r.View.Object(old.Account, old.ReplacedBy)
 	if err == nil {
@@ -152,7 +155,7 @@ func checkReplaceable(r *gate.Request, old *kms.Object) error {
 			return nil
 		}
 	}
-	return gate.RequireAbsent(err, "The object %s was already replaced by %s.", old.ID, old.ReplacedBy)
+	return gate.RequireAbsent(err, "The object %s was already replaced by %s.", old.KMIPID(), old.ReplacedBy)
 }
 
 // inherit returns the attributes of the key that replaces old. The end of a revoked key is not inherited.

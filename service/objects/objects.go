@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -23,6 +24,8 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpGetObject] = gate.Read(nil, get)
 	t.Handlers[kms.OpGetObjectAttributes] = gate.Read(nil, getAttributes)
 	t.Handlers[kms.OpLocateObjects] = gate.Read(nil, locate)
+	t.Handlers[kms.OpEncryptWithObject] = gate.Read(nil, encrypt)
+	t.Handlers[kms.OpDecryptWithObject] = gate.Read(nil, decrypt)
 	t.Handlers[kms.OpCreateObject] = gate.Write(nil, create, noReplay, newID, gate.Grows)
 	t.Handlers[kms.OpRegisterObject] = gate.Write(nil, register, noReplay, newID, gate.Grows)
 	t.Handlers[kms.OpRekeyObject] = gate.Write(nil, rekey, noReplay, newID, gate.Grows)
@@ -36,6 +39,9 @@ func Bind(t *gate.Table) {
 	t.Handlers[kms.OpListObjects] = gate.Read(nil, list)
 	t.Handlers[kms.OpRestoreObject] = gate.Write(nil, restore, replayEntry)
 	t.Handlers[kms.OpRenameObject] = gate.Write(nil, rename, replayEntry)
+	t.Handlers[kms.OpDeactivateObject] = gate.Write(nil, deactivate, replayEntry)
+	t.Handlers[kms.OpGenerateObject] = gate.Write(nil, generateInScope, replayGenerated, gate.Grows)
+	t.Irreplaceable(nil, kms.OpGenerateObject)
 	t.QuestionHandlers[questionFetches] = gate.NewQuestionHandler(answerFetches)
 	for op, h := range t.Handlers {
 		if strings.HasPrefix(op.Action, "kmip:") {
@@ -58,7 +64,7 @@ func noteSubject(r *gate.Request) {
 const typeObject = gate.TypeObject
 
 func noReplay(*gate.Request, *gate.Records) (any, error) {
-	return nil, kms.Errorf(kms.CodeInvalidRequest, "KMIP has no idempotency keys.")
+	return nil, kms.Errorf(kms.CodeInvalidRequest, "KMIP does not support idempotency keys.")
 }
 
 func allow(r *gate.Request, op *kms.Operation, arn string) error {
@@ -79,11 +85,12 @@ func authorize(r *gate.Request, id string) (scope string, err error) {
 
 // find authorizes a client's request and returns its object. The caller wipes the value.
 func find(r *gate.Request, id string) (*kms.Object, error) {
-	scope, err := authorize(r, id)
+	own := resolve(r, id)
+	scope, err := authorize(r, own)
 	if err != nil {
 		return nil, err
 	}
-	o, err := r.View.Object(r.Scope.Account, id)
+	o, err := r.View.Object(r.Scope.Account, own)
 	if err == nil && (o.Scope != scope || o.Destroyed != 0) {
 		secret.Wipe(o.Value)
 		err = catalog.ErrNotFound
@@ -121,11 +128,16 @@ func write(r *gate.Request, c *gate.Change, o *kms.Object) error {
 	if err := CheckAttributes(&o.Attributes); err != nil {
 		return err
 	}
+	if isForeign(o) {
+		if err := r.View.RequireLevel(level.ForeignObjects); err != nil {
+			return err
+		}
+	}
 	o.Changed = r.LogNow()
 	o.State = o.StateAt(o.Changed)
 	return c.Put(r, r.View.IDs().Object(o.Account, o.ID), o)
 }
 
 func errState(o *kms.Object, consequence string) error {
-	return kms.Errorf(kms.CodeInvalidState, "The object %s is %s, so %s.", o.ID, o.State, consequence)
+	return kms.Errorf(kms.CodeInvalidState, "The object %s is %s, so %s.", o.KMIPID(), o.State, consequence)
 }

@@ -77,7 +77,7 @@ func TestScopesAndAccountsAreApart(t *testing.T) {
 		other.WantLocated(t, "a", own)
 		other.WantLocated(t, "", own)
 	}
-	for _, op := range []*kms.Operation{kms.OpRenameObject, kms.OpRestoreObject} {
+	for _, op := range []*kms.Operation{kms.OpRenameObject, kms.OpRestoreObject, kms.OpDeactivateObject} {
 		w.WantRefused(t, op.Name, w.As(w.Bob), op, requestFor(op, w.id), kms.CodeNotFound)
 	}
 	if all := w.As(w.Bob).Objects(t); len(all) != 1 {
@@ -289,4 +289,28 @@ func TestLastFetch(t *testing.T) {
 	w.Catalog.Seal()
 	w.Unseal()
 	want("replica", 1)
+}
+
+func TestWhatRelease4CannotServeNeedsLevel5(t *testing.T) {
+	w := st.NewWorld(t, st.Options{})
+	for w.State().Level() < 4 {
+		w.TakeLevel()
+	}
+	cert := st.KMIPCertificate(st.AliceID, "db", st.KMIPExpiry)
+	w.Must(t, w.Alice, kms.OpCreateKMIPClient,
+		&kms.CreateKMIPClientRequest{Name: "db", Scope: "db", Certificate: st.CertificatePEM(cert)})
+	client := w.As(st.Credentials{KMIP: cert})
+	o := w.Must(t, w.Alice, kms.OpGenerateObject, &kms.GenerateObjectRequest{Scope: "db", Name: "a"})
+	w.WantRefused(t, "Encrypt", client, kms.OpEncryptWithObject,
+		requestFor(kms.OpEncryptWithObject, o.(*kms.ObjectEntry).ID), kms.CodeLevelNotTaken)
+	for what, change := range map[string]func(*kms.RegisterObjectRequest){
+		"id":     func(q *kms.RegisterObjectRequest) { q.ImportedID = "1" },
+		"type":   func(q *kms.RegisterObjectRequest) { q.Type = kms.OpaqueObject },
+		"format": func(q *kms.RegisterObjectRequest) { q.Format = 2 },
+		"length": func(q *kms.RegisterObjectRequest) { q.Value = q.Value[:5] },
+	} {
+		q := st.RegisterRequest("")
+		change(q)
+		w.WantRefused(t, what, client, kms.OpRegisterObject, q, kms.CodeLevelNotTaken)
+	}
 }

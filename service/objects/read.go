@@ -71,10 +71,10 @@ func locate(r *gate.Request, q *kms.LocateObjectsRequest) (any, error) {
 			return answer, nil
 		case full || answer.Total <= q.Offset:
 		case len(answer.IDs) == maxLocated:
-			return nil, kms.Errorf(kms.CodeTooLarge, "More than %d objects match: ask for them in parts, with "+
-				"Maximum Items and Offset Items.", maxLocated)
+			return nil, kms.Errorf(kms.CodeTooLarge,
+				"More than %d objects match: request them in pages, with Maximum Items and Offset Items.", maxLocated)
 		default:
-			answer.IDs = append(answer.IDs, o.ID)
+			answer.IDs = append(answer.IDs, o.KMIPID())
 			if len(answer.IDs) == q.Limit && !q.Attributes.HasUniqueName() {
 				answer.Last = catalog.ObjectPlace(o)
 			}
@@ -101,8 +101,8 @@ func candidatesOf(r *gate.Request, q *kms.LocateObjectsRequest, scope string, no
 func matches(q *kms.LocateObjectsRequest, o *kms.Object, now int64) bool {
 	want, has := &q.Attributes, &o.Attributes
 	lacks := func(a kms.ObjectAttribute) bool { return !slices.ContainsFunc(has.Others, a.Equal) }
-	return o.Destroyed == 0 && passes(q.ObjectID, o.ID) && passes(q.Type, o.Type) && passes(q.State, o.StateAt(now)) &&
-		passes(want.Name, has.Name) &&
+	return o.Destroyed == 0 && passes(q.ObjectID, o.KMIPID()) && passes(q.Type, o.Type) &&
+		passes(q.State, o.StateAt(now)) && passes(want.Name, has.Name) &&
 		(want.UsageMask == nil || has.UsageMask != nil && *want.UsageMask&^*has.UsageMask == 0) &&
 		!slices.ContainsFunc(want.Others, lacks)
 }

@@ -22,19 +22,23 @@ func activate(r *gate.Request, q *kms.ObjectRequest) (*gate.Change, error) {
 // revoke succeeds in every state, because clients revoke whatever they are about to destroy.
 func revoke(r *gate.Request, q *kms.RevokeObjectRequest) (*gate.Change, error) {
 	return edit(r, q.ObjectID, "object.revoked", func(_ *gate.Change, o *kms.Object) error {
-		why := kms.ObjectRevocation{Reason: q.Reason, Message: q.Message, At: r.LogNow()}
-		switch {
-		case q.Compromised && o.State < kms.ObjectCompromised:
-			why.Occurred = cmp.Or(q.Occurred, o.Created)
-			o.State = kms.ObjectCompromised
-			o.Revocation = why
-		case o.State < kms.ObjectDeactivated:
-			o.Attributes.Deactivation = why.At
-			o.State = kms.ObjectDeactivated
-			o.Revocation = why
-		}
+		markRevoked(o, q, r.LogNow())
 		return nil
 	})
+}
+
+func markRevoked(o *kms.Object, q *kms.RevokeObjectRequest, now int64) {
+	why := kms.ObjectRevocation{Reason: q.Reason, Message: q.Message, At: now}
+	switch {
+	case q.Compromised && o.State < kms.ObjectCompromised:
+		why.Occurred = cmp.Or(q.Occurred, o.Created)
+		o.State = kms.ObjectCompromised
+		o.Revocation = why
+	case o.State < kms.ObjectDeactivated:
+		o.Attributes.Deactivation = why.At
+		o.State = kms.ObjectDeactivated
+		o.Revocation = why
+	}
 }
 
 func destroy(r *gate.Request, q *kms.ObjectRequest) (*gate.Change, error) {

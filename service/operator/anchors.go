@@ -72,7 +72,7 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 	}
 	a, err := r.View.AuditAnchor(s.NodeName)
 	if err == nil && a == nil { // A backup older than this node's key was restored in the meantime.
-		return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key is gone.")
+		return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key no longer exists.")
 	}
 	return a, err
 }
@@ -138,7 +138,7 @@ func AnchorAudit(ctx context.Context, s *gate.Gate, head chain.Head) error {
 			return nil, err
 		}
 		if a == nil {
-			return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key is gone.")
+			return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key no longer exists.")
 		}
 		defer clear(a.Seed)
 		a.Seq, a.Hash, a.Signed = head.Seq, head.Hash[:], head.Time

@@ -67,8 +67,8 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 		return ceremony.Terms{}, err
 	}
 	if r.Provider() == nil {
-		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The configuration of this node names no provider "+
-			"that could unseal it: set auto_unseal, or ask a node that has it.")
+		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "This node has no auto-unseal provider configured: "+
+			"set auto_unseal, or send the request to a node that has this setting.")
 	}
 	at := r.ProviderSetting()
 	program := strings.HasPrefix(at, provider.SchemeExec)
@@ -108,7 +108,8 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	made, err := gate.Once(r, func() (*seal.Wrapper, error) {
 		w, err := provider.Wrap(r.Ctx, r.Provider(), barrier, present)
 		if err != nil {
-			return nil, kms.Errorf(kms.CodeUnavailable, "The provider of this node did not keep a key: %s. Nothing was changed.", kms.PrintableTo(err.Error(), 1024)).WithCause(err)
+			return nil, kms.Errorf(kms.CodeUnavailable, "This node's auto-unseal provider failed to wrap a key: %s. "+
+				"Nothing was changed.", kms.PrintableTo(err.Error(), 1024)).WithCause(err)
 		}
 		return &w, nil
 	})
@@ -116,7 +117,8 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 		return nil, err
 	}
 	if isOwnKey(r, made.Name) {
-		return nil, kms.Errorf(kms.CodeValidation, "%s is a key of this very cluster, which cannot use it before it is unsealed: name one of another cluster in auto_unseal.", made.Name)
+		return nil, kms.Errorf(kms.CodeValidation, "%s is a key in this cluster, so it is unavailable while the "+
+			"cluster is sealed. Set auto_unseal to a key in another cluster.", made.Name)
 	}
 	made.Made, made.Epoch = r.LogNow(), r.View.RestoreEpoch()
 	others := slices.DeleteFunc(slices.Clone(present.Wrappers), func(w seal.Wrapper) bool { return w.Name == made.Name })
@@ -143,7 +145,8 @@ func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*ga
 	}
 	rest := slices.DeleteFunc(slices.Clone(present.Wrappers), func(w seal.Wrapper) bool { return w.Name == q.Name })
 	if len(rest) == len(present.Wrappers) {
-		return nil, kms.Errorf(kms.CodeNotFound, "No such key unseals the cluster; 'lockstep operator auto-unseal' lists those that do.")
+		return nil, kms.Errorf(kms.CodeNotFound,
+			"The cluster has no such auto-unseal key. To list the keys, run 'lockstep operator auto-unseal'.")
 	}
 	return putAutoUnsealKeys(r, "auto_unseal.removed", rest)
 }

@@ -159,7 +159,7 @@ func TestAutoUnsealRefusals(t *testing.T) {
 	w.TakeLevel()
 	refused(w.Cluster.Node(servicetest.Options{}), kms.CodeValidation, "set auto_unseal")
 	k.name = "aws-kms:arn:aws:kms:us-east-1:" + servicetest.AliceID + ":key/" + w.CreateKey(w.Alice)
-	refused(w.Node, kms.CodeValidation, "of this very cluster")
+	refused(w.Node, kms.CodeValidation, "is a key in this cluster")
 	k.name, k.before = "aws-kms:k", func() error { return errors.New("nobody\nis there") }
 	refused(w.Node, kms.CodeUnavailable, "nobody?is there. Nothing was changed.")
 }

@@ -35,9 +35,9 @@ func (l *lookupQueues) lookUpAsCloudTrail(r *gate.Request, q *paging.CloudTrailR
 		return nil, err
 	}
 	if silent > 0 { // CloudTrail's response has no field that could say that records are missing.
-		return nil, kms.Errorf(kms.CodeUnavailable, "The records of %d of the nodes cannot be read now. "+
-			"Each must be up and unsealed, and have an audit file; 'lockstep doctor' says which is not. "+
-			"See those of the others with 'lockstep audit search'.", silent).RetryIn(time.Second)
+		return nil, kms.Errorf(kms.CodeUnavailable, "The records of %d of the nodes cannot be read now. Each node "+
+			"must be up and unsealed, and have an audit file; 'lockstep doctor' shows which nodes are affected. To "+
+			"search the remaining nodes, run 'lockstep audit search'.", silent).RetryIn(time.Second)
 	}
 	hits, next := pageOfEvents(found, ask.Query.Limit)
 	for _, h := range hits {
@@ -107,7 +107,7 @@ func parseNextToken(r *gate.Request, q *paging.CloudTrailRequest) (*eventPositio
 	after, same := strings.CutPrefix(p.After, hashFilters(q))
 	if err != nil || !same {
 		return nil, kms.Errorf(kms.CodeInvalidMarker,
-			"NextToken must come from a look-up with the same attribute, times and region.")
+			"NextToken must come from a lookup with the same attribute, times and region.")
 	}
 	return decodeEventPosition(after)
 }

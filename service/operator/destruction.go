@@ -30,7 +30,8 @@ const (
 // parseDeletedKey parses the identifier of a key that may no longer exist, in any account and region.
 func parseDeletedKey(r *gate.Request, member, key string) (err error) {
 	if r.Key, err = kms.ParseKeyRef(key); err == nil && r.Key.Alias != "" {
-		err = kms.Errorf(kms.CodeValidation, "The aliases of a key go with it: name a deleted key by its id or ARN.")
+		err = kms.Errorf(kms.CodeValidation,
+			"Aliases are deleted with their key. Specify a deleted key by its ID or ARN.")
 	}
 	r.Note(member, key)
 	return err
@@ -147,13 +148,13 @@ func askCopyAges(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.No
 			n.PreviousStates = c.Previous
 			n.FormerStates = c.Former
 		case i >= 0:
-			n.Reason = "its log says why"
+			n.Reason = "see the node's log"
 		case m.Sealed:
 			n.Reason = "it is sealed"
 		case slices.Contains(earlier, m.Name):
-			n.Reason = "its release cannot tell"
+			n.Reason = "its release does not report this"
 		default:
-			n.Reason = "it does not answer"
+			n.Reason = "it does not respond"
 		}
 		nodes = append(nodes, n)
 	}
@@ -194,6 +195,10 @@ func (l *lookupQueues) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey,
 		at := kms.Scope{Account: s.Account, Region: region}
 		arn := kms.ARN(r.Partition, at, "key/"+k.ID)
 		if live, err := r.View.Key(at, raw); err == nil && live.ID == k.ID {
+			if region == s.Region && r.View.ShowsUnapproved(r.View.KeyDeletion(&live.Key)) {
+				return k, kms.Errorf(kms.CodeConflict, "Key %s is not deleted: its deletion needs approval. See "+
+					"'lockstep approval list'.", arn)
+			}
 			if region == s.Region {
 				return k, kms.Errorf(kms.CodeConflict, "Key %s is not deleted: its state is %s.", arn, live.State)
 			}
@@ -213,10 +218,11 @@ func (l *lookupQueues) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey,
 	case k.At > 0:
 		return k, nil
 	case silent > 0:
-		return k, kms.Errorf(kms.CodeUnavailable, "No deletion of this key is known, but the audit trail of %s "+
-			"could not be searched: try again when all nodes are up.", text.Count(silent, "node"))
+		return k, kms.Errorf(kms.CodeUnavailable, "No deletion of this key was found, but the audit log of %s could "+
+			"not be searched: try again when all nodes are up.", text.Count(silent, "node"))
 	}
-	return k, kms.Errorf(kms.CodeNotFound, "No deletion of key %s is on the audit trail, as far back as its files go. One of another account or region is named by its ARN.", kms.ARN(r.Partition, s, "key/"+k.ID))
+	return k, kms.Errorf(kms.CodeNotFound, "No deletion of key %s was found in the retained audit log. For a key in "+
+		"another account or region, specify its ARN.", kms.ARN(r.Partition, s, "key/"+k.ID))
 }
 
 // keyringTerm returns the keyring term (the generation of the keyring's key) from the audit record of a key's deletion.

@@ -58,7 +58,8 @@ func newLookupQueues() *lookupQueues {
 func maxRunningLookups() int { return max(2, runtime.GOMAXPROCS(0)) }
 
 func errTooManyLookups() error {
-	return kms.Errorf(kms.CodeThrottled, "Too many look-ups in the audit trail are under way; try again later.").RetryIn(time.Second)
+	return kms.Errorf(kms.CodeThrottled,
+		"Too many audit log searches are in progress; try again later.").RetryIn(time.Second)
 }
 
 func (l *lookupQueues) bind(all map[*kms.Operation]*gate.Handler) {
@@ -115,7 +116,7 @@ func parseEventTime(field, text string) (int64, error) {
 	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil || t.UnixMilli() <= 0 {
-		return 0, validate.Refusal(field, "be a time after 1970 as in RFC 3339, such as 2026-11-26T20:53:13Z")
+		return 0, validate.Refusal(field, "be a time after 1970 in RFC 3339 format, such as 2026-11-26T20:53:13Z")
 	}
 	return t.UnixMilli(), nil
 }
@@ -137,11 +138,16 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 	} else if ask.Query.Key != "" {
 		resource = meaningOf(r, ask.Query.Key, ask.Query.All).describe(r, ask.Query.All)
 	}
+	unasked, err := l.addSubjects(r, ask, q.UserName)
+	if err != nil {
+		return nil, err
+	}
 	ask.Query.Cover = q.Marker == ""
 	found, silent, err := l.find(r, ask)
 	if err != nil {
 		return nil, err
 	}
+	silent = max(silent, unasked)
 	hits, next := pageOfEvents(found, ask.Query.Limit)
 	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent,
 		Resource: resource}
@@ -157,6 +163,25 @@ func (l *lookupQueues) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any,
 	return answer, nil
 }
 
+// addSubjects extends a search by name to the subjects that last used the name, because not all their tokens carry it.
+func (l *lookupQueues) addSubjects(r *gate.Request, ask *eventsQuestion, name string) (silent int, err error) {
+	if name = strings.ToLower(name); name == "" {
+		return 0, nil
+	}
+	q, a := &ask.Query, ask.Query.Attributes
+	found, silent, err := l.find(r, &eventsQuestion{Account: ask.Account,
+		Query: index.Query{Principal: name, Account: q.Account, Visible: q.Visible, All: q.All, Limit: defaultEvents}})
+	for _, node := range found {
+		for _, h := range node.Page.Hits {
+			s, _ := index.Summarize(h.Line) // An unreadable record has no origin.
+			if o := s.UserIdentity.Origin; o.Name == name && !slices.Contains(a.OrSubjects, o.Subject) {
+				a.OrSubjects = append(a.OrSubjects, o.Subject)
+			}
+		}
+	}
+	return silent, err
+}
+
 // pageOfEvents returns a page of the nodes' results, newest first, and the position of the next page, if any.
 func pageOfEvents(found []eventsAnswer, limit int) ([]index.Hit, *eventPosition) {
 	hits, next := mergeEvents(found, limit, maxPageBytes)
@@ -168,7 +193,7 @@ func pageOfEvents(found []eventsAnswer, limit int) ([]index.Hit, *eventPosition)
 // find waits for the caller's turn in the queue, and then searches the trails of all nodes.
 func (l *lookupQueues) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	if r.Trail() == nil {
-		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node keeps its audit records in no file, so there is nothing to look in.")
+		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node has no audit file to search.")
 	}
 	leave, ok := l.asking.Wait(r.Ctx, r.Scope.Account)
 	if !ok {
@@ -208,6 +233,7 @@ func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQues
 	if q.UserName != "" {
 		ask.Query.Attributes = cmp.Or(ask.Query.Attributes, &index.Attributes{})
 		ask.Query.Attributes.Username = q.UserName
+		ask.Query.Attributes.OrOrigin = true
 	}
 	p, err := paging.Of(r, q.Marker, q.Limit, defaultEvents)
 	if err != nil || q.Marker == "" {
@@ -335,7 +361,7 @@ func (l *lookupQueues) handleEventsQuestion(ctx context.Context, s *gate.Gate, _
 // searchOwnTrail searches this node's audit file.
 func searchOwnTrail(ctx context.Context, node string, trail gate.Trail, q *eventsQuestion) (eventsAnswer, error) {
 	if trail == nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", node)
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "Node %s has no audit file.", node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -348,8 +374,9 @@ func searchOwnTrail(ctx context.Context, node string, trail gate.Trail, q *event
 	}
 	page, err := trail.Search(ctx, query)
 	if err != nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its "+
-			"index is being made, or its files cannot be read.", node).
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable,
+			"The audit log of node %s cannot be searched now: its index is being built, or its files "+
+				"cannot be read.", node).
 			RetryIn(time.Second).WithCause(err)
 	}
 	return eventsAnswer{Node: node, Page: page}, nil

@@ -50,12 +50,13 @@ func TestDestructionStatus(t *testing.T) {
 	left := []ceremony.LeftCopy{{Node: c.Name, Copy: ceremony.CopyLog}, {Node: c.Name, Copy: ceremony.CopyBackups, Until: &until},
 		{Node: c.second.Name, Copy: ceremony.CopySnapshots}, {Node: c.second.Name, Copy: ceremony.CopyBackups}}
 	for _, key := range []string{"", c.key, arn} {
-		if s = c.destruction(t, key); !reflect.DeepEqual(s.Keys[0].Left, left) || s.Nodes[2].Reason != "it does not answer" || s.Nodes[0].Log.UnixMilli() != at-1 {
+		if s = c.destruction(t, key); !reflect.DeepEqual(s.Keys[0].Left, left) ||
+			s.Nodes[2].Reason != "it does not respond" || s.Nodes[0].Log.UnixMilli() != at-1 {
 			t.Errorf("%q: %+v", key, s)
 		}
 	}
 	c.third.SetFaults(servicetest.Faults{Copies: ceremony.Copies{Trouble: true}})
-	if s = c.destruction(t, ""); s.Nodes[2].Reason != "its log says why" {
+	if s = c.destruction(t, ""); s.Nodes[2].Reason != "see the node's log" {
 		t.Errorf("copies that cannot be read: %+v", s.Nodes)
 	}
 	c.third.Catalog.Seal()

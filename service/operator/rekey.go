@@ -89,7 +89,7 @@ func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 			return err
 		}
 		if len(q.Recipients) != q.Shares {
-			return kms.Errorf(kms.CodeValidation, "%s cannot hold %s: each holds one.",
+			return kms.Errorf(kms.CodeValidation, "The request has %s for %s: specify one recipient per share.",
 				text.Count(len(q.Recipients), "recipient"), text.Count(q.Shares, "share"))
 		}
 	}
@@ -106,13 +106,13 @@ func checkCanRekey(r *gate.Request) error {
 	case err != nil:
 		return err
 	case pending != nil:
-		return kms.Errorf(kms.CodeConflict, "The rekey %s is under way since %s: "+
-			"'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
+		return kms.Errorf(kms.CodeConflict, "The rekey %s has been in progress since %s. Run "+
+			"'lockstep operator rekey finish' or 'lockstep operator rekey cancel' first.",
 			pending.ID, audit.Stamp(kms.Time(pending.Created)))
 	}
 	if staged := r.View.StagedAt(); staged > r.LogNow()-restoreIdleTimeout.Milliseconds() {
-		return kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. "+
-			"If that was given up, begin the rekey %d minutes later.",
+		return kms.Errorf(kms.CodeConflict, "A backup is being restored: data was last uploaded at %s. If the "+
+			"restore was abandoned, start the rekey %d minutes after that time.",
 			audit.Stamp(kms.Time(staged)), int(restoreIdleTimeout.Minutes()))
 	}
 	return nil
@@ -172,7 +172,8 @@ func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	if len(c.Writes[0].Body)+provenReserveBytes > fsm.MaxBody {
-		return nil, kms.Errorf(kms.CodeValidation, "The shares, encrypted to these recipients, are too long to be kept until the rekey is finished: name shorter keys. Nothing was changed.")
+		return nil, kms.Errorf(kms.CodeValidation, "The encrypted shares are too large to store until the rekey is "+
+			"finished. Use recipients with shorter keys. Nothing was changed.")
 	}
 	return c, nil
 }
@@ -210,7 +211,8 @@ func replayRekey(r *gate.Request, rs *gate.Records) (any, error) {
 		next, err := seal.DecodeConfig(pending.Config)
 		return encryptedSharesAnswer(pending, next), err
 	}
-	return nil, kms.Errorf(kms.CodeConflict, "The rekey was begun, but its shares were in an answer that got lost. The present shares stay valid: 'lockstep operator rekey cancel', then begin again.")
+	return nil, kms.Errorf(kms.CodeConflict, "The rekey was started, but the response with the new shares was lost. "+
+		"The current shares remain valid. Run 'lockstep operator rekey cancel', then start again.")
 }
 
 func replayedRekeyRecord(r *gate.Request, rs *gate.Records) (*kms.Rekey, error) {
@@ -234,7 +236,8 @@ func readRekey(v *catalog.View) (*kms.Rekey, seal.Config, error) {
 		return nil, seal.Config{}, err
 	}
 	if pending == nil {
-		return nil, seal.Config{}, kms.Errorf(kms.CodeNotFound, "No rekey is under way; 'lockstep operator rekey' begins one.")
+		return nil, seal.Config{}, kms.Errorf(kms.CodeNotFound,
+			"No rekey is in progress. To start one, run 'lockstep operator rekey'.")
 	}
 	next, err := seal.DecodeConfig(pending.Config)
 	return pending, next, err
@@ -384,7 +387,7 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 		return nil, err
 	}
 	if given.rekeyID != pending.ID {
-		return nil, kms.Errorf(kms.CodeConflict, "Another rekey has begun meanwhile; nothing was changed.")
+		return nil, kms.Errorf(kms.CodeConflict, "Another rekey was started concurrently; nothing was changed.")
 	}
 	present, err := r.View.SealConfig()
 	if err != nil {
@@ -474,12 +477,14 @@ func distributeNewKeys(r *gate.Request, pending *kms.Rekey, next seal.Config, sh
 		}
 	}
 	if len(refusing) > 0 {
-		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, and would be sealed. Nothing was "+
-			"changed: look at the log there, or seal it, and give the shares again.",
+		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, and would be sealed by the rekey. "+
+			"Nothing was changed. Check that node's log or seal the node, then submit the shares again.",
 			strings.Join(refusing, ", "))
 	}
 	if taken <= len(given.unreachable) {
-		return nil, kms.Errorf(kms.CodeUnavailable, "%s could not be reached, and would be sealed: no majority would be left. Nothing was changed: see that this node reaches the others, remove those that are gone for good, and give the shares again.",
+		return nil, kms.Errorf(kms.CodeUnavailable, "%s could not be reached, and would be sealed by the rekey, "+
+			"leaving no majority of unsealed nodes. Nothing was changed. Make sure that this node can reach the "+
+			"others, remove any permanently lost nodes, then submit the shares again.",
 			strings.Join(given.unreachable, ", "))
 	}
 	return given, nil
@@ -514,7 +519,7 @@ func loadNewKeys(ctx context.Context, s *gate.Gate, q *keysQuestion) error {
 		return err
 	}
 	if pending == nil || pending.ID != q.Rekey {
-		return kms.Errorf(kms.CodeNotFound, "No such rekey is under way.")
+		return kms.Errorf(kms.CodeNotFound, "No such rekey is in progress.")
 	}
 	next, err := seal.DecodeConfig(pending.Config)
 	if err != nil {

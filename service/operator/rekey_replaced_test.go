@@ -64,7 +64,7 @@ func TestMemberLoadsNoKeysOfAReplacedRekey(t *testing.T) {
 	if _, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(first.Shares...)); err == nil {
 		t.Error("the cancelled rekey was finished")
 	}
-	if lines := strings.Join(log.All(), "\n"); !strings.Contains(lines, "No such rekey is under way") {
+	if lines := strings.Join(log.All(), "\n"); !strings.Contains(lines, "No such rekey is in progress") {
 		t.Errorf("the member logged %q", lines)
 	}
 	c.decryptsOn(t, member)

@@ -127,7 +127,8 @@ func errUndecryptableRecords(all []fsm.Ref) error {
 	for _, ref := range all[:min(len(all), named)] {
 		names = append(names, ref.String())
 	}
-	return fmt.Errorf("%d records do not open, and stay sealed under the keys before the rekey: %s", len(all), strings.Join(names, ", "))
+	return fmt.Errorf("%d records cannot be decrypted, and remain encrypted with the keys from before the rekey: %s",
+		len(all), strings.Join(names, ", "))
 }
 
 // oldKeysStatus reports why the keyring still holds keys that a rekey replaced. It returns nil if there are no such

@@ -56,7 +56,8 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 			return nil, err
 		}
 	}
-	doubt := "Not all audit records could be searched for a deleted resource of this name. To mean one, use its ARN: " +
+	doubt := "Not all audit records could be searched for a deleted resource of this name. To select a deleted " +
+		"resource, use its ARN: " +
 		strings.Join(unchecked, " or ")
 	if len(known) == 0 && all[0].kind != kms.AuditResourceKey && len(unchecked) > 0 {
 		return nil, kms.Errorf(kms.CodeNotFound, "Nothing named %s exists now. %s", kms.Printable(name), doubt)
@@ -76,7 +77,7 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 		found.Notes = append(found.Notes, doubt)
 	}
 	for _, other := range known[1:] {
-		found.Notes = append(found.Notes, fmt.Sprintf("The name means this %s. It also matches the following %s, "+
+		found.Notes = append(found.Notes, fmt.Sprintf("The name refers to this %s. It also matches the following %s, "+
 			"which is not included: %s", found.Type, other.kind, other.arn))
 	}
 	return found, nil
@@ -85,7 +86,8 @@ func (l *lookupQueues) resolveResource(r *gate.Request, ask *eventsQuestion, nam
 func (m meaning) describe(r *gate.Request, seesAll bool) *kms.AuditResource {
 	found := &kms.AuditResource{ARN: m.arn, Type: m.kind}
 	if !seesAll && strings.Split(m.arn, ":")[4] != r.Scope.Account {
-		found.Notes = []string{"The ARN is of another account, so only your account's successful calls are included."}
+		found.Notes = []string{"The ARN belongs to another account, so only your account's successful calls " +
+			"are included."}
 	} else if m.kind == kms.AuditResourceOther {
 		found.Notes = []string{"This is not the ARN of a key, secret, folder or KMIP object. It must match exactly."}
 	} else if m.kind == kms.AuditResourceSecret && !m.exists && meaningOf(r, m.arn+"/", seesAll).exists {
@@ -166,6 +168,13 @@ func meaningsOf(r *gate.Request, name string, seesAll bool) (all []meaning, err 
 	}
 	if o, err := r.View.NamedObject(r.Scope.Account, scope, id); err == nil {
 		id = o.ID
+	}
+	if objects, err := r.View.Objects(r.Scope.Account, strings.TrimPrefix(scope, "*"), ""); err == nil && id != "" {
+		for o := range objects {
+			if o.ImportedID == id {
+				add(o.ARN(r.Partition))
+			}
+		}
 	}
 	if ref, err := kms.ParseKeyRef(id); err == nil && ref.ID != "" { // Object ids have the form of key ids.
 		add(kms.ObjectARN(r.Partition, r.Scope.Account, scope, ref.ID))

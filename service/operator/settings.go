@@ -24,7 +24,8 @@ func settingAudit(_ *gate.Request, a *kms.SettingAnswer) []audit.Pair {
 
 func parseSettingName(r *gate.Request, member, name string) error {
 	if _, known := kms.Settings[name]; !known {
-		return kms.Errorf(kms.CodeNotFound, "There is no setting %s; there is %s.", kms.Printable(name), strings.Join(slices.Sorted(maps.Keys(kms.Settings)), ", "))
+		return kms.Errorf(kms.CodeNotFound, "There is no setting %s. Available settings: %s.",
+			kms.Printable(name), strings.Join(slices.Sorted(maps.Keys(kms.Settings)), ", "))
 	}
 	r.Note(member, name)
 	return nil
@@ -68,7 +69,7 @@ func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error)
 	}
 	if q.Name == kms.SettingAcknowledgeSites && value == "2" && r.Sites().Count() < 2 {
 		return nil, kms.Errorf(kms.CodeInvalidState, "The cluster has no second site that could acknowledge keys and "+
-			"secrets. First add nodes with another value of the setting site.")
+			"secrets. First add nodes with a different site setting.")
 	}
 	ref := r.View.IDs().Setting(q.Name)
 	c := &gate.Change{Event: "setting.changed"}

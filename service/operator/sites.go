@@ -63,8 +63,9 @@ func checkVotersRemain(ctx context.Context, r *gate.Request, q *kms.SwitchoverSi
 	if q.Yes || before < kms.SafeVoters || risk == "" {
 		return nil
 	}
-	e := kms.Errorf(kms.CodeConflict, "Site %s has too few members to replace the %d voters: %s. That needs a yes. "+
-		"'lockstep operator transfer-leader NAME' moves only the leadership.", q.Site, before, risk)
+	e := kms.Errorf(kms.CodeConflict, "Site %s has too few members to replace the %d voters: %s. This change "+
+		"requires confirmation. To move only the leadership, run "+
+		"'lockstep operator transfer-leader NAME'.", q.Site, before, risk)
 	e.Reason = kms.ReasonFewVoters
 	return e
 }
@@ -90,8 +91,9 @@ func checkSitesPresent(r *gate.Request) error {
 	for _, s := range r.Cluster.Sites(r.Ctx).Sites {
 		unheard := s.BehindEntries < 0 // A new leader counts no site as away at first.
 		if len(s.Nodes) > 0 && s.Voters == 0 && (s.Away || unheard) {
-			return kms.Errorf(kms.CodeConflict, "Site %s is away, and could not take over with the new shares. "+
-				"Nothing was changed: finish when it is back, or remove its nodes if they are gone for good.", s.Name)
+			return kms.Errorf(kms.CodeConflict, "Site %s is unreachable. It would miss the rekey, so a failover to "+
+				"it would still need the old key shares. Nothing was changed. Finish the rekey when the site is "+
+				"back, or remove its nodes if they are permanently lost.", s.Name)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapsh
 }
 
 func restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSnapshotRequest) (any, uint64, error) {
-	answer, index, err := r.Cluster.RestoreSnapshot(ctx, q)
+	answer, index, err := r.Cluster.RestoreSnapshot(ctx, q, r.UseApproval)
 	if err != nil {
 		return nil, 0, err
 	}

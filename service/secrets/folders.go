@@ -24,7 +24,7 @@ func listFolder(r *gate.Request, q *paging.FolderRequest) (any, error) {
 	if vaultrules.Of(r).View.KVVersion1 {
 		names, err = r.View.NamesWithValues(r.Scope, q.Prefix, after)
 	} else {
-		names, err = r.View.SecretNames(r.Scope, q.Prefix, after, true)
+		names, err = r.View.LiveNames(r.Scope, q.Prefix, after)
 	}
 	if err != nil {
 		return nil, err

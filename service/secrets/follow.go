@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
@@ -23,11 +24,12 @@ func checkFollow(r *gate.Request, q *kms.ImportSecretRequest) error {
 	planned := []int64{int64(p.Secrets), int64(p.Versions), p.Bytes}
 	switch {
 	case !q.Follow && (q.Source != "" || len(q.Hide) > 0):
-		return kms.Errorf(kms.CodeValidation, "source and hide need follow.")
+		return kms.Errorf(kms.CodeValidation, "The parameters 'source' and 'hide' require the parameter 'follow'.")
 	case !utf8.ValidString(q.Source):
 		return kms.Errorf(kms.CodeValidation, "source must be UTF-8.")
 	case q.Planned != nil && !q.DryRun, slices.Min(planned) < 0, slices.Max(planned) > maxPlanned:
-		return kms.Errorf(kms.CodeValidation, "planned needs dry_run, and has numbers from 0 to 2^50.")
+		return kms.Errorf(kms.CodeValidation,
+			"The parameter 'planned' requires dry_run, and its numbers must be from 0 to 2^50.")
 	}
 	r.NoteTrue("follow", q.Follow)
 	gate.NoteList(r, "hide", paging.Each(q.Hide, strconv.Itoa))
@@ -41,8 +43,8 @@ func checkMayFollow(r *gate.Request, s *kms.Secret, q *kms.ImportSecretRequest) 
 	case !q.Follow:
 		return nil
 	case slices.ContainsFunc(s.Versions, func(v kms.SecretVersion) bool { return !v.Imported }):
-		return kms.Errorf(kms.CodeInvalidState, "%s was written here, so it does not follow its source; nothing was "+
-			"changed.", s.Name)
+		return kms.Errorf(kms.CodeInvalidState,
+			"%s was written in Lockstep, so it cannot be updated from its source; nothing was changed.", s.Name)
 	case s.Source != "" && s.Source != q.Source:
 		return kms.Errorf(kms.CodeInvalidState, "%s was imported from another source; nothing was changed.", s.Name)
 	}
@@ -87,8 +89,8 @@ func follow(r *gate.Request, c *gate.Change, s *kms.Secret, q *kms.ImportSecretR
 			return errNoVersion(s, n)
 		case v.Deleted != 0 || v.Destroyed:
 		case v.UndeletedHere:
-			return kms.Errorf(kms.CodeInvalidState, "Version %d of %s was undeleted here, so no import hides it; "+
-				"nothing was changed.", n, s.Name)
+			return kms.Errorf(kms.CodeInvalidState, "Version %d of %s was undeleted in Lockstep, so an import cannot "+
+				"delete it again; nothing was changed.", n, s.Name)
 		default:
 			v.Deleted = r.LogNow()
 			v.DeletedAtSource = true
@@ -120,15 +122,15 @@ func previewImport(r *gate.Request, s *kms.Secret, q *kms.ImportSecretRequest) e
 	}
 	most, secrets := r.Limits().MaxKeys, uint64(p.Secrets)
 	if secrets > most || !r.View.HasFewer(r.View.IDs().SecretsOf(s.Scope.Account), most-secrets+1) {
-		return kms.Errorf(kms.CodeLimitExceeded, "The account would have more than %d secrets, which is the limit.",
+		return limits.Secrets.Errorf("The account would have more than %d secrets, which is the limit.",
 			most)
 	}
 	// The last import asks for room for its ciphertext and its name with some to spare.
 	records := int64(p.Secrets) + int64(p.Versions) + 1
 	size := p.Bytes + records*recordOverhead
 	if !fits(r, size) {
-		return kms.Errorf(kms.CodeLimitExceeded, "The account's secrets would take about %d bytes, and the limit is "+
-			"%d. An operator can raise limits.max_secret_bytes_per_account.",
+		return limits.SecretBytes.Errorf("The account's secrets would use about %d bytes, and the limit is %d. An "+
+			"operator can raise limits.max_secret_bytes_per_account.",
 			r.View.SecretBytes(s.Scope.Account)+size, r.Limits().MaxSecretBytes)
 	}
 	return checkRoom(r, s, size, uint64(p.Versions))

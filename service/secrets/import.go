@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/paging"
@@ -18,7 +19,7 @@ func checkImport(r *gate.Request, q *kms.ImportSecretRequest) error {
 	for _, v := range q.Versions {
 		switch {
 		case v.Version <= last || v.Version > maxImportedVersion:
-			return kms.Errorf(kms.CodeValidation, "The versions' numbers must ascend, from 1 to %d.",
+			return kms.Errorf(kms.CodeValidation, "Version numbers must be in ascending order, from 1 to %d.",
 				maxImportedVersion)
 		case v.Destroyed && len(v.Value) > 0:
 			return kms.Errorf(kms.CodeValidation, "Version %d is destroyed, so it cannot have a value.", v.Version)
@@ -33,8 +34,8 @@ func checkImport(r *gate.Request, q *kms.ImportSecretRequest) error {
 	case !times:
 		return kms.Errorf(kms.CodeValidation, "Each version needs created_at, and all times must be after 1970.")
 	case size > kms.MaxSecretValue:
-		return kms.Errorf(kms.CodeValidation, "The values of one request have at most %d bytes together: "+
-			"send the versions in several requests, oldest first.", kms.MaxSecretValue)
+		return kms.Errorf(kms.CodeValidation, "The values in one request can total at most %d bytes: send the "+
+			"versions in several requests, oldest first.", kms.MaxSecretValue)
 	}
 	if q.CreatedAt != nil {
 		r.Note("createdAt", audit.Stamp(*q.CreatedAt))
@@ -74,8 +75,8 @@ func importSecret(r *gate.Request, q *kms.ImportSecretRequest) (*gate.Change, er
 			here = s.Version(a.Current)
 		}
 		if here != nil && (!here.Imported || v.Version <= a.Current && here.Created != v.CreatedAt.UnixMilli()) {
-			return nil, kms.Errorf(kms.CodeInvalidState, "Version %d of %s is not the one from the source, and an "+
-				"import would hide it; nothing was changed. Compare the values, and write the right one.",
+			return nil, kms.Errorf(kms.CodeInvalidState, "Version %d of %s does not match the source, and an import "+
+				"would supersede it; nothing was changed. Compare the values, and write the correct one.",
 				here.Version, s.Name)
 		}
 		if v.Version <= a.Current {
@@ -163,7 +164,7 @@ func checkRoom(r *gate.Request, s *kms.Secret, size int64, values uint64) error 
 	}
 	stored := r.View.IDs().SecretValuesOf(s.Scope.Account)
 	if values > r.Limits().MaxKeys || !r.View.HasFewer(stored, r.Limits().MaxKeys-values+1) {
-		return kms.Errorf(kms.CodeLimitExceeded, "The account would have more than %d versions of secrets, "+
+		return limits.SecretValues.Errorf("The account would have more than %d versions of secrets, "+
 			"which is the limit.", r.Limits().MaxKeys)
 	}
 	return nil

@@ -3,6 +3,7 @@ package secrets
 import (
 	"slices"
 
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/validate"
@@ -25,8 +26,8 @@ func fits(r *gate.Request, growth int64) bool {
 }
 
 func errAccountFull(r *gate.Request, remedy string) error {
-	return kms.Errorf(kms.CodeLimitExceeded, "The account's secrets take %d bytes, and this write does not fit in the "+
-		"limit of %d. %s, or have an operator raise limits.max_secret_bytes_per_account.",
+	return limits.SecretBytes.Errorf("The account's secrets use %d bytes, and this write does not fit in the limit "+
+		"of %d. %s, or have an operator raise limits.max_secret_bytes_per_account.",
 		r.View.SecretBytes(r.Scope.Account), r.Limits().MaxSecretBytes, remedy)
 }
 
@@ -71,7 +72,7 @@ func checkRewrite(r *gate.Request, s *kms.Secret, size int, destroyed []int, inR
 	case inReserve || len(stored) == 1:
 		return nil
 	}
-	return errAccountFull(r, "Destroy those older versions of this secret that are no longer needed")
+	return errAccountFull(r, "Destroy older versions of this secret that are no longer needed")
 }
 
 // sizeOf returns the total size of the ciphertexts of the given versions.

@@ -1,6 +1,8 @@
 package secrets
 
 import (
+	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/auth"
@@ -20,12 +22,13 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 	switch {
 	case r.View.Has(r.View.IDs().Secret(s.Scope, s.Name)):
 	case m.Type != kms.MountKV:
-		return nil, kms.Errorf(kms.CodeValidation, "%s/ is a transit mount: use another for secrets, such as kv/.",
+		return nil, kms.Errorf(kms.CodeValidation,
+			"%s/ is a transit mount: use another mount for secrets, such as kv/.",
 			m.Path)
 	case r.DryRun: // The dry run of a move has not enabled its mounts.
 	case m.Enabled == 0 && catalog.RequireMounts.In(r.View) && !r.View.HoldsSecrets(s.Scope, m.Path):
 		return nil, kms.Errorf(kms.CodeNotFound, "There is no mount %s/, and the setting %s is on. If the name is "+
-			"right: 'lockstep mount enable %[1]s --type kv'", m.Path, kms.SettingRequireMounts).
+			"correct, run 'lockstep mount enable %[1]s --type kv'", m.Path, kms.SettingRequireMounts).
 			WithCause(vaultrules.ErrNoMount)
 	}
 	return m, nil
@@ -34,10 +37,14 @@ func mountOf(r *gate.Request, s *kms.Secret) (*kms.Mount, error) {
 // allowEarlier checks that the caller may read a version that is not the newest. Whoever overwrites a value in KV
 // version 1 expects its readers to lose it, so there it takes the right to bring values back.
 func allowEarlier(r *gate.Request, s *kms.Secret) error {
-	if m, _ := r.View.Version1MountOf(s.Scope.Account, s.Name); m == nil {
+	_, err := r.View.Version1MountOf(s.Scope.Account, s.Name)
+	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}
-	return allow(r, kms.OpUndeleteSecretVersions, s.Name)
+	if denied := allow(r, kms.OpUndeleteSecretVersions, s.Name); denied != nil {
+		return cmp.Or(err, denied) // A mount that cannot be decrypted may be version 1.
+	}
+	return nil
 }
 
 func folderOf(name string) string { return name[:strings.LastIndexByte(name, '/')] }
@@ -51,8 +58,9 @@ func AllowDestroyingIn(r *gate.Request, mount string) error {
 			ResourceAccount: r.Scope.Account}
 		err := r.Allow(q, gate.Facts{Region: region})
 		if kms.CodeOf(err) == kms.CodeAccessDenied {
-			return kms.Errorf(kms.CodeAccessDenied, "%s* because the setting lets writes destroy more versions, "+
-				"which needs that right for every name in the mount. Set max_versions on single secrets instead.",
+			return kms.Errorf(kms.CodeAccessDenied, "%s* because the new setting allows writes to destroy more old "+
+				"versions. Such a change requires that permission for every secret name in the mount. Set "+
+				"max_versions on individual secrets instead.",
 				kms.AsError(err).Message)
 		}
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
@@ -91,11 +92,12 @@ func parseName(r *gate.Request, member, name string) error {
 	}
 	first, _, hasPath := strings.Cut(name, "/")
 	if !hasPath || !IsPath(name) {
-		return kms.Errorf(kms.CodeValidation, "A secret's name is MOUNT/PATH, such as kv/shop/db: printable text, with no empty part and no part that is . or .. alone.")
+		return kms.Errorf(kms.CodeValidation, "A secret name must be printable text in the form MOUNT/PATH, such as "+
+			"kv/shop/db. A segment cannot be empty, '.' or '..'.")
 	}
 	if kms.IsReservedMount(first) {
-		return kms.Errorf(kms.CodeValidation, "%s/ means something else to Vault's clients: "+
-			"use another mount, such as kv/.", first)
+		return kms.Errorf(kms.CodeValidation,
+			"%s/ is reserved in the Vault API: use another mount, such as kv/.", first)
 	}
 	r.Note(member, name)
 	return nil
@@ -148,7 +150,7 @@ func findOrCreate(r *gate.Request, name string) (*kms.Secret, error) {
 	if r.View.Taken(level.VersionGaps) {
 		s.NameFreed = r.View.DeletedAt(r.View.IDs().Secret(r.Scope, name))
 	}
-	return s, r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), r.Limits().MaxKeys, "The account", "secrets")
+	return s, r.RequireBelow(r.View.IDs().SecretsOf(r.Scope.Account), limits.Secrets, "The account")
 }
 
 // finishChange adds the write of the secret's record to c. It puts that write first, because the gate queues
@@ -246,7 +248,8 @@ func checkMetadata(metadata map[string]string) error {
 	}
 	if len(metadata) > maxMetadataEntries || metadataBytes(metadata) > maxMetadataBytes || !text {
 		return kms.Errorf(kms.CodeValidation,
-			"A secret's metadata has at most %d named entries, with %d bytes of UTF-8 in all.", maxMetadataEntries,
+			"A secret's metadata can have at most %d named entries, with %d bytes of UTF-8 in total.",
+			maxMetadataEntries,
 			maxMetadataBytes)
 	}
 	return nil
@@ -281,13 +284,11 @@ func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
 
 func applySettings(r *gate.Request, s *kms.Secret, m *kms.Mount, q *kms.UpdateSecretRequest) error {
 	keep := gate.OrElse(q.MaxVersions, s.MaxVersions)
-	lowers := func(m *kms.Mount) bool { return retention.Of(keep, m).DestroysMore(retention.Of(s.MaxVersions, m)) }
-	// A setting that the mount's higher one overrides needs the permission too, because it holds once that is removed.
-	if lowers(m) || lowers(&kms.Mount{}) {
+	if retention.Lowers(s.MaxVersions, keep, m) {
 		err := allow(r, kms.OpDestroySecretVersions, q.Name)
 		if kms.CodeOf(err) == kms.CodeAccessDenied {
-			return kms.Errorf(kms.CodeAccessDenied, "%s because with this max_versions, writes can destroy more "+
-				"versions. The mount's is %d.", kms.AsError(err).Message, m.MaxVersions)
+			return kms.Errorf(kms.CodeAccessDenied, "%s because the new max_versions allows writes to destroy more "+
+				"old versions. The mount's max_versions is %d.", kms.AsError(err).Message, m.MaxVersions)
 		}
 		if err != nil {
 			return err

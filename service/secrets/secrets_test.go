@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
@@ -215,6 +216,20 @@ func TestDamagedSecretIsNotMissing(t *testing.T) {
 	w.WantRefused(t, "put", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2), kms.CodeUnavailable)
 	w.WantRefused(t, "list", do, kms.OpListSecrets, &kms.ListSecretsRequest{}, kms.CodeUnavailable)
 	w.Must(t, w.Bob, kms.OpListSecrets, &kms.ListSecretsRequest{})
+}
+
+func TestDamagedMountRevealsNoUndoValues(t *testing.T) {
+	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
+	do.Must(t, kms.OpCreateMount, &kms.CreateMountRequest{Path: "old", Type: kms.MountKV, KVVersion: new(1)})
+	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("old/a", "", 1))
+	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("old/a", "", 2))
+	reader := w.As(w.NewUser(t, "reader", kms.PolicyDocument(
+		`{"Version":"2012-10-17","Statement":`+servicetest.Statement("Allow", "kv:GetSecret", "*")+`}`)))
+	w.CorruptRecord(t, func(ids catalog.IDs) fsm.Ref { return ids.Mount(servicetest.AliceID, "old") })
+	w.WantRefused(t, "get", reader, kms.OpGetSecret, &kms.GetSecretRequest{Name: "old/a", Version: 1},
+		kms.CodeUnavailable)
+	reader.WantSecret(t, "old/a", 0, 2)
+	do.WantSecret(t, "old/a", 1, 1)
 }
 
 func TestSecretsAndTheEncryptionAlgorithm(t *testing.T) {

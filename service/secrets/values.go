@@ -31,6 +31,12 @@ const (
 	defaultAlias     = keys.SecretsAlias // alias of the key for all other secrets
 )
 
+// MountAlias returns the alias that, if it exists, names the key for a new secret.
+func MountAlias(name string) string {
+	mount, _, _ := strings.Cut(name, "/")
+	return mountAliasPrefix + mount
+}
+
 // Context returns the encryption context for one version of a secret.
 func Context(s *kms.Secret, version int) map[string]string {
 	return map[string]string{"kv:name": s.Name, "kv:version": strconv.Itoa(version)}
@@ -49,7 +55,8 @@ func checkKeyUse(r *gate.Request, k *catalog.Key, as *kms.Operation, alias strin
 		return kms.Errorf(kms.CodeInvalidKeyUsage, "%s key spec is %s: secrets need a symmetric encryption key.", k.ARN, k.Spec)
 	}
 	if k.External != nil {
-		return kms.Errorf(kms.CodeUnsupported, "%s is in an external key store: secrets need another key.", k.ARN)
+		return kms.Errorf(kms.CodeUnsupported, "The key %s is in an external key store, so it cannot encrypt "+
+			"secrets. Use another key.", k.ARN)
 	}
 	r.NoteOnlyKeyUsed(k)
 	return kms.CheckState(kms.StatesUse, r.KeyState(k), k.ARN)
@@ -89,12 +96,13 @@ func keyFor(r *gate.Request, s *kms.Secret) (*catalog.Key, error) {
 	if id := s.Current().KeyID; id != "" {
 		k, _, err := r.LookUp(r.Scope, kms.KeyRef{ID: id})
 		if errors.Is(err, catalog.ErrNotFound) {
-			return nil, kms.Errorf(kms.CodeInvalidState, "The key %s of %s is deleted: name a key for the next version.", id, s.Name)
+			return nil, kms.Errorf(kms.CodeInvalidState,
+				"The key %s, which encrypted the secret %s, is deleted: specify a key for the next version.",
+				id, s.Name)
 		}
 		return k, err
 	}
-	mount, _, _ := strings.Cut(s.Name, "/")
-	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: mountAliasPrefix + mount})
+	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: MountAlias(s.Name)})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return keys.ManagedKey(r, defaultAlias)
 	}
@@ -112,7 +120,7 @@ func checkPut(r *gate.Request, q *kms.PutSecretRequest) error { return checkValu
 
 func checkValueSize(r *gate.Request, value []byte) error {
 	if len(value) > r.Limits().MaxSecretValue {
-		return kms.Errorf(kms.CodeValidation, "A secret's value has at most %d bytes. The setting "+
+		return kms.Errorf(kms.CodeValidation, "A secret's value can have at most %d bytes. The setting "+
 			"limits.max_secret_value_bytes can allow up to %d.", r.Limits().MaxSecretValue, kms.MaxSecretValue)
 	}
 	return nil
@@ -131,7 +139,8 @@ func checkValue(r *gate.Request, value []byte) error {
 			return nil // end of input
 		}
 	}
-	return kms.Errorf(kms.CodeValidation, "A secret's value is nested at most %d levels deep.", validate.MaxSecretDepth)
+	return kms.Errorf(kms.CodeValidation,
+		"A secret's value can be nested at most %d levels deep.", validate.MaxSecretDepth)
 }
 
 func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
@@ -154,8 +163,9 @@ func checkWrite(r *gate.Request, s *kms.Secret, cas *int) (*kms.Mount, error) {
 	case err != nil:
 		return nil, err
 	case cas == nil && (s.CASRequired || m.CASRequired):
-		return nil, kms.Errorf(kms.CodeValidation, "A write of %s needs the check-and-set parameter (cas): "+
-			"the number of the newest version.", s.Name).WithCause(kms.ErrCheckAndSetRequired)
+		return nil, kms.Errorf(kms.CodeValidation, "Writing to %s requires the check-and-set parameter (cas). Set it "+
+			"to the number of the newest version.", s.Name).WithCause(kms.ErrCheckAndSetRequired)
+	case cas != nil && *cas == 0 && s.IsUndoOnly(): // To Vault clients, the name is free.
 	case cas != nil && *cas != current:
 		return nil, kms.Errorf(kms.CodeInvalidState, "The newest version of %s is %d, not %d; nothing was written.",
 			s.Name, current, *cas).WithCause(kms.ErrCheckAndSet)
@@ -234,7 +244,8 @@ func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 			return &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata}, nil
 		}
 	}
-	return nil, kms.Errorf(kms.CodeNotFound, "The first request wrote a version of %s that has been destroyed since.",
+	return nil, kms.Errorf(kms.CodeNotFound,
+		"The original request wrote a version of %s that has since been destroyed.",
 		s.Name)
 }
 
@@ -256,7 +267,15 @@ func get(r *gate.Request, q *kms.GetSecretRequest) (any, error) {
 			return nil, err
 		}
 	}
-	v, value, err := readVersion(r, s, q.Version)
+	var value []byte
+	v := s.Version(q.Version)
+	// Undeleting a value just to look at it would show it to every reader.
+	if v != nil && v.UndoOnly && !v.Destroyed && r.Call.Door != VaultDoor &&
+		allow(r, kms.OpUndeleteSecretVersions, s.Name) == nil {
+		value, err = openValue(r, s, v)
+	} else {
+		v, value, err = readVersion(r, s, q.Version)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -274,8 +293,8 @@ func readVersion(r *gate.Request, s *kms.Secret, n int) (*kms.SecretVersion, []b
 		return nil, nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is destroyed.", n,
 			s.Name).WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	case v.Deleted != 0:
-		return nil, nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is deleted; 'lockstep secret undelete "+
-			"%[2]s %[1]d' brings it back.", n, s.Name).
+		return nil, nil, kms.Errorf(kms.CodeNotFound,
+			"Version %d of %s is deleted; 'lockstep secret undelete %[2]s %[1]d' restores it.", n, s.Name).
 			WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	}
 	value, err := openValue(r, s, v)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/limits"
 	"github.com/lockstep-kms/lockstep/internal/retention"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -17,7 +18,11 @@ const MaxVersions = retention.MaxVersions
 
 func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	if len(q.Versions) == 0 && r.Op == kms.OpDestroySecretVersions {
-		return kms.Errorf(kms.CodeValidation, "Name the versions to destroy.")
+		return kms.Errorf(kms.CodeValidation, "Specify the versions to destroy.")
+	}
+	if q.Versions != nil && len(q.Versions) == 0 {
+		r.NoteTrue("noVersions", true)
+		r.Warn("The list of versions is empty, so no version was changed. Omit the list to select the newest version.")
 	}
 	gate.NoteList(r, "versions", paging.Each(q.Versions, strconv.Itoa))
 	return nil
@@ -38,11 +43,11 @@ func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVe
 			return nil, err
 		}
 		numbers := q.Versions
-		if len(numbers) == 0 {
+		if numbers == nil {
 			numbers = []int{s.Current().Version}
 		}
 		skipped := noteSkipped(r, s, numbers, anyVersion)
-		if len(skipped) == len(numbers) {
+		if len(skipped) > 0 && len(skipped) == len(numbers) {
 			return nil, errNoVersion(s, numbers[0])
 		}
 		c := beginChange(event)
@@ -115,6 +120,7 @@ func undeleteVersion(r *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.Secr
 		v.Undeleted = v.Deleted
 	}
 	v.Deleted = 0
+	v.UndoOnly = false
 	return nil
 }
 
@@ -168,8 +174,7 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, limit retention.Li
 	if len(destroyed) > 0 {
 		return destroyed, nil
 	}
-	return nil, r.RequireBelow(r.View.IDs().SecretValuesOf(s.Scope.Account), r.Limits().MaxKeys, "The account",
-		"versions of secrets")
+	return nil, r.RequireBelow(r.View.IDs().SecretValuesOf(s.Scope.Account), limits.SecretValues, "The account")
 }
 
 // makeRoomInList removes the oldest destroyed version from a secret's list if the list is full.
@@ -179,8 +184,8 @@ func makeRoomInList(s *kms.Secret) error {
 	}
 	gone := slices.IndexFunc(s.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
 	if gone < 0 {
-		return kms.Errorf(kms.CodeLimitExceeded, "The secret %s has %d versions, which is the limit. Use another "+
-			"name, or destroy versions that no data and no backup needs any more. If none needs old versions, "+
+		return limits.SecretVersions.Errorf("The secret %s has %d versions, which is the limit. Use another name, or "+
+			"destroy versions that are no longer needed for any data or backup. If old versions are never needed, "+
 			"set max_versions on the secret or its mount.", s.Name, MaxVersions)
 	}
 	s.Versions = slices.Delete(s.Versions, gone, gone+1)

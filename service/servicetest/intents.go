@@ -38,4 +38,4 @@ func (n *Node) checkIntent(t *fsm.Txn) {
 // event's parameters or its caller identify.
 var withoutResource = regexp.MustCompile(
 	`^(account\.alias_|audit|auth_mount|auto_unseal|hold|key_store|login\.expired|records|rekey|restore|session|` +
-		`setting|terms|item)|merged$|^revocation`)
+		`setting|terms|item|approval)|merged$|^revocation`)

@@ -76,6 +76,15 @@ func prepareDestroyedObject(t *testing.T, w *World, who Credentials, s *Subject)
 	w.Must(t, s.client, kms.OpDestroyObject, objectRequest(s))
 }
 
+func prepareActiveObject(t *testing.T, w *World, who Credentials, s *Subject) {
+	prepareObject(t, w, who, s)
+	w.Must(t, s.client, kms.OpActivateObject, objectRequest(s))
+}
+
+func cipherRequest(s *Subject) any {
+	return &kms.ObjectCipherRequest{ObjectID: s.Object, Data: []byte(Message), IV: []byte("sixteen IV bytes")}
+}
+
 func restoreRequest(s *Subject) any {
 	return &kms.RestoreObjectRequest{ObjectID: s.Object, Active: true}
 }
@@ -118,6 +127,14 @@ var kmipRequests = map[*kms.Operation]ValidRequest{
 	}},
 	kms.OpRekeyObject: {prepare: prepareObject, Request: func(s *Subject) any {
 		return &kms.RekeyObjectRequest{ObjectID: s.Object}
+	}},
+	kms.OpEncryptWithObject: {prepare: prepareActiveObject, Request: cipherRequest},
+	kms.OpDecryptWithObject: {prepare: prepareActiveObject, Request: cipherRequest},
+	kms.OpGenerateObject: {prepare: prepareObject, Request: func(s *Subject) any {
+		return &kms.GenerateObjectRequest{Scope: KMIPScope, Name: "new-" + s.Identity}
+	}},
+	kms.OpDeactivateObject: {prepare: prepareObject, Request: func(s *Subject) any {
+		return &kms.DeactivateObjectRequest{ObjectID: s.Object}
 	}},
 	kms.OpListObjects: {prepare: prepareObject, Request: func(*Subject) any {
 		return &kms.ListObjectsRequest{Scope: KMIPScope}

@@ -199,7 +199,7 @@ func (fakeCluster) Ancestor() *ceremony.AncestorState { return nil }
 func (m fakeCluster) MergedUpTo(uint64) uint64 { return m.currentFaults().MergedUpTo }
 
 // Rejoin implements gate.Cluster, for a site that has nothing to merge.
-func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge) (
+func (m fakeCluster) Rejoin(ctx context.Context, q *ceremony.RejoinSiteRequest, _ gate.Merge, _ gate.Approve) (
 	*ceremony.RejoinSiteAnswer, uint64, error) {
 	index, err := m.AllowMember(ctx, "")
 	return &ceremony.RejoinSiteAnswer{Site: q.Site, Done: true, Merges: []ceremony.MergeSnapshotAnswer{},
@@ -224,8 +224,11 @@ func (m fakeCluster) StageSnapshot(ctx context.Context, _ *ceremony.StageSnapsho
 }
 
 // RestoreSnapshot implements gate.Cluster.
-func (m fakeCluster) RestoreSnapshot(ctx context.Context, _ *ceremony.RestoreSnapshotRequest) (
+func (m fakeCluster) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest, approve gate.Approve) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
+	if instead := m.currentFaults().Restore; instead != nil {
+		return instead(ctx, q, approve)
+	}
 	index, err := m.AllowMember(ctx, "")
 	return &ceremony.RestoreSnapshotAnswer{}, index, err
 }

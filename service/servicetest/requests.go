@@ -36,7 +36,8 @@ type Subject struct {
 	Caller Credentials
 	client Credentials
 
-	share kms.SensitiveString // a key share of the cluster
+	share     kms.SensitiveString // a key share of the cluster
+	approvals *ceremony.ApprovalsAnswer
 }
 
 // ValidRequest describes how to build a valid request for an operation.
@@ -67,6 +68,8 @@ func MACRequest(s *Subject) any {
 	return &kms.GenerateMacRequest{KeyID: s.Name, Message: []byte(Message), MacAlgorithm: kms.HMACSHA256}
 }
 
+func bobRequest(*Subject) any { return &kms.AccountRequest{AccountID: BobID} }
+
 func openItemsRequest(*Subject) any {
 	return &ceremony.OpenItemsRequest{IDs: []string{"5d41402abc4b2a76"}}
 }
@@ -85,7 +88,7 @@ func ParametersRequest(s *Subject) any {
 func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
 
 // ValidRequests describes a valid request for every operation of the service.
-var ValidRequests = merge(kmipRequests, merge(keyRequests, IdentityRequests()))
+var ValidRequests = merge(kmipRequests, merge(approvalRequests, merge(keyRequests, IdentityRequests())))
 
 // Operations lists the operations that ValidRequests must have.
 var Operations = kms.OperationsWithAction(kms.APIREST | kms.APIKMIP)
@@ -254,7 +257,9 @@ var keyRequests = map[*kms.Operation]ValidRequest{
 		return &kms.CreateAccountRequest{AccountID: "333333333333", Name: "n"}
 	}},
 	kms.OpListAccounts:   {Request: func(*Subject) any { return &kms.ListRequest{} }},
-	kms.OpDisableAccount: {Request: func(*Subject) any { return &kms.AccountRequest{AccountID: BobID} }},
+	kms.OpDisableAccount: {Request: bobRequest},
+	kms.OpSuspendAccount: {prepare: takeNewestLevel, Request: bobRequest},
+	kms.OpResumeAccount:  {prepare: takeNewestLevel, Request: bobRequest},
 	kms.OpPutAuthMount: {prepare: takeNewestLevel, Request: func(*Subject) any {
 		return &kms.PutAuthMountRequest{Path: "ci/jwt"}
 	}},

@@ -174,6 +174,11 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 			return &kms.RevokeSessionsRequest{Name: s.Identity}
 		}},
 
+		kms.OpDescribeAccess:  {prepare: role, Request: accessRequest},
+		kms.OpSuspendAccess:   {prepare: prepared(takeNewestLevel, role), Request: accessRequest},
+		kms.OpResumeAccess:    {prepare: prepared(takeNewestLevel, role, prepareSuspension), Request: accessRequest},
+		kms.OpListSuspensions: {Request: func(*Subject) any { return &kms.ListRequest{} }},
+
 		kms.OpCreateSecretID: {prepare: prepared(role, prepareSecretID), Request: func(s *Subject) any {
 			return &kms.CreateSecretIDRequest{Name: s.Identity}
 		}},
@@ -262,6 +267,12 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		kms.OpWhoCan: {Request: func(s *Subject) any {
 			return &kms.WhoCanRequest{KeyID: s.Name, Action: "kms:Encrypt"}
 		}},
+		kms.OpWhoCanAccess: {Request: func(*Subject) any {
+			return &kms.WhoCanAccessRequest{Resource: "kv/", Action: kms.OpGetSecret.Action}
+		}},
+		kms.OpListAccess: {Request: func(s *Subject) any {
+			return &kms.ListAccessRequest{PrincipalARN: "arn:aws:iam::" + s.account + ":root"}
+		}},
 		kms.OpAssumeRole: {prepare: role, Request: func(s *Subject) any {
 			return &kms.AssumeRoleRequest{RoleARN: s.arn("role/"), RoleSessionName: "session"}
 		}},
@@ -300,4 +311,10 @@ func newAuthority() string {
 		panic(err)
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}))
+}
+
+func accessRequest(s *Subject) any { return &kms.AccessRequest{Name: "role/" + s.Identity} }
+
+func prepareSuspension(t *testing.T, w *World, who Credentials, s *Subject) {
+	w.Must(t, who, kms.OpSuspendAccess, accessRequest(s))
 }

@@ -40,6 +40,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -141,6 +142,11 @@ func (c *Cluster) Commit(txns ...*fsm.Txn) []fsm.Outcome {
 	all := make([]fsm.Txn, len(txns))
 	for i, t := range txns {
 		all[i] = *t
+		for _, g := range t.Guards {
+			if g.Kind != fsm.KindLevel && !level.Knows(c.state.View(), g.Kind) {
+				c.t.Errorf("%s guards a %v, which would stop the nodes of an earlier release", t.Event, g.Kind)
+			}
+		}
 	}
 	c.now++
 	data, err := fsm.EncodeBatch(c.now, all)
@@ -233,6 +239,9 @@ type Faults struct {
 	Isolated func() bool
 	// AwaitAll replaces the wait for all nodes to reach an index.
 	AwaitAll func(ctx context.Context, index uint64) ([]string, error)
+	// Restore replaces the restore, which otherwise does nothing.
+	Restore func(context.Context, *ceremony.RestoreSnapshotRequest, gate.Approve) (
+		*ceremony.RestoreSnapshotAnswer, uint64, error)
 }
 
 // Counts holds the number of calls of each kind that the service has made to a node.

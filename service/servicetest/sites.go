@@ -8,9 +8,9 @@ import (
 )
 
 // AwaitPresent implements gate.Node.
-func (r gateNode) AwaitPresent(ctx context.Context, index uint64) bool {
+func (r gateNode) AwaitPresent(ctx context.Context, index uint64) ([]string, bool) {
 	awaiting, err := r.AwaitAll(ctx, index)
-	return err == nil && len(awaiting) == 0
+	return awaiting, err == nil && len(awaiting) == 0
 }
 
 // CutOff implements gate.Node.

@@ -4,9 +4,9 @@
 //
 //	Description string `is:"noted,Description"`
 //
-// A tag may also contain "required", for a field that must be given. Two more options apply only to the request types
-// of package kms: "noted" marks fields that appear in audit records, and "later" marks fields that are checked after
-// the others.
+// A tag may also contain "required", for a field that must be given. Other options apply only to the request types
+// of package kms: "noted" marks fields that appear in audit records, "later" marks fields that are checked after
+// the others, and "nonempty" marks optional lists that it would be unsafe to ignore when they are empty.
 //
 // There are two ways to report violations. The AWS doors use Findings, which reports all violations at once, in AWS's
 // wording. Lockstep's own service uses Field.Check, which reports only the first violation and leaves out the value.

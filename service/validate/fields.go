@@ -18,13 +18,14 @@ type Field struct {
 	Shape     *Shape // nil allows any value
 	Each      *Shape // shape of a list's elements; nil allows any value
 	Required  bool
+	NonEmpty  bool    // an empty list is checked against the shape, and does not count as omitted
 	Audited   bool    // the field appears in the service's audit record
 	CheckLast bool    // the field is checked after the others
 	Members   []Field // fields of a struct, or of each struct in a list
 }
 
 // FieldsOf returns the fields of message type t, in the order in which they are checked. It parses their tags, which
-// have the form `is:"[required,][noted,][later,][SHAPE]"`. An embedded struct, or a struct tagged "inline", is replaced
+// have the form `is:"[OPTION,...][SHAPE]"`. An embedded struct, or a struct tagged "inline", is replaced
 // by its own fields. wireName returns the name of a field in requests.
 //
 // FieldsOf panics if a tag names an unknown shape. isCustomShape, if not nil, reports the additional shapes that the
@@ -51,6 +52,8 @@ func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCust
 			switch word {
 			case "required":
 				m.Required = true
+			case "nonempty":
+				m.NonEmpty = true
 			case "noted":
 				m.Audited = true
 			case "later":
@@ -94,11 +97,21 @@ func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCust
 	return all
 }
 
+// Omitted reports whether the field is optional and its value v counts as not given. That includes empty lists and
+// maps, which generated clients send for the fields that their caller did not set.
+func (m *Field) Omitted(v reflect.Value) bool {
+	if m.Required || v.IsZero() {
+		return !m.Required
+	}
+	collection := v.Kind() == reflect.Map || v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8
+	return collection && v.Len() == 0 && !m.NonEmpty
+}
+
 // Check checks v, the value of field m in a request. It returns an error for the first violation, or nil if v is
 // valid. The error names the field, preceded by prefix, but does not show the value. An empty value counts as not
 // given.
 func (m *Field) Check(prefix string, v reflect.Value) error {
-	if v.IsZero() && !m.Required {
+	if m.Omitted(v) {
 		return nil
 	}
 	empty := v.IsZero()

@@ -104,7 +104,7 @@ func TestRefuse(t *testing.T) {
 		"count have value less than or equal to 1024":   {Name: "a", Count: number(1025)},
 		"count have value greater than or equal to 1":   {Name: "a", Count: number(0)},
 		"tags not be null":                                    {Name: "a"},
-		"An account id has 12 digits.":                        {Name: "a", Tags: tags, Account: "1"},
+		"An account ID must have 12 digits.":                  {Name: "a", Tags: tags, Account: "1"},
 		"inner.region have length greater than or equal to 1": {Name: "a", Tags: tags, Inner: &inner{}},
 		"description have length less than or equal to 8192":  {Name: "a", Tags: tags, Description: strings.Repeat("ä", 8193), inner: inner{"eu-west-1"}},
 		"The member description is not valid UTF-8.":          {Name: "a", Tags: tags, Description: "\xff", inner: inner{"eu-west-1"}},

@@ -76,7 +76,8 @@ var accountAliasPattern = &Pattern{`^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$`,
 var endpointPattern = &Pattern{`^https://[a-zA-Z0-9.-]+$`,
 	onFirstUse(`\Ahttps://[a-zA-Z0-9.-]+(:[1-9][0-9]{0,4})?\z`)}
 
-const constraintText = "Keys and values of a grant constraint have at most 384 characters, keys at least one."
+const constraintText = "Keys and values of a grant constraint can have at most 384 characters, and keys must not " +
+	"be empty."
 
 // shapes maps the names used in tags to the constraints of AWS's service models. Some models allow more than AWS really
 // accepts, for example for the waiting period of a deletion. Those limits come from AWS's API reference.
@@ -116,7 +117,7 @@ var shapes = map[string]*Shape{
 	"ObjectID":   {Min: 1, Max: 256, CountBytes: true},
 	"ObjectName": {Min: 1, Max: 1024, CountBytes: true},
 	"ObjectScope": {Min: 1, Max: 64, Pattern: pattern(`\w[\w.-]*`), Code: kms.CodeValidation,
-		Message: "A scope's name has 1 to 64 letters, digits, '_', '.' and '-', such as mysql-prod."},
+		Message: "A scope name must have 1 to 64 letters, digits, '_', '.' and '-', such as mysql-prod."},
 	"Fingerprint":       {Min: 8, Max: 64},
 	"ObjectValue":       {Min: 1, Max: kms.DefaultMaxSecretValue, Secret: true},
 	"ClientCertificate": {Min: 1, Max: 8192, CountBytes: true, Secret: true},
@@ -138,8 +139,8 @@ var shapes = map[string]*Shape{
 	"Plaintext": {Min: 1, Max: 4096, Secret: true},
 	"Message":   {Min: 1, Max: 4096, Secret: true},
 	"Signed": {Min: 1, Max: 4096, Secret: true,
-		Message: "have 1 to 4096 bytes. Of a longer message send the digest, " +
-			"made with the hash of the signing algorithm, and message_type DIGEST; for ML-DSA its mu and EXTERNAL_MU"},
+		Message: "have 1 to 4096 bytes. For a longer message, hash it with the signing algorithm's hash function and " +
+			"send the digest with message_type DIGEST. For ML-DSA, send mu with EXTERNAL_MU"},
 	"Blob":          {Min: 1, Max: 6144, Secret: true},
 	"PublicKey":     {Min: 1, Max: 8192, Secret: true},
 	"Attestation":   {Min: 1, Max: 262144, Secret: true},
@@ -173,7 +174,7 @@ var shapes = map[string]*Shape{
 	"Region":          {Min: 1, Max: 32, Pattern: pattern(`^([a-z]+-){2,3}\d+$`)},
 	"KeyPairSpec":     enumShape(kms.DataKeyPairSpecs),
 	"WrappingKeySpec": enumShape(kms.WrappingKeySpecs),
-	"ResourceOwners":  {Min: 1, Max: 2, Each: "ResourceOwner"},
+	"ResourceOwners":  {Max: 2, Each: "ResourceOwner"},
 	"ResourceOwner":   {Enum: []string{"SELF", "OTHER_ACCOUNTS_VIA_RAM"}},
 	"Materials":       {Enum: []string{"ALL_KEY_MATERIAL", "ROTATIONS_ONLY"}},
 	"DryRunModifiers": {Each: "DryRunModifier"},
@@ -261,7 +262,7 @@ var shapes = map[string]*Shape{
 
 	// Shapes that Lockstep's own service defines.
 	"Account": {Pattern: pattern(`[0-9]{12}`), Code: kms.CodeValidation,
-		Message: "An account id has 12 digits."},
+		Message: "An account ID must have 12 digits."},
 	"AccountName": {Max: 256},
 	"AccessKey":   {Pattern: pattern(`[a-zA-Z0-9]{20}`), Message: "have 20 letters and digits"},
 	"PolicyAction": {Max: 128, Pattern: pattern(`[a-zA-Z0-9]+:[a-zA-Z0-9:]+`),
@@ -272,7 +273,7 @@ var shapes = map[string]*Shape{
 	"ThumbprintList": {Max: 5, Each: "Digest"},
 	"Digest":         {Pattern: pattern(`[0-9a-fA-F]{40}`), Message: "have 40 hexadecimal digits"},
 	"Grant": {Pattern: pattern(`[0-9a-f]{64}`), Code: kms.CodeInvalidGrantID,
-		Message: "A grant id has 64 lower-case hexadecimal digits."},
+		Message: "A grant ID must have 64 lower-case hexadecimal digits."},
 	"GrantOperations": {Min: 1, Max: len(kms.GrantOperations)},
 	// StoreText is for the fields of custom key store requests. It bounds what reaches the audit record. The
 	// handlers and the AWS KMS door check AWS's exact constraints.
@@ -286,34 +287,39 @@ var shapes = map[string]*Shape{
 	"Mappings":         {Min: 1, Max: 50},
 	"MappingText":      {Max: 255},
 	"SimulatedContext": {Max: 100, Message: "have at most 100 condition keys"},
-	"ConstraintPairs":  {Max: 8, Code: kms.CodeValidation, Message: "A grant constraint has at most 8 pairs."},
+	"ConstraintPairs":  {Max: 8, Code: kms.CodeValidation, Message: "A grant constraint can have at most 8 pairs."},
 	"ConstraintKey":    {Min: 1, Max: 384, Code: kms.CodeValidation, Message: constraintText},
 	"ConstraintValue":  {Max: 384, Code: kms.CodeValidation, Message: constraintText},
 	"NodeName": {Pattern: pattern(`[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?`), Code: kms.CodeValidation,
-		Message: "A node name has 1 to 63 characters of a-z, 0-9, '.' and '-', " +
-			"and begins and ends with a letter or digit."},
+		Message: "A node name must have 1 to 63 characters of a-z, 0-9, '.' and '-', and begin and end with a letter " +
+			"or digit."},
 	"SiteName": {Pattern: pattern(`(-|[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?)`), Code: kms.CodeValidation,
-		Message: "A site's name has 1 to 63 characters of a-z, 0-9, '.' and '-', " +
-			"and begins and ends with a letter or digit."},
+		Message: "A site name must have 1 to 63 characters of a-z, 0-9, '.' and '-', and begin and end with a letter " +
+			"or digit."},
 	"StageID": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
-		Message: "A stage is named by 32 hexadecimal digits in lower case."},
+		Message: "A stage ID must have 32 lower-case hexadecimal digits."},
 	"HeldList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
-		Message: "To confirm what a release may destroy, give the list id from an earlier response: 32 hexadecimal " +
-			"digits."},
+		Message: "The list ID must have 32 hexadecimal digits. Copy it from the earlier response that listed the " +
+			"held deletions."},
 	"NodeNames":   {Max: 250, Each: "NodeName"},
-	"OpenItemIDs": {Min: 1, Max: 1000, Each: "OpenItemID"},
+	"ApprovalIDs": {Min: 1, Max: ceremony.MaxSignedRequests, Each: "ApprovalID"},
+	"ApprovalID": {Pattern: pattern(`[0-9a-f]{16}`), Code: kms.CodeValidation,
+		Message: "The ID of an approval request must have 16 hexadecimal digits. 'lockstep approval list' shows them."},
+	"ExceptionsDigest": {Pattern: pattern(`[0-9a-f]{32}`)},
+	"SSHSignature":     {Min: 1, Max: 8 << 10, Secret: true},
+	"OpenItemIDs":      {Min: 1, Max: 1000, Each: "OpenItemID"},
 	"OpenItemID": {Pattern: pattern(`[0-9a-f]{16}`), Code: kms.CodeValidation,
-		Message: "The ID of an open item has 16 hexadecimal digits. 'lockstep operator open-item list' shows them."},
+		Message: "The ID of an open item must have 16 hexadecimal digits. 'lockstep operator open-item list' " +
+			"shows them."},
 	"MergedNames":   {Max: 1000, Each: "MergedName"},
 	"MergedName":    {Min: 1, Max: 2048},
 	"PreviousState": {Min: 1, Max: 255},
 	"RevivedList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
-		Message: "To confirm what a restore may bring back, give the list id from an earlier response: " +
-			"32 hexadecimal " +
-			"digits in lower case."},
+		Message: "The list ID must have 32 lower-case hexadecimal digits. Copy it from the earlier response that " +
+			"listed what the restore would bring back."},
 	"KeyFingerprint": {Pattern: pattern(`SHA256:[0-9a-fA-F]{64}`), Code: kms.CodeValidation,
-		Message: "The fingerprint of a certificate's key is SHA256: and 64 hexadecimal digits, " +
-			"as the refused node and its status name it."},
+		Message: "The fingerprint of a certificate's key must be SHA256: followed by 64 hexadecimal digits, as shown " +
+			"by the refused node and in its status."},
 }
 
 // structListShape limits lists of structs for which no model gives a maximum length. AWS KMS accepts no list this long.
@@ -347,6 +353,7 @@ var enumerations = map[reflect.Type]*Shape{
 	reflect.TypeFor[kms.RotationType]():           enumShape(kms.RotationTypes),
 	reflect.TypeFor[kms.GrantOperation]():         enumShape(kms.GrantOperations),
 	reflect.TypeFor[kms.AccessKeyStatus]():        enumShape(kms.AccessKeyStatuses),
+	reflect.TypeFor[kms.Access]():                 enumShape(kms.AccessValues),
 	reflect.TypeFor[kms.CustomKeyStoreType]():     enumShape(kms.CustomKeyStoreTypes),
 	reflect.TypeFor[kms.XksProxyConnectivity]():   enumShape(kms.XksProxyConnectivities),
 	reflect.TypeFor[kms.ConnectionState]():        enumShape(kms.ConnectionStates),

@@ -86,7 +86,7 @@ func (c *Call) Resolve(r *gate.Request) (_ *gate.Route, err error) {
 func (c *Call) Check(r *gate.Request) error {
 	r.Note("warning", c.Warning)
 	if c.View.KVVersion1 && c.Version1Mount == nil {
-		return kms.Errorf(kms.CodeNotFound, "%s is in no mount of KV version 1.", kms.Printable(c.Version1Path)).
+		return kms.Errorf(kms.CodeNotFound, "%s is not in a KV version 1 mount.", kms.Printable(c.Version1Path)).
 			WithCause(ErrNoMount)
 	}
 	if c.Mount == "" {

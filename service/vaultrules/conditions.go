@@ -67,7 +67,7 @@ func (q *PolicyView) findTarget(r *gate.Request) error {
 		return nil
 	}
 	s, err := r.View.Secret(r.Scope, q.Secret)
-	if err == nil && q.KVVersion1 && !s.HasValue() {
+	if err == nil && (q.KVVersion1 && !s.HasValue() || s.IsUndoOnly()) {
 		return catalog.ErrNotFound
 	}
 	return err

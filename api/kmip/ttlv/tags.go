@@ -9,12 +9,15 @@ const (
 	BatchCount                   Tag = 0x42000D
 	BatchErrorContinuationOption Tag = 0x42000E
 	BatchItem                    Tag = 0x42000F
+	BlockCipherMode              Tag = 0x420011
 	CompromiseOccurrenceDate     Tag = 0x420021
 	CriticalityIndicator         Tag = 0x420026
 	CryptographicAlgorithm       Tag = 0x420028
 	CryptographicLength          Tag = 0x42002A
+	CryptographicParameters      Tag = 0x42002B
 	DigestValue                  Tag = 0x420035
 	HashingAlgorithm             Tag = 0x420038
+	IVCounterNonce               Tag = 0x42003D
 	KeyBlock                     Tag = 0x420040
 	KeyCompressionType           Tag = 0x420041
 	KeyFormatType                Tag = 0x420042
@@ -29,7 +32,11 @@ const (
 	NameValue                    Tag = 0x420055
 	ObjectType                   Tag = 0x420057
 	Offset                       Tag = 0x420058
+	OpaqueDataType               Tag = 0x420059
+	OpaqueDataValue              Tag = 0x42005A
+	OpaqueObject                 Tag = 0x42005B
 	Operation                    Tag = 0x42005C
+	PaddingMethod                Tag = 0x42005F
 	ProtocolVersion              Tag = 0x420069
 	ProtocolVersionMajor         Tag = 0x42006A
 	ProtocolVersionMinor         Tag = 0x42006B
@@ -56,6 +63,12 @@ const (
 	UniqueBatchItemID            Tag = 0x420093
 	UniqueIdentifier             Tag = 0x420094
 	VendorIdentification         Tag = 0x42009D
+	Data                         Tag = 0x4200C2
+	RandomIV                     Tag = 0x4200C5
+	IVLength                     Tag = 0x4200CD
+	TagLength                    Tag = 0x4200CE
 	OffsetItems                  Tag = 0x4200D4
 	LocatedItems                 Tag = 0x4200D5
+	AdditionalData               Tag = 0x4200FE
+	AuthenticationTag            Tag = 0x4200FF
 )

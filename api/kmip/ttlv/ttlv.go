@@ -147,11 +147,11 @@ func decode(b []byte, depth int, left *int) ([]Item, error) {
 	count := 0
 	for rest := b; len(rest) > 0; count++ {
 		if len(rest) < HeaderSize {
-			return nil, errors.New("an item is cut off")
+			return nil, errors.New("an item is truncated")
 		}
 		_, _, length := Header([HeaderSize]byte(rest))
 		if HeaderSize+padded(length) > int64(len(rest)) {
-			return nil, errors.New("an item is longer than what holds it")
+			return nil, errors.New("an item is longer than its enclosing structure")
 		}
 		rest = rest[HeaderSize+padded(length):]
 	}

@@ -41,14 +41,14 @@ const (
 )
 
 // ErrFile is wrapped by every error that means that a file is not a complete backup.
-var ErrFile = errors.New("this is not a whole backup")
+var ErrFile = errors.New("this is not a complete backup")
 
 // ErrLater is wrapped by every error that means that only a later release can read a backup. Such a file may be whole.
 var ErrLater = errors.New("this backup needs a later release")
 
 var errNoKeys = errors.New("the state has no keys: its cluster was not initialized")
 
-var errOtherState = fmt.Errorf("%w: its state is not the one that its manifest names", ErrFile)
+var errOtherState = fmt.Errorf("%w: its state does not match its manifest", ErrFile)
 
 // Manifest describes the contents of a backup.
 type Manifest struct {
@@ -88,7 +88,7 @@ func (m *Manifest) CheckLevel() error {
 	if !m.IsLater() {
 		return nil
 	}
-	return fmt.Errorf("%w: it has level %d, and this release knows levels up to %d; install release %d or later",
+	return fmt.Errorf("%w: it has level %d, and this release supports levels up to %d; install release %d or later",
 		ErrLater, m.Level, fsm.NewestLevel, m.Level)
 }
 
@@ -233,9 +233,9 @@ func openFrame(r io.ReaderAt, size int64) (*File, error) {
 	}
 	if string(head) != magic {
 		if bytes.HasPrefix(head, []byte(magic[:len(magic)-1])) {
-			return nil, fmt.Errorf("%w of a format that this release knows: install a later one", ErrFile)
+			return nil, fmt.Errorf("%w in a format that this release supports: install a later release", ErrFile)
 		}
-		return nil, fmt.Errorf("%w: it does not begin as one", ErrFile)
+		return nil, fmt.Errorf("%w: it has no backup header", ErrFile)
 	}
 	if _, err := r.ReadAt(end, size-8); err != nil {
 		return nil, err
@@ -258,7 +258,7 @@ func openFrame(r io.ReaderAt, size int64) (*File, error) {
 	}
 	f.Manifest = *m
 	if m.Size != uint64(f.snapshot.Size()) {
-		return nil, fmt.Errorf("%w: %d of the %d bytes of its state are there", ErrFile, f.snapshot.Size(), m.Size)
+		return nil, fmt.Errorf("%w: %d of the %d bytes of its state are present", ErrFile, f.snapshot.Size(), m.Size)
 	}
 	return f, nil
 }

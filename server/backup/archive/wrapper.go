@@ -23,8 +23,8 @@ const (
 )
 
 // ErrWrapped is a node's answer to a command that has uploaded the wrapper instead of the backup inside.
-var ErrWrapped = errors.New("the backup is of a later release than this command; " +
-	"install the cluster's release where the command runs, and give it the same file")
+var ErrWrapped = errors.New("the backup is from a later release than this command; install the cluster's release " +
+	"where the command runs, and retry with the same file")
 
 // fromRelease4 matches the versions from 1.4 on.
 var fromRelease4 = regexp.MustCompile(`^v?1\.([4-9]|[1-9]\d+)\b`)

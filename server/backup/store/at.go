@@ -20,7 +20,7 @@ func IsBucket(at string) (bool, error) {
 	case scheme == Scheme:
 		return true, nil
 	case strings.HasPrefix(strings.ToLower(at), "s3:"):
-		return false, errors.New("a bucket is written s3://BUCKET/PREFIX")
+		return false, errors.New("a bucket must have the form s3://BUCKET/PREFIX")
 	case scheme == "gs://":
 		return false, errors.New("gs:// is not supported: write s3://BUCKET/PREFIX, and set AWS_ENDPOINT_URL_S3 to " +
 			"https://storage.googleapis.com")

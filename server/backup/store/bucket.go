@@ -47,7 +47,8 @@ type Bucket struct {
 func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 	u, err := url.Parse(at)
 	if err != nil || u.Scheme+"://" != Scheme || u.Host == "" || u.Port() != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return nil, errors.New("a bucket is s3://BUCKET or s3://BUCKET/PREFIX; the store's address is in AWS_ENDPOINT_URL_S3, credentials are in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		return nil, errors.New("a bucket must have the form s3://BUCKET or s3://BUCKET/PREFIX; set the endpoint in " +
+			"AWS_ENDPOINT_URL_S3, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
 	b := &Bucket{bucket: u.Host, prefix: strings.Trim(u.Path, "/"), timeout: requestTimeout}
 	if b.prefix != "" {

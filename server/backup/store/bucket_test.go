@@ -136,7 +136,7 @@ func TestWhereBucketsAre(t *testing.T) {
 	}{
 		"another bucket": {"s3://other", nil, func(err error) bool { return errors.Is(err, fs.ErrNotExist) }},
 		"no credentials": {"s3://backups", map[string]string{"AWS_SECRET_ACCESS_KEY": ""}, func(err error) bool {
-			return errors.Is(err, fs.ErrPermission) && strings.Contains(err.Error(), "are not set")
+			return errors.Is(err, fs.ErrPermission) && strings.Contains(err.Error(), "must be set together")
 		}},
 		"another's key":   {"s3://backups", map[string]string{"AWS_ACCESS_KEY_ID": "AKIAOTHER"}, func(err error) bool { return errors.Is(err, fs.ErrPermission) }},
 		"nobody is there": {"s3://backups", map[string]string{"AWS_ENDPOINT_URL_S3": "http://" + listen.Addr().String()}, func(err error) bool { var n net.Error; return errors.As(err, &n) }},

@@ -33,7 +33,7 @@ func pathStyle(env awsenv.Env) (bool, error) {
 	}
 	force, err := strconv.ParseBool(env(pathStyleVariable))
 	if err != nil {
-		return false, fmt.Errorf("%s is true or false", pathStyleVariable)
+		return false, fmt.Errorf("%s must be true or false", pathStyleVariable)
 	}
 	return force, nil
 }

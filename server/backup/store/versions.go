@@ -16,7 +16,8 @@ var (
 	// ErrVersionRemains means that a file is no longer listed, but the bucket still has a version of it.
 	ErrVersionRemains = errors.New("the bucket keeps a version of it")
 	// ErrVersionsUnseen means that a bucket has versions that the credentials may not list.
-	ErrVersionsUnseen = errors.New("the bucket has versions, and they cannot be listed (s3:ListBucketVersions)")
+	ErrVersionsUnseen = errors.New("the bucket uses versioning, but its object versions cannot " +
+		"be listed (s3:ListBucketVersions)")
 )
 
 // version is one version of an object, or a delete marker.

@@ -86,7 +86,8 @@ func (n *Node) inspect(state io.Reader, here *fsm.View) error {
 		return err
 	}
 	if err := next.View().Continues(here); err != nil {
-		n.cfg.Quarantine("the leader sent a state that lacks what was acknowledged and is on this node (" + err.Error() + "): a majority has lost it")
+		n.cfg.Quarantine("this node has acknowledged data that is missing from the leader's snapshot (" +
+			err.Error() + "): a majority has lost that data")
 		return rpc.Errorf(rpc.KindQuarantined, "what was acknowledged is not replaced")
 	}
 	return nil

@@ -58,9 +58,11 @@ const (
 func (d Doubt) String() string {
 	switch d {
 	case DoubtCopied:
-		return "this node's data directory is a copy, which may be an old one; its vote counts only once every other voter was asked, or a leader has brought it up to date"
+		return "this node's data directory is a copy, which may be outdated. The node's vote counts only once every " +
+			"other voter has been contacted, or a leader has brought the node up to date"
 	case DoubtDataLost:
-		return "this node's data directory lacks what this node had acknowledged (an old copy was put back); it has no vote until a leader that was elected without it has brought it up to date"
+		return "this node's data directory lacks writes that this node had acknowledged (an old copy was put back). " +
+			"The node has no vote until the other nodes elect a leader and that leader brings it up to date"
 	}
 	return ""
 }
@@ -109,7 +111,8 @@ func openProgressStore(store *storage.LogStore, now time.Duration) (*progressSto
 func decodeProgress(body []byte) (progressRecord, error) {
 	m, err := rpc.Decode[progressRecord](body)
 	if err != nil || m.Schema != 1 {
-		return progressRecord{}, rpc.Errorf(rpc.KindInvalid, "what this node remembers of the others does not decode")
+		return progressRecord{}, rpc.Errorf(rpc.KindInvalid, "this node's saved information about the other nodes "+
+			"cannot be decoded")
 	}
 	return m, nil
 }

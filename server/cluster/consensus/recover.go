@@ -82,7 +82,7 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool, amend Amend) (
 	}
 	slices.Sort(r.OtherVoters)
 	if r.Name == "" {
-		return Recovery{}, errors.New("this node had not been taken into a cluster, so its data directory has nothing to recover")
+		return Recovery{}, errors.New("this node never joined a cluster, so its data directory has nothing to recover")
 	}
 	r.Epoch, r.LatestEpoch = dir.Epochs()
 	r.Epoch = max(fsm.FirstEpoch, r.Epoch)
@@ -167,7 +167,8 @@ func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.Snaps
 	// 1 may have run here since. So also check for the mark of a recovery, a one-member configuration at index 1.
 	if string(noted) != newestSnapshotID(kept) && len(kept) > 0 && kept[0].ConfigurationIndex == 1 &&
 		len(kept[0].Configuration.Servers) == 1 {
-		return fmt.Errorf("the recovery of this data directory was interrupted, and nothing is lost by that: finish it with 'lockstep operator recover --data-dir %s'", dir.Path())
+		return fmt.Errorf("the recovery of this data directory was interrupted, but no data was lost: finish it with "+
+			"'lockstep operator recover --data-dir %s'", dir.Path())
 	}
 	return log.SetNote(recoveryKey, nil)
 }
@@ -212,7 +213,7 @@ func replayAll(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, erro
 		}
 		from = max(from, kept[0].Index+1)
 	} else if err == nil && from > 1 {
-		err = errors.New("no snapshot leads to the log")
+		err = errors.New("no snapshot covers the entries before the start of the log")
 	}
 	if err != nil {
 		return nil, err

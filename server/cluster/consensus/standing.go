@@ -249,7 +249,7 @@ func (n *Node) checkVoteAllowed(other raft.Server, c candidacy) error {
 			return err
 		}
 	}
-	return rpc.Errorf(rpc.KindRefused, "node id %s is no voter", other.ID)
+	return rpc.Errorf(rpc.KindRefused, "node ID %s is not a voter", other.ID)
 }
 
 // askVoters asks all other voters where their logs end, and caches a successful result until the node restarts. The
@@ -266,7 +266,8 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 		wg.Go(func() {
 			answers[i], errs[i] = n.reportProgress(ctx, s)
 			if errs[i] == nil && answers[i].NodeID != string(s.ID) {
-				errs[i] = rpc.Errorf(rpc.KindRefused, "node %s has not the data that it had as a voter, or cannot tell", s.Address)
+				errs[i] = rpc.Errorf(rpc.KindRefused,
+					"node %s has lost, or cannot verify, the data that it had as a voter", s.Address)
 			}
 		})
 	}

@@ -56,7 +56,7 @@ func (n *Node) triggerElection(to raft.Server, term uint64) error {
 			break
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
-			return errors.New("it does not answer, or has not caught up")
+			return errors.New("it does not respond, or has not caught up")
 		}
 	}
 	if !n.leadsFollower(to.ID, term) {

@@ -269,7 +269,7 @@ func (n *Node) mayVote(candidate raft.Server, c candidacy) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
 	if answer, err := n.reportProgress(ctx, candidate); err != nil || answer.NodeID != string(candidate.ID) {
-		return fmt.Errorf("node %s, id %s, has not been taken into the cluster yet", n.cfg.Name, n.id)
+		return fmt.Errorf("node %s (ID %s) has not joined the cluster yet", n.cfg.Name, n.id)
 	}
 	return nil
 }
@@ -287,6 +287,6 @@ func (n *Node) checkFirstReportsDone() error {
 	case <-n.firstReportsDone:
 		return nil
 	default:
-		return fmt.Errorf("node %s has just started and still asks the others what they remember of it", n.cfg.Name)
+		return fmt.Errorf("node %s has just started and is still checking its data with the other nodes", n.cfg.Name)
 	}
 }

@@ -23,13 +23,15 @@ func CheckPeer(v *fsm.View, p transport.Peer) error {
 func Admit(v *fsm.View, n Node, nodeID string, keyHash []byte) error {
 	switch {
 	case n.IsRetired(nodeID):
-		return rpc.Errorf(rpc.KindRefused, "this incarnation of node %s was replaced by another: move its data directory away and keep it, then it joins as new", n.Name)
+		return rpc.Errorf(rpc.KindRefused, "this instance of node %s was replaced by another: move its data "+
+			"directory away and keep it, then start the node to join as a new member", n.Name)
 	case n.Allowed:
 		return nil
 	case n.Removed:
 		return rpc.Removedf("node %s was removed; 'lockstep operator allow %s' lets it join again", n.Name, n.Name)
 	case n.NodeID == nodeID && len(n.KeyHash) > 0 && !n.HasKey(v, keyHash):
-		return rpc.Errorf(rpc.KindRefused, "the certificate of node %s has another key than before; 'lockstep operator allow %s' accepts it", n.Name, n.Name)
+		return rpc.Errorf(rpc.KindRefused, "the certificate of node %s has a different key than before; "+
+			"'lockstep operator allow %s' accepts the new key", n.Name, n.Name)
 	}
 	return nil
 }

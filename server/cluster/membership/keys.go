@@ -98,7 +98,9 @@ func CheckKeyNotRemoved(v *fsm.View, name string, hash []byte) error {
 		len(removedNodesWithKey(v, hash)) == 0 {
 		return nil
 	}
-	return rpc.Removedf("the certificate of node %s has the key of a node that was removed; 'lockstep operator allow %s --key %s' lets it join again, a new certificate does too once its name is allowed", name, name, Fingerprint(hash))
+	return rpc.Removedf("the certificate of node %s has the key of a node that was removed; 'lockstep operator allow "+
+		"%s --key %s' lets it join again. Alternatively, issue a new certificate and allow the node's name",
+		name, name, Fingerprint(hash))
 }
 
 // afterReplace returns the node's key record as it must be after the old node record is replaced by the next one.
@@ -175,7 +177,8 @@ func AdmitCertificateKey(v *fsm.View, hash []byte, based int64) (*fsm.Txn, error
 	case keyKnown(v, hash):
 		return nil, nil
 	}
-	return nil, rpc.Errorf(rpc.KindNotFound, "no node that was removed had the key %s; a node with a new certificate needs its name allowed only", Fingerprint(hash))
+	return nil, rpc.Errorf(rpc.KindNotFound, "no node that was removed had the key %s; for a node with a new "+
+		"certificate, allow only its name", Fingerprint(hash))
 }
 
 func keysWrite(v *fsm.View, name string, keys keysRecord) fsm.Write {
@@ -194,7 +197,8 @@ func ParseFingerprint(text string) ([]byte, error) {
 	digits, ok := strings.CutPrefix(text, fingerprintPrefix)
 	hash, err := hex.DecodeString(digits)
 	if !ok || err != nil || len(hash) != 32 {
-		return nil, rpc.Errorf(rpc.KindInvalid, "the fingerprint of a key is %s and 64 hexadecimal digits", fingerprintPrefix)
+		return nil, rpc.Errorf(rpc.KindInvalid,
+			"a key fingerprint must be %s followed by 64 hexadecimal digits", fingerprintPrefix)
 	}
 	return hash, nil
 }

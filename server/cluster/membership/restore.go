@@ -57,7 +57,8 @@ func boundNote(v *fsm.View, site string, body []byte) string {
 	}
 	bound := time.Duration(b.Value) * time.Millisecond
 	if v.Level() < fsm.RestoredBoundsLevel {
-		return fmt.Sprintf("the bound of site %s is not restored: 'lockstep operator site bound %[1]s %v'", site, bound)
+		return fmt.Sprintf("the revocation bound of site %s is not restored: 'lockstep operator site bound %[1]s %v'",
+			site, bound)
 	}
-	return fmt.Sprintf("site %s gets its bound of %v back", site, bound)
+	return fmt.Sprintf("site %s gets its revocation bound of %v back", site, bound)
 }

@@ -61,7 +61,7 @@ func isBatchRefusal(err error) bool {
 // unknown outcome.
 func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error) {
 	if pr.cfg.LeaderClock() == nil {
-		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name)
+		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s is not the leader", pr.cfg.Name)
 	}
 	if len(wires) > maxForwardTxns {
 		return nil, rpc.Errorf(rpc.KindTooLarge, "%d transactions in one call", len(wires))
@@ -99,7 +99,7 @@ func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error)
 // resultAfterTimeout abandons a transaction that did not finish in time and returns its result.
 func (pr *Proposer) resultAfterTimeout(p *pendingTxn) Result {
 	if p.state.Swap(abandoned) == queued {
-		return Result{Kind: rpc.KindNotLeader, Msg: "the leader did not get to it"}
+		return Result{Kind: rpc.KindNotLeader, Msg: "the leader did not process the change"}
 	}
 	select {
 	case <-p.done:

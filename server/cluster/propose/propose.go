@@ -104,7 +104,7 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (f
 	}
 	wire, err := fsm.EncodeTxn(t)
 	if errors.Is(err, fsm.ErrTooLarge) {
-		return fsm.Outcome{}, rpc.Errorf(rpc.KindTooLarge, "the change does not fit a log entry")
+		return fsm.Outcome{}, rpc.Errorf(rpc.KindTooLarge, "the change is too large for a log entry")
 	}
 	if err != nil {
 		return fsm.Outcome{}, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err)
@@ -166,7 +166,7 @@ func (pr *Proposer) noQuorumError() error {
 	if pr.ctx.Err() != nil {
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	}
-	return rpc.Errorf(rpc.KindNoQuorum, "no leader took the change in time; it was not made")
+	return rpc.Errorf(rpc.KindNoQuorum, "no leader accepted the change in time; it was not made")
 }
 
 // dispatch takes transactions from the queue until the node closes.
@@ -206,7 +206,7 @@ func (pr *Proposer) send() bool {
 		return len(batch) > 0 && pr.submitBatch(stamp, batch)
 	}
 	for _, p := range pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pendingTxn) bool { return p.remote }) {
-		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name))
+		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "node %s is not the leader", pr.cfg.Name))
 	}
 	leader := pr.cfg.Leader()
 	if leader == "" || leader == pr.cfg.Name {

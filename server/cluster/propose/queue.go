@@ -63,7 +63,7 @@ func (q *queue) push(again bool, items ...*pendingTxn) error {
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	case !again && len(q.items)+len(items) > maxQueued:
 		q.refused += uint64(len(items))
-		return rpc.Errorf(rpc.KindThrottled, "too many changes wait to be replicated")
+		return rpc.Errorf(rpc.KindThrottled, "too many changes are waiting to be replicated")
 	}
 	q.items = append(q.items, items...)
 	q.wakeDispatcher()

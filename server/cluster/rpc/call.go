@@ -36,7 +36,7 @@ func Encode(v any) []byte { return must(encMode.Marshal(v)) }
 func Decode[T any](data []byte) (T, error) {
 	var v T
 	if err := decMode.Unmarshal(data, &v); err != nil {
-		return v, Errorf(KindInvalid, "a message between nodes does not decode: %v", err)
+		return v, Errorf(KindInvalid, "a message between nodes cannot be decoded: %v", err)
 	}
 	return v, nil
 }
@@ -51,7 +51,7 @@ func Call[T any](ctx context.Context, t *transport.Transport, node, method strin
 	}
 	answer, err := Decode[T](payload)
 	if err != nil {
-		return none, fmt.Errorf("the answer of node %s to %s: %s", node, method, err.Error())
+		return none, fmt.Errorf("the response of node %s to %s: %s", node, method, err.Error())
 	}
 	return answer, nil
 }

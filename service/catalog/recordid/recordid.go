@@ -73,6 +73,28 @@ func (i IDs) StoredToken(accessKeyID string) fsm.Ref {
 	return i.ref(fsm.KindStoredToken, "stored token", accessKeyID)
 }
 
+// Suspension returns the reference to the record of a suspended name; see kms.Suspension. Sessions carry the ID, so it
+// is short.
+func (i IDs) Suspension(account, issuer, name string) fsm.Ref {
+	if strings.HasPrefix(issuer, "auth/") { // A secret ID may log in at several mounts.
+		issuer = "auth/"
+	}
+	ref := i.ref(fsm.KindSuspension, "suspension", account, issuer, name)
+	ref.ID = ref.ID[:16]
+	return ref
+}
+
+// Approval returns the reference to the record of an approval request.
+func (i IDs) Approval(parts ...string) fsm.Ref { return i.ref(fsm.KindApproval, "approval", parts...) }
+
+// ApprovalsOf returns the IDs of the sets of a caller's and of its account's approval requests.
+func (i IDs) ApprovalsOf(account, caller string) []fsm.ScopeID {
+	return []fsm.ScopeID{i.scope("approvals", account, caller), i.scope("approvals", account)}
+}
+
+// SuspensionsOf returns the ID of the set of an account's suspensions.
+func (i IDs) SuspensionsOf(account string) fsm.ScopeID { return i.scope("suspensions", account) }
+
 // LoginsOf returns the IDs of the sets of a role's and of its account's secret ids, or stored tokens.
 func (i IDs) LoginsOf(kind fsm.Kind, account, roleID string) []fsm.ScopeID {
 	number := strconv.Itoa(int(kind))
@@ -121,6 +143,11 @@ func (i IDs) Usage(s kms.Scope, keyID string) fsm.Ref {
 // AccessKeyUsage returns the reference to an access key's usage record.
 func (i IDs) AccessKeyUsage(account, accessKeyID string) fsm.Ref {
 	return i.ref(fsm.KindUsage, "access key usage", account, accessKeyID)
+}
+
+// ClientUsage returns the reference to the usage record of a KMIP client's certificates.
+func (i IDs) ClientUsage(account, identityID string) fsm.Ref {
+	return i.ref(fsm.KindUsage, "KMIP client usage", account, identityID)
 }
 
 // Setting returns the reference to a setting's record.

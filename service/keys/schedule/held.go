@@ -64,14 +64,15 @@ func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremon
 	}
 	var all []ceremony.HeldKey
 	for _, k := range v.Due(horizon, limit) {
-		add := func(what string, w waitPeriod) {
-			all = append(all, ceremony.HeldKey{ARN: k.ARN, What: what, Date: kms.Time(w.until), Passed: w.until <= now})
+		add := func(what string, w waitPeriod, effect string) {
+			all = append(all, ceremony.HeldKey{ARN: k.ARN, What: what, Date: kms.Time(w.until), Passed: w.until <= now,
+				NeedsApproval: v.ShowsUnapproved(effect)})
 		}
 		if m := findExpiredMaterial(k, late); m != nil {
-			add("imported material", expiryWait(m))
+			add("imported material", expiryWait(m), "")
 		}
 		if w := deletionWait(&k.Key); w.until > 0 && (restored || c.Holds(w.from, w.until) || late(w)) {
-			add("key", w)
+			add("key", w, v.KeyDeletion(&k.Key))
 		}
 	}
 	for o := range v.DestroyedObjects() {
@@ -81,7 +82,7 @@ func HeldDeletions(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremon
 		}
 		if restored || c.Holds(w.from, w.until) || late(w) {
 			all = append(all, ceremony.HeldKey{ARN: o.ARN(v.Partition()), What: "KMIP object", Date: kms.Time(w.until),
-				Passed: w.until <= now})
+				Passed: w.until <= now, NeedsApproval: v.ShowsUnapproved(v.ObjectErasure(o))})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b ceremony.HeldKey) int { return a.Date.Compare(b.Date) })

@@ -21,6 +21,10 @@ const (
 
 func erasureWait(o *kms.Object) waitPeriod { return waitPeriod{o.Destroyed, o.Erasure()} }
 
+func mayErase(r *gate.Request, o *kms.Object) bool {
+	return erasureWait(o).isOver(r) && !r.View.LacksApproval(r.View.ObjectErasure(o))
+}
+
 // eraseObjects ends the destroyed KMIP objects whose waiting period is over, by the same rules as keys.
 func eraseObjects(ctx context.Context, g *gate.Gate) error {
 	r, err := g.Background(ctx)
@@ -33,7 +37,7 @@ func eraseObjects(ctx context.Context, g *gate.Gate) error {
 		if erased == maxErasures || o.Erasure() > r.LogNow() {
 			break
 		}
-		if !erasureWait(o).isOver(r) {
+		if !mayErase(r, o) {
 			continue
 		}
 		if err := eraseObject(ctx, r, o); err != nil {
@@ -54,7 +58,7 @@ func eraseObject(ctx context.Context, r *gate.Request, listed *kms.Object) error
 			return nil, err
 		}
 		secret.Wipe(o.Value)
-		if r.View.Held() || !erasureWait(o).isOver(r) {
+		if r.View.Held() || !mayErase(r, o) {
 			return nil, nil
 		}
 		c, err := objects.Erase(r, o)

@@ -74,8 +74,8 @@ func reasonsToHold(v *fsm.View, sites []kms.Site) (warnings []string) {
 		}
 	}
 	v.Ascend(fsm.KindOpenItem, "", func(fsm.ID, fsm.Record) bool {
-		warnings = append(warnings, "A rejoin left open items, which may concern these deletions. Review them with "+
-			"'lockstep operator open-item list'.")
+		warnings = append(warnings, "A rejoin left open items (changes awaiting review), which may concern "+
+			"these deletions. Review them with 'lockstep operator open-item list'.")
 		return false
 	})
 	return warnings
@@ -89,8 +89,9 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 		return nil, 0, err
 	}
 	if a := answer.(*ceremony.ReleaseAnswer); !a.Released {
-		return nil, 0, kms.Errorf(kms.CodeConflict, "Nothing was released: it would destroy keys whose date has "+
-			"passed (%d). 'lockstep operator snapshot release' of this release names them and asks.", a.Passed)
+		return nil, 0, kms.Errorf(kms.CodeConflict, "Nothing was released, because keys whose deletion date has "+
+			"passed (%d) would be destroyed. To review and confirm them, run 'lockstep operator snapshot release' "+
+			"with an up-to-date CLI.", a.Passed)
 	}
 	return &kms.Empty{}, index, nil
 }
@@ -103,7 +104,7 @@ func describeHeldDeletions(r *gate.Request, clock fsm.Clock, now int64) *ceremon
 	a.Keys = append([]ceremony.HeldKey{}, held[:min(len(held), maxHeldListed)]...)
 	list := sha256.New()
 	for _, k := range held {
-		if k.Passed {
+		if k.Passed && !k.NeedsApproval {
 			a.Passed++
 			fmt.Fprintln(list, k.ARN, k.What, k.Date.UnixMilli())
 		}

@@ -40,7 +40,9 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
-	due := view.DueExcept(s.Node.Clock(), dueBatch, refusedRotations(view, s.Limits))
+	now := s.Node.Clock()
+	refused := refusedRotations(view, s.Limits)
+	due := view.DueExcept(now, dueBatch, func(k *catalog.Key) bool { return !view.HasDueWork(k, now) || refused(k) })
 	for k := range inTurn(due, s.Node.Clock) {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -181,7 +183,8 @@ func nextStep(r *gate.Request, raw [16]byte) (keys.Step, error) {
 	due := func(at int64) bool { return at > 0 && r.LogNow() >= at && r.Node.Due(at) }
 	over := func(w waitPeriod) bool { return w.isOver(r) }
 	switch m := findExpiredMaterial(k, over); {
-	case k.State == kms.StatePendingDeletion && over(deletionWait(&k.Key)):
+	case k.State == kms.StatePendingDeletion && over(deletionWait(&k.Key)) &&
+		!r.View.LacksApproval(r.View.KeyDeletion(&k.Key)):
 		return keys.DestroyStep(r, k), nil
 	case m != nil:
 		return keys.ExpireStep(k, m.ID), nil

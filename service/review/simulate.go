@@ -1,4 +1,4 @@
-package iam
+package review
 
 import (
 	"errors"
@@ -18,16 +18,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func simulationHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpSimulatePrincipalPolicy] = gate.Read(nil, simulate)
-	all[kms.OpWhoCan] = gate.Read(nil, whoCan)
-}
-
 // readPolicyAction is the permission that the caller needs on the key of a simulation, because the result reveals the
 // contents of the key's policy.
 const readPolicyAction = "kms:GetKeyPolicy"
-
-const maxWhoCanGrants = 1000 // maximum number of grants that are examined
 
 // parseSimulatedContext validates the resource and the condition keys of a simulation, and adds them to the audit
 // record.
@@ -45,7 +38,7 @@ func parseSimulatedContext(r *gate.Request, m *validate.Field, _ reflect.Value) 
 
 // simulate returns the decision that the gate would make for a principal of the caller's account.
 func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
-	if err := allowIdentity(r, q.PrincipalARN, gate.Facts{}); err != nil {
+	if err := allowOn(r, q.PrincipalARN); err != nil {
 		return nil, err
 	}
 	who, err := identityByARN(r, q.PrincipalARN)
@@ -54,7 +47,8 @@ func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	}
 	p := r.View.PrincipalOf(who)
 	if p == nil {
-		return nil, kms.Errorf(kms.CodeValidation, "%s signs no requests: simulate for a user, role or root.", kms.Printable(q.PrincipalARN))
+		return nil, kms.Errorf(kms.CodeValidation,
+			"%s cannot sign requests. Specify a user, a role or the root user.", kms.Printable(q.PrincipalARN))
 	}
 	k, resource, err := simulatedResource(r, q.Action, q.Resource)
 	if err != nil {
@@ -67,7 +61,58 @@ func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &kms.SimulateAnswer{Verdict: v}, nil
+	answer := &kms.SimulateAnswer{Verdict: v}
+	return answer, newReview(r).explain(answer, who, k, q.Context)
+}
+
+// explain adds the outcome over all values of the condition keys that were not given.
+func (v *review) explain(a *kms.SimulateAnswer, who *catalog.Identity, k *catalog.Key,
+	given map[string][]string) error {
+	op, arn := v.operation(a.Verdict.Action), a.Verdict.Resource
+	t := &target{arn: arn, role: simulatedRole(v.Request, arn)}
+	if name, isSecret := strings.CutPrefix(arn, v.secretARN("")); isSecret {
+		t = v.secretTarget(name, false)
+		v.warnOfSecret(t)
+	} else if k != nil {
+		t = v.keyTarget(k)
+		v.warnOfKey(k, op)
+	}
+	v.given, t.context = auth.FoldKeys(given), simulatedContext(given)
+	self := v.actorOf(who)
+	o := v.analyze(self, op, t).Outcome
+	if limit, reason := v.furtherCheck(self, op, t); o.Level != policy.No && limit.Level != policy.Yes {
+		if o = o.And(limit); a.Verdict.Decision == "allowed" {
+			a.Verdict.Reason = "the policies allow this action, but " + reason
+		} else {
+			v.warn("In addition, %s.", reason)
+		}
+	}
+	a.Access, a.Condition, a.Warning = accessOf(o), o.String(), strings.Join(v.warnings, " ")
+	return v.err
+}
+
+// furtherCheck returns the outcome of what a request needs besides permission for its action, and why that may fail.
+func (v *review) furtherCheck(who *actor, op *kms.Operation, t *target) (policy.Outcome, string) {
+	switch {
+	case v.suspended(who.identity):
+		return policy.Never, who.identity.Name + " is suspended"
+	case t.isSecret:
+		return v.keysOfSecrets(who, op, t), "the request also needs permission to use the secret's key"
+	case slices.Contains(kms.KMIPOperations, op):
+		client := who.identity.KMIP
+		inScope := client != nil && (t.arn == "*" || strings.HasPrefix(t.arn, v.scopeTarget(client.Scope).arn))
+		return policy.Certainly(inScope), "only the KMIP clients of the scope can perform it"
+	case op != kms.OpAssumeRole || t.role == nil:
+		return policy.Always, ""
+	case v.suspended(t.role):
+		return policy.Never, "the role is suspended"
+	}
+	return policy.Certainly(t.role.LoginSettings().TokenUses == 0), "a role with limited-use tokens cannot be assumed"
+}
+
+// allowOn authorizes the operation on an identity or provider.
+func allowOn(r *gate.Request, arn string) error {
+	return r.Allow(&auth.Query{Resource: arn, ResourceAccount: r.Scope.Account}, gate.Facts{})
 }
 
 // identityByARN finds an identity of the caller's account.
@@ -115,20 +160,8 @@ func simulatedResource(r *gate.Request, action, resource string) (*catalog.Key, 
 func simulateDecision(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.Key, resource string,
 	given map[string][]string) (kms.Verdict, error) {
 	op := operationOf(action)
-	f := gate.Facts{Op: op, Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k,
-		Overrides: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
-	q := auth.Query{Principal: p, Operation: op, Action: op.Action, Resource: resource, ResourceAccount: p.Account}
-	if k != nil {
-		f.Owner, q.ResourceAccount = k.Scope.Account, k.Scope.Account
-		q.Key, q.Policy = true, k.Policy.Document.Policy()
-	} else if parts := strings.SplitN(resource, ":", 6); len(parts) == 6 && parts[4] != "" {
-		q.ResourceAccount = parts[4]
-	}
-	if role := simulatedRole(r, resource); role != nil && strings.HasPrefix(strings.ToLower(op.Action), "sts:") {
-		if q.Policy = role.TrustPolicy(); q.Policy == nil {
-			q.Policy = &policy.Document{} // The trust policy cannot be read.
-		}
-	}
+	q, f := (&target{arn: resource, key: k, role: simulatedRole(r, resource)}).query(r, p, op)
+	f.Overrides, f.EncryptionContext = auth.FoldKeys(given), simulatedContext(given)
 	d, err := r.Simulate(&q, f)
 	if err != nil { // A condition key could not be read.
 		return kms.Verdict{}, err
@@ -155,12 +188,11 @@ func simulateDecision(r *gate.Request, p *auth.Principal, arn, action string, k 
 
 // simulatedRole returns the role of the caller's account whose ARN is resource, or nil if there is no such role.
 func simulatedRole(r *gate.Request, resource string) *catalog.Identity {
-	account, name, err := parseRole(r, resource)
-	if err != nil || account != r.Scope.Account {
+	if !strings.Contains(resource, ":role/") {
 		return nil
 	}
-	i, err := r.View.Identity(account, kms.IdentityKey(kms.TypeRole, name))
-	if err != nil || i.ARN(r.Partition) != resource {
+	i, err := identityByARN(r, resource)
+	if err != nil {
 		return nil
 	}
 	return i
@@ -178,7 +210,7 @@ func simulatedContext(given map[string][]string) map[string]string {
 	return context
 }
 
-var simulatedOperations = kms.OperationsWithAction(kms.AnyAPI)
+var simulatedOperations = append(kms.OperationsWithAction(kms.AnyAPI), reEncryptFrom)
 
 // operationOf returns the operation for a policy action, ignoring case. If there is none, it returns a placeholder
 // operation of the same service.
@@ -190,79 +222,8 @@ func operationOf(action string) *kms.Operation {
 			return o
 		}
 	}
-	for _, o := range kms.GrantOperations { // Some grant operations, such as ReEncryptFrom, are not in kms.Operations.
-		if strings.EqualFold("kms:"+string(o), action) {
-			action = "kms:" + string(o)
-		}
-	}
 	if strings.EqualFold(service, "lockstep") {
 		resource = kms.ResourceCluster
 	}
 	return &kms.Operation{Name: "Simulated", Action: action, Resource: resource}
-}
-
-// whoCan checks whether the root and each user and role of the account may perform an action on a key. The page limit
-// counts the identities examined, not the identities allowed. The result reveals the contents of policies, so the
-// caller also needs permission to simulate every principal.
-func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
-	k, err := r.UseKey(r.Key, r.Op.Action, nil)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.AllowAction(kms.OpSimulatePrincipalPolicy.Action); err != nil {
-		return nil, err
-	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
-	if err != nil {
-		return nil, err
-	}
-	place := func(i *catalog.Identity) string { return i.Key() + "\x00" }
-	shown, next := paging.Cut(p, r.View.PrincipalIdentities(k.Scope.Account, p.After, p.ReadLimit), place)
-	answer := &kms.WhoCanAnswer{Allowed: []kms.Verdict{}}
-	for n, i := range shown {
-		goOn, err := r.NextItem()
-		if err != nil {
-			return nil, err
-		}
-		if !goOn {
-			next = paging.Marker(r, place(shown[n-1]))
-			break
-		}
-		p := r.View.PrincipalOf(i)
-		if p == nil || i.Disabled {
-			continue
-		}
-		v, err := simulateDecision(r, p, i.ARN(r.Partition), q.Action, k, k.ARN, nil)
-		if err != nil {
-			return nil, err
-		}
-		if v.Decision == "allowed" {
-			answer.Allowed = append(answer.Allowed, v)
-		}
-	}
-	answer.NextMarker = next
-	if q.Marker == "" {
-		answer.Others = externalPrincipals(r, k)
-	}
-	return answer, nil
-}
-
-// externalPrincipals returns the principals of other accounts that a key's policy and grants name.
-func externalPrincipals(r *gate.Request, k *catalog.Key) (all []string) {
-	own := ":" + k.Scope.Account + ":"
-	add := func(arn string) {
-		if arn != k.Scope.Account && !strings.Contains(arn, own) && !slices.Contains(all, arn) {
-			all = append(all, arn)
-		}
-	}
-	if d := k.Policy.Document.Policy(); d != nil {
-		for _, arn := range d.Principals() {
-			add(arn)
-		}
-	}
-	for _, g := range r.View.Grants(k.Scope, k.Raw, "", maxWhoCanGrants) {
-		add(g.GranteePrincipal)
-	}
-	slices.Sort(all)
-	return all
 }

@@ -1,0 +1,67 @@
+package auth
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// Origin is the identity that authenticated first, before any role chaining or child token.
+type Origin struct {
+	Account string `cbor:"1,keyasint"`
+	// ID is the unique ID of a user or root, or the subject at Issuer.
+	ID string `cbor:"2,keyasint,omitempty"`
+	// Name is the ARN of a user or root, or the email address or user name that Issuer asserted, in lower case.
+	Name string `cbor:"3,keyasint,omitempty"`
+	// Issuer is the ARN of a provider or trust anchor, or auth/MOUNT for a secret ID. It is "" for a user or root.
+	Issuer string `cbor:"4,keyasint,omitempty"`
+}
+
+// Link ties a session to an identity that it is derived from: its origin, or one of the roles in its chain.
+type Link struct {
+	_          struct{} `cbor:",toarray"`
+	Record     [16]byte // the ID of the identity's kms.Suspension, whether or not that exists
+	Generation int64    // that record's generation when the session was issued
+}
+
+// MaxLinks limits the number of distinct identities in a chain.
+const MaxLinks = 64
+
+// KnownOrigin returns the session's origin. For a session without that field, it uses the immediate issuer, and returns
+// nil if that was a role's session or an access key.
+func (s *Session) KnownOrigin() *Origin {
+	if s.Origin != nil {
+		return s.Origin
+	}
+	if s.Federated != "" {
+		return &Origin{Account: s.Account, Issuer: s.Federated, ID: s.Subject}
+	}
+	switch arn := strings.SplitN(s.Issuer, ":", 6); {
+	case len(arn) < 6:
+	case arn[2] == "rolesanywhere":
+		return &Origin{Account: s.Account, Issuer: s.Issuer,
+			ID: cmp.Or(s.Tags["x509Subject/CN"], s.Tags["x509SAN/URI"], s.Tags["x509SAN/DNS"], s.Name)}
+	case arn[2] == "iam":
+		return &Origin{Account: arn[4], Name: s.Issuer}
+	}
+	return nil
+}
+
+// OriginSize returns an upper bound on the characters that Origin and Links add to the session's token.
+func (s *Session) OriginSize() int {
+	if s.Links == nil {
+		return 0
+	}
+	plain, _ := cbor.Marshal(map[int]any{24: s.Origin, 25: s.Links}) // These types always encode.
+	return (len(plain)/3 + 1) * 4
+}
+
+// DisabledKey returns the ID of the access key that err refuses although its secret was correct, or else "".
+func DisabledKey(err error) string {
+	if f, ok := errors.AsType[*Failure](err); ok && f.Reason == reasonDisabledKey {
+		return f.Identity
+	}
+	return ""
+}

@@ -1,0 +1,227 @@
+package iam
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// webSession is a session that a role's trust policy has allowed to a web identity, and that is yet to be issued.
+type webSession struct {
+	role              *catalog.Identity
+	provider          *catalog.Provider
+	subject, audience string
+	params            sessionParams
+	transitive        []string
+}
+
+func (s *webSession) issue(r *gate.Request) (any, error) {
+	provider := s.provider.ARN(r.Partition)
+	answer, err := issueRoleSession(r, s.role, s.params, &auth.Session{Issuer: provider, Federated: provider,
+		Subject: s.subject, Tags: s.params.tags, Transitive: s.transitive})
+	if err != nil {
+		return nil, err
+	}
+	made := answer.(*kms.SessionAnswer)
+	made.Subject, made.Provider, made.Audience = s.subject, provider, s.audience
+	return made, nil
+}
+
+// originName returns the name by which administrators look for a person, if the token has one. It is escaped like a
+// session's name, so that it cannot pass for an ARN.
+func originName(c *oidc.Claims) string {
+	name := cmp.Or(slices.Concat(c.Strings["email"], c.Strings["preferred_username"])...)
+	if name == "" {
+		return ""
+	}
+	return strings.ToLower(text.SessionName(strings.ToLower(name)))
+}
+
+// setWebIdentity makes a subject of the provider the caller. The parameter person is from originName.
+func setWebIdentity(r *gate.Request, p *catalog.Provider, subject, audience, person string) {
+	origin := &auth.Origin{Account: p.Account, Issuer: p.ARN(r.Partition), ID: subject, Name: person}
+	subject = kms.Printable(subject)
+	r.SetWebIdentity(&auth.Principal{
+		Type: auth.TypeWebIdentity, Account: p.Account, ARN: p.ARN(r.Partition), Federated: p.ARN(r.Partition),
+		UserID: p.Name + ":" + kms.Printable(audience) + ":" + subject, Name: subject, Origin: origin,
+	})
+}
+
+func (l *oidcLogins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
+	s, err := l.allowSession(r, q)
+	if err != nil {
+		return nil, err
+	}
+	return s.issue(r)
+}
+
+// allowSession authenticates the caller by a token from an issuer that the role's account trusts. Until the token's
+// signature is verified, the caller is anonymous and learns nothing about the account.
+func (l *oidcLogins) allowSession(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (*webSession, error) {
+	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil, nil}
+	account, _, err := parseRole(r, q.RoleARN)
+	if err != nil {
+		return nil, err
+	}
+	var settings kms.RoleLogins
+	if i, _ := roleByARN(r, w.role); i != nil { // An error is reported below, once the token is verified.
+		settings = i.LoginSettings()
+	}
+	p, claims, err := l.verify(r, account, string(q.WebIdentityToken), settings)
+	if err != nil {
+		return nil, err
+	}
+	setWebIdentity(r, p, claims.Subject, webAudience(claims), originName(claims))
+	i, err := roleByARN(r, w.role)
+	if err != nil {
+		return nil, err
+	}
+	refused := func(format string, args ...any) error {
+		return withReason(kms.Errorf(kms.CodeAccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity"),
+			format, args...)
+	}
+	if i == nil {
+		return nil, refused("The role %s does not exist, or the role or its account is disabled or suspended.", w.role)
+	}
+	if i.TrustPolicy() == nil {
+		return nil, refused("The trust policy of %s cannot be read.", w.role)
+	}
+	asks := &kms.AssumeRoleRequest{RoleARN: w.role, RoleSessionName: w.name}
+	untagged := ""
+	if t := claims.Tags; t != nil {
+		if untagged = ignoredTagsReason(r, i); untagged == "" {
+			asks.Tags, asks.TransitiveTagKeys = t.Tags, t.Transitive
+			if err := checkWebTags(t); err != nil {
+				return nil, refused("The token's session tags are not accepted: %v", err)
+			}
+			r.NoteMap("principalTags", t.Tags)
+			gate.NoteList(r, "transitiveTagKeys", t.Transitive)
+		}
+	}
+	web := claimConditions(p.Name, claims)
+	for _, action := range []string{r.Op.Action, tagSessionAction} {
+		if action == tagSessionAction && len(asks.Tags) == 0 {
+			break
+		}
+		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()},
+			gate.Facts{Message: asks, Tags: i.Tags, Extra: web})
+		if kms.CodeOf(err) == kms.CodeAccessDenied {
+			return nil, refused("The trust policy of %s does not allow %s to %s's subject %+.100q.",
+				i.Name, action, p.Name, claims.Subject)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if untagged != "" {
+		r.Logger.InfoContext(r.Ctx, "the session tags of a web identity are left out",
+			"role", w.role, "reason", untagged)
+	}
+	if w.tags, err = withClaimTags(r, i, claims, asks.Tags); err != nil {
+		return nil, err
+	}
+	return &webSession{i, p, claims.Subject, webAudience(claims), w, asks.TransitiveTagKeys}, nil
+}
+
+// ignoredTagsReason returns why a token's session tags are ignored for a role, or "" if they apply. A trust policy that
+// does not mention sts:TagSession is assumed to predate session tags, so logins succeed without the tags. A trust
+// policy that mentions the action decides whether the tags are allowed.
+func ignoredTagsReason(r *gate.Request, i *catalog.Identity) string {
+	if !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
+		return "The trust policy has no statement that allows " + tagSessionAction + " to the issuer's tokens."
+	}
+	if err := r.View.RequireLevel(level.SessionTags); err != nil {
+		return kms.AsError(err).Message
+	}
+	return ""
+}
+
+// checkWebTags rejects the same tags that AWS STS rejects.
+func checkWebTags(t *oidc.SessionTags) error {
+	if t.Malformed != "" {
+		return kms.Errorf(kms.CodeInvalidTag, "%s is not a single string", kms.Printable(t.Malformed))
+	}
+	if err := gate.CheckTags(t.Tags); err != nil {
+		return err
+	}
+	return checkTransitive(t.Tags, t.Transitive)
+}
+
+// verify verifies a token against the account's provider for the token's issuer.
+func (l *oidcLogins) verify(r *gate.Request, account, token string, settings kms.RoleLogins) (
+	*catalog.Provider, *oidc.Claims, error) {
+	if !l.Enter(account) {
+		return nil, nil, kms.Errorf(kms.CodeThrottled,
+			"The node is verifying too many tokens; try again later.").RetryIn(time.Second)
+	}
+	defer l.Leave(account)
+	issuer, err := oidc.Peek(token)
+	if err != nil {
+		return nil, nil, withReason(errInvalidToken(r, token), "%v", err)
+	}
+	p, err := r.View.Provider(account, kms.ProviderOIDC, issuerName(issuer))
+	if err != nil || p.URL != issuer || r.OIDC() == nil {
+		return nil, nil, withReason(errInvalidToken(r, token),
+			"The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
+	}
+	rules := oidcProvider(&p.Provider)
+	rules.AnyAZP = settings.AnyAZP
+	rules.Leeway = time.Duration(settings.ClockLeeway) * time.Second
+	claims, err := r.OIDC().Verify(r.Ctx, rules, token)
+	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // The token is not at fault.
+		return nil, nil, withReason(kms.Errorf(kms.CodeIssuerUnreachable,
+			"The issuer of the token cannot be reached, or did not return its signing keys; try again."), "%v", err)
+	}
+	if err != nil {
+		return nil, nil, withReason(errInvalidToken(r, token), "%v", err)
+	}
+	return p, claims, nil
+}
+
+// withReason attaches a reason to a refusal. The reason appears only in the log.
+func withReason(refusal *kms.Error, format string, args ...any) error {
+	return refusal.WithCause(&auth.Failure{Reason: fmt.Sprintf(format, args...)})
+}
+
+// claimConditions returns the claims of a web identity as condition keys of the form "ISSUER:CLAIM". See
+// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html#condition-keys-wif.
+func claimConditions(issuer string, c *oidc.Claims) gate.ConditionValues {
+	w := make(gate.ConditionValues, len(c.Strings)+4)
+	set := func(claim string, values []string) { w[strings.ToLower(issuer+":"+claim)] = values }
+	// Among claims that differ only in case, the first in sort order wins.
+	for _, claims := range []map[string][]string{c.Scalars, c.Strings} {
+		for _, claim := range slices.Backward(slices.Sorted(maps.Keys(claims))) {
+			set(claim, claims[claim])
+		}
+	}
+	set("sub", []string{c.Subject})
+	set("aud", c.Audience)
+	if c.AuthorizedParty != "" {
+		set("aud", []string{c.AuthorizedParty})
+		set("azp", []string{c.AuthorizedParty})
+	}
+	set("oaud", c.Audience)
+	set("amr", c.AMR)
+	return w
+}
+
+// webAudience returns the audience that a trust policy sees. The token's authorized party takes precedence, if it has
+// one.
+func webAudience(c *oidc.Claims) string {
+	if c.AuthorizedParty != "" {
+		return c.AuthorizedParty
+	}
+	return strings.Join(c.Audience, ",")
+}
